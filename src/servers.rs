@@ -141,11 +141,12 @@ pub const SERVERS: &[Server] = &[
         }],
         bind: |config, _, _| {
             let tftp = tftp::bind(&config.tftp).context("tftp.listen")?;
+            let networks = config.boot.networks.clone();
             Ok(Box::new(move |node| {
                 let files = node.files()?;
                 if let Some(tftp) = tftp {
                     let (ports, stop) = (node.ports.clone(), node.stop.clone());
-                    node.running.spawn(tftp.run(ports, files, stop));
+                    node.running.spawn(tftp.run(ports, files, networks, stop));
                 }
                 Ok(())
             }))
@@ -311,7 +312,8 @@ fn api(config: &Config, kept: &mut Kept, shown: Option<&Shown>) -> anyhow::Resul
         api.try_boot_template = machines::try_template;
         api.boot_document = machines::document;
         // Machines boot without TLS.
-        let documents = machines::router(node.ports.clone()).merge(onward_api::boot_files(api.clone()));
+        let documents = onward_api::guard_past_documents(api.clone(), machines::router(node.ports.clone()));
+        let documents = documents.merge(onward_api::boot_files(api.clone()));
         let machines = open_to(networks, documents);
         // Who is asked by DNS tells clients apart by their addresses.
         let open = match node.queries.clone() {

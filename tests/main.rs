@@ -15,6 +15,7 @@ mod dev;
 mod dhcp;
 mod dhcp_clients;
 mod divergence;
+mod exposure;
 mod failover;
 mod files;
 mod fleet;

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Every folder with source files.
-const ALL: [&str; 10] = [
+pub const ALL: [&str; 11] = [
+    "zodb",
     "src",
     "access",
     "statemachine",
@@ -18,7 +19,7 @@ const ALL: [&str; 10] = [
 ];
 
 /// Source files below `folder` with the extension `rs`.
-fn sources(folder: &str) -> Vec<(PathBuf, String)> {
+pub fn sources(folder: &str) -> Vec<(PathBuf, String)> {
     let mut found = Vec::new();
     let mut folders = vec![PathBuf::from(folder)];
     while let Some(folder) = folders.pop() {
@@ -60,7 +61,7 @@ fn dependencies_point_one_way() {
         ("api", &["onward-access", "onward-statemachine", "onward-zodb"]),
         ("appliers/deployments", &["onward-access", "onward-statemachine"]),
         ("appliers/files", &["onward-access", "onward-statemachine"]),
-        ("appliers/machines", &["onward-statemachine"]),
+        ("appliers/machines", &["onward-access", "onward-statemachine"]),
         (
             "appliers/objects",
             &["onward-access", "onward-statemachine", "onward-zodb"],

@@ -36,4 +36,4 @@ pub use onward_statemachine::backup;
 pub use server::app::{Limits, Services};
 pub use server::hosts::{Hosts, is_browser};
 pub use server::request::{ForeignCertificate, Peer};
-pub use server::{boot_files, problem, router};
+pub use server::{boot_files, guard_past_documents, problem, router};

@@ -21,9 +21,11 @@ pub(crate) mod routes;
 pub(crate) mod stream;
 
 use crate::areas;
+use access::{Allow, Gate, Kind, Verb};
 use app::{App, Services};
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{Request, State};
+use axum::middleware::{self, Next};
 use axum::routing::get;
 use http::{Method, Uri};
 use metrics::Metrics;
@@ -53,6 +55,21 @@ pub fn boot_files(services: Services) -> Router {
     Router::new()
         .route("/boot/v1/files/{*name}", get(crate::files::for_machines))
         .with_state(app)
+}
+
+/// Keeps earlier boot documents (`?at=`) for those who may read boot templates. A password that was taken out of a template is
+/// still in them, and an earlier state costs the node disk and time.
+pub fn guard_past_documents(services: Services, documents: Router) -> Router {
+    let app = App::new(services, Metrics::default());
+    let gate = Gate::new(app, "", Allow::All(Verb::Read, Kind::BootTemplate));
+    let guard = async |State(gate): State<Gate>, mut request: Request, next: Next| {
+        let query = request.uri().query().unwrap_or_default();
+        if query.split('&').any(|pair| pair.starts_with("at=")) && !gate.opens(&mut request) {
+            gate.admit(&mut request).await?;
+        }
+        Ok::<_, Problem>(next.run(request).await)
+    };
+    documents.route_layer(middleware::from_fn_with_state(gate, guard))
 }
 
 /// Every route of the API.

@@ -57,6 +57,7 @@ async fn a_developer_has_no_secret_of_the_servers() {
             json!({"name": "x", "makes": "ipxe", "body": "{{ secret('bmc') }}"}),
         ),
         ("PUT", "/v1/files/boot/vmlinuz", json!({})),
+        ("DELETE", "/v1/assets/os/versions/1", Value::Null),
     ];
     for (method, path, body) in forbidden {
         dev(method, path, body).await.problem(403, "forbidden", &["dev"]);

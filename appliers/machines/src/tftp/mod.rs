@@ -2,7 +2,8 @@
 //!
 //! RFC 1350 with the options of RFC 2347 to 2349 and RFC 7440. Each transfer has a port of its own.
 //!
-//! Limit: [`TRANSFERS_MAX`] at once; others are told to come again.
+//! Limit: [`TRANSFERS_MAX`] at once. A further one takes the place of a transfer of the client that has the most, so that no
+//! client keeps the others out; where each has one, it is told to come again.
 
 mod packet;
 mod transfer;
@@ -10,16 +11,18 @@ mod transfer;
 use crate::allowance::Allowance;
 use crate::dhcp::is_taken;
 use crate::noting::{Seen, note};
+use onward_access::Networks;
 use onward_statemachine::files;
 use onward_statemachine::machines::progress::Stage;
 use onward_statemachine::ports::{Files, Ports, Task};
 use packet::{Opening, Options, error};
 use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::net::UdpSocket;
-use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 /// Where files lie that machines load without credentials.
@@ -61,8 +64,8 @@ pub fn bind(config: &Config) -> io::Result<Option<Bound>> {
 }
 
 impl Bound {
-    /// Serves until `stop`.
-    pub async fn run(self, ports: Ports, files: Arc<dyn Files>, stop: CancellationToken) {
+    /// Serves the clients in `networks` until `stop`.
+    pub async fn run(self, ports: Ports, files: Arc<dyn Files>, networks: Networks, stop: CancellationToken) {
         let listen = self.0.local_addr().ok();
         let task = ports.tasks.add("tftp", listen.into_iter().collect());
         task.set("answers");
@@ -71,7 +74,7 @@ impl Bound {
             files,
             address: listen.map_or(IpAddr::from(Ipv4Addr::UNSPECIFIED), |listen| listen.ip()),
             task,
-            slots: Arc::new(Semaphore::new(TRANSFERS_MAX)),
+            networks,
             allowance: Allowance::default(),
         });
         stop.run_until_cancelled(server.serve(&self.0)).await;
@@ -84,13 +87,14 @@ struct Server {
     /// Where transfers come from.
     address: IpAddr,
     task: Task,
-    slots: Arc<Semaphore>,
+    networks: Networks,
     allowance: Allowance,
 }
 
 impl Server {
     async fn serve(self: Arc<Self>, socket: &UdpSocket) {
         let mut bytes = [0; 2048];
+        let mut transfers = Transfers::default();
         loop {
             let (length, client) = match socket.recv_from(&mut bytes).await {
                 Ok(received) => received,
@@ -111,18 +115,22 @@ impl Server {
                 }
                 Opening::Other => continue,
             };
-            let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
+            if !self.networks.allow(client.ip()) {
+                refuse(NOT_ALLOWED, "boot.networks: not for this address").await;
+                continue;
+            }
+            if !transfers.make_room(TRANSFERS_MAX) {
                 refuse(OTHER, "too many transfers are under way: ask again").await;
                 continue;
-            };
+            }
             let server = Arc::clone(&self);
-            tokio::spawn(async move {
+            let transfer = tokio::spawn(async move {
                 match server.transfer(client, &file, &options).await {
                     Ok(size) => tracing::info!(%client, file, size, "TFTP: sent"),
                     Err(why) => tracing::warn!(%client, file, why, "TFTP: not sent"),
                 }
-                drop(slot);
             });
+            transfers.add(client.ip(), transfer);
         }
     }
 
@@ -162,5 +170,52 @@ impl Server {
         };
         note(&self.ports, &self.allowance, Stage::File, seen);
         Ok(found.size)
+    }
+}
+
+/// The transfers that are under way, by client, the oldest first.
+#[derive(Default)]
+struct Transfers(HashMap<IpAddr, Vec<JoinHandle<()>>>);
+
+impl Transfers {
+    fn add(&mut self, client: IpAddr, transfer: JoinHandle<()>) {
+        self.0.entry(client).or_default().push(transfer);
+    }
+
+    /// Whether a further transfer fits below `limit`, if need be in the place of one that is ended for it.
+    fn make_room(&mut self, limit: usize) -> bool {
+        self.0.retain(|_, transfers| {
+            transfers.retain(|transfer| !transfer.is_finished());
+            !transfers.is_empty()
+        });
+        if self.0.values().map(Vec::len).sum::<usize>() < limit {
+            return true;
+        }
+        match self.0.values_mut().max_by_key(|transfers| transfers.len()) {
+            Some(transfers) if transfers.len() > 1 => {
+                transfers.remove(0).abort();
+                true
+            }
+            _ => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_client_with_many_silent_transfers_keeps_nobody_out() {
+        let mut transfers = Transfers::default();
+        let admitted = [1, 1, 1, 2, 3, 4].map(|client| {
+            let fits = transfers.make_room(3);
+            if fits {
+                transfers.add([10, 0, 0, client].into(), tokio::spawn(std::future::pending()));
+            }
+            fits
+        });
+        assert_eq!(admitted, [true, true, true, true, true, false]);
+        assert!(transfers.0.values().all(|transfers| transfers.len() == 1));
     }
 }

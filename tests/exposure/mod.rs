@@ -1,0 +1,41 @@
+//! What a stranger gets of a server that requires access. Each test asks a running server which routes, roles, sockets or files it
+//! has, and fails for one without a row here.
+
+mod files;
+mod routes;
+mod sockets;
+
+use crate::support::http_builder;
+use crate::support::secure::Secure;
+use reqwest::blocking::Client;
+
+/// A server with a machine `x`, a script that it boots, and the file `boot/x`.
+fn site() -> Secure {
+    let site = Secure::start(1);
+    let script = site.dir.path().join("script");
+    std::fs::write(&script, "#!ipxe\nshell\n").expect("writable");
+    let script = script.to_str().expect("UTF-8");
+    site.ok(
+        &["machine", "register", "x", "--rack", "1", "--role", "worker"],
+        "",
+    );
+    site.ok(
+        &[
+            "boot", "template", "set", "all", "--makes", "ipxe", "--file", script,
+        ],
+        "",
+    );
+    site.ok(&["file", "put", "boot/x", script], "");
+    site.ok(&["file", "put", "private", script], "");
+    site
+}
+
+/// A client that trusts the server and has no credentials.
+fn stranger(site: &Secure) -> Client {
+    let authority = std::fs::read(site.text("/ca_file")).expect("readable");
+    let authority = reqwest::Certificate::from_pem(&authority).expect("a certificate");
+    http_builder()
+        .tls_certs_only([authority])
+        .build()
+        .expect("a client")
+}

@@ -1,0 +1,168 @@
+//! [`SOCKETS`] has a row for each socket on which the kernel says that a server listens.
+
+use super::{site, stranger};
+use crate::support::command::{run, said};
+use crate::support::secure::Secure;
+use dhcproto::v4::relay::{RelayAgentInformation, RelayCode, RelayInfo, UnknownInfo};
+use dhcproto::v4::{DhcpOption, Message, MessageType};
+use dhcproto::{Decodable, Decoder, Encodable};
+use std::collections::BTreeSet;
+use std::io::{ErrorKind, Read};
+use std::net::{Ipv4Addr, TcpStream, UdpSocket};
+use std::process::Command;
+use std::time::Duration;
+
+/// Asks at an address as a stranger, and checks the answer.
+type Probe = fn(&Secure, &str);
+
+/// The name in `onward dev --json`, the transport, and what a stranger gets.
+const SOCKETS: [(&str, &str, Probe); 9] = [
+    ("http", "tcp", is_asked_for_a_token),
+    ("peer", "tcp", is_asked_for_a_certificate),
+    ("dns", "udp", |_, address| gets_own_names_only(address, "+notcp")),
+    ("dns", "tcp", |_, address| gets_own_names_only(address, "+tcp")),
+    ("dns_tls", "tcp", |_, address| {
+        gets_own_names_only(address, "+tls")
+    }),
+    ("dhcp", "udp", is_offered_an_address_of_the_pool),
+    ("tftp", "udp", gets_boot_files_only),
+    ("zeo", "tcp", is_disconnected),
+    ("ingress", "tcp", reaches_apps_only),
+];
+
+const PATIENCE: Option<Duration> = Some(Duration::from_secs(60));
+/// The exit codes of curl for "file not found" and "access violation" of TFTP.
+const TFTP_NOT_FOUND: i32 = 68;
+const TFTP_FORBIDDEN: i32 = 69;
+
+fn is_asked_for_a_token(site: &Secure, address: &str) {
+    let answer = stranger(site).get(format!("https://{address}/v1/kv")).send();
+    assert_eq!(answer.expect("an answer").status(), 401);
+}
+
+fn is_asked_for_a_certificate(_: &Secure, address: &str) {
+    let output = run(
+        Command::new("openssl").args(["s_client", "-quiet", "-connect", address]),
+        "",
+    );
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.stdout.is_empty() && error.contains("certificate required"),
+        "{error}"
+    );
+}
+
+fn gets_own_names_only(address: &str, transport: &str) {
+    let (host, port) = address.split_once(':').expect("a port");
+    for (name, kind, answer) in [
+        ("onward.internal", "SOA", "status: NOERROR"),
+        ("example.org", "A", "status: REFUSED"),
+        ("onward.internal", "AXFR", "Transfer failed"),
+    ] {
+        let arguments = [&format!("@{host}"), "-p", port, transport, name, kind];
+        let printed = said(&run(Command::new("dig").args(arguments), ""));
+        assert!(printed.contains(answer), "{transport}: {printed}");
+    }
+}
+
+fn is_offered_an_address_of_the_pool(_: &Secure, address: &str) {
+    let (none, pool) = (Ipv4Addr::UNSPECIFIED, Ipv4Addr::new(10, 9, 0, 5));
+    let mut relay = RelayAgentInformation::default();
+    relay.insert(RelayInfo::LinkSelection(pool));
+    // The relay listens where it asks from (RFC 8357).
+    relay.insert(RelayInfo::Unknown(UnknownInfo::new(
+        RelayCode::from(19),
+        vec![0, 0],
+    )));
+    let mut discover = Message::new(none, none, none, Ipv4Addr::LOCALHOST, &[2, 0, 0, 0, 0, 1]);
+    discover
+        .opts_mut()
+        .insert(DhcpOption::MessageType(MessageType::Discover));
+    discover
+        .opts_mut()
+        .insert(DhcpOption::RelayAgentInformation(relay));
+    let socket = UdpSocket::bind("127.0.0.1:0").expect("a free port");
+    socket.set_read_timeout(PATIENCE).expect("a time");
+    socket
+        .send_to(&discover.to_vec().expect("a message"), address)
+        .expect("sent");
+    let mut offer = [0; 2048];
+    socket.recv(&mut offer).expect("an offer");
+    assert_eq!(
+        Message::decode(&mut Decoder::new(&offer))
+            .expect("a message")
+            .yiaddr(),
+        pool
+    );
+}
+
+fn tftp(address: &str, file: &str) -> Option<i32> {
+    let url = format!("tftp://{address}/{file}");
+    run(
+        Command::new("curl").args(["--path-as-is", "--max-time", "60", &url]),
+        "",
+    )
+    .status
+    .code()
+}
+
+fn gets_boot_files_only(_: &Secure, address: &str) {
+    assert_eq!(tftp(address, "x"), Some(0));
+    assert_eq!(tftp(address, "private"), Some(TFTP_NOT_FOUND));
+    assert_eq!(tftp(address, "../private"), Some(TFTP_NOT_FOUND));
+}
+
+fn is_disconnected(_: &Secure, address: &str) {
+    let mut stream = TcpStream::connect(address).expect("it listens");
+    stream.set_read_timeout(PATIENCE).expect("a time");
+    let read = stream.read(&mut [0]).map_err(|error| error.kind());
+    assert!(
+        matches!(read, Ok(0) | Err(ErrorKind::ConnectionReset)),
+        "{read:?}"
+    );
+}
+
+fn reaches_apps_only(site: &Secure, address: &str) {
+    let answer = stranger(site).get(format!("http://{address}/v1/kv")).send();
+    assert_eq!(answer.expect("an answer").status(), 404);
+}
+
+/// Transport and address of every socket on which the server listens.
+fn listening(site: &Secure) -> BTreeSet<(String, String)> {
+    let owner = format!("pid={},", site.announced["nodes"][0]["pid"]);
+    let sockets = said(&run(
+        Command::new("ss").args(["-Hlnp", "--tcp", "--udp", "--raw", "--unix"]),
+        "",
+    ));
+    let own = sockets.lines().filter(|line| line.contains(&owner));
+    own.map(|line| line.split_whitespace().collect::<Vec<_>>())
+        .map(|columns| (columns[0].to_owned(), columns[4].to_owned()))
+        .collect()
+}
+
+#[test]
+fn every_socket_has_a_row() {
+    let mut site = site();
+    site.restart_with(|text| text.replace("pools = []", "pools = [\"10.9.0.5-10.9.0.5/24 via 10.9.0.1\"]"));
+    let mut unlisted = listening(&site);
+    for (name, transport, probe) in SOCKETS {
+        let address = format!("127.0.0.1:{}", site.port(0, name));
+        probe(&site, &address);
+        assert!(
+            unlisted.remove(&(transport.to_owned(), address)),
+            "{name} over {transport}"
+        );
+    }
+    // The Unix socket is a file of the data directory, and has its row among those.
+    unlisted.retain(|(_, address)| !address.contains("onward.sock"));
+    assert!(unlisted.is_empty(), "these sockets have no row: {unlisted:?}");
+}
+
+#[test]
+fn boot_networks_hold_for_every_way_to_a_boot_file() {
+    let mut site = site();
+    site.restart_with(|text| format!("{text}\n[boot]\nnetworks = [\"192.0.2.0/24\"]\n"));
+    let url = format!("{}/boot/v1/files/x", site.text("/nodes/0/http"));
+    assert_eq!(stranger(&site).get(url).send().expect("an answer").status(), 403);
+    assert_eq!(tftp(site.text("/nodes/0/tftp"), "x"), Some(TFTP_FORBIDDEN));
+}
