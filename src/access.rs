@@ -4,8 +4,8 @@
 //! down. Any other cluster requires it once an operator said so.
 
 use onward_access::{FirstKey, Keys, Required};
+use onward_node::{NodeContext, Proposal, Role, Task};
 use onward_statemachine::access::{Command, is_required};
-use onward_statemachine::ports::{Ports, Proposal, Role, Task};
 use onward_statemachine::{Actor, Command as AnyCommand, secrets};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,11 +16,11 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const DEADLINE_MS: u64 = 5_000;
 
 /// Follows the log until access is required there and here.
-pub async fn run(ports: Ports, required: Required, data_dir: PathBuf) {
-    let task = ports.tasks.add("access", Vec::new());
+pub async fn run(context: NodeContext, required: Required, data_dir: PathBuf) {
+    let task = context.tasks.add("access", Vec::new());
     loop {
-        match (ports.reader.read(|view| is_required(view)), required.get()) {
-            (true, true) if has_sealing_key(&ports) => {
+        match (context.reader.read(|view| is_required(view)), required.get()) {
+            (true, true) if has_sealing_key(&context) => {
                 task.set("is required");
                 if let Err(error) = FirstKey::delete(&data_dir) {
                     task.failed(error);
@@ -29,7 +29,7 @@ pub async fn run(ports: Ports, required: Required, data_dir: PathBuf) {
             }
             (true, true) => {
                 task.set("is required; secrets have no sealing key yet");
-                give_sealing_key(&ports, &data_dir, &task).await;
+                give_sealing_key(&context, &data_dir, &task).await;
             }
             (true, false) => {
                 remember(&data_dir, &task);
@@ -38,8 +38,8 @@ pub async fn run(ports: Ports, required: Required, data_dir: PathBuf) {
             }
             (false, true) => {
                 task.set("is required, and waits for the log to say so");
-                if ports.cluster.status().role == Role::Leader {
-                    propose(&ports, AnyCommand::Access(Command::Require), &task).await;
+                if context.cluster.status().role == Role::Leader {
+                    propose(&context, AnyCommand::Access(Command::Require), &task).await;
                 }
             }
             (false, false) => task.set("is open: nobody needs a token"),
@@ -48,22 +48,22 @@ pub async fn run(ports: Ports, required: Required, data_dir: PathBuf) {
     }
 }
 
-fn has_sealing_key(ports: &Ports) -> bool {
-    ports.reader.read(|view| secrets::sealing_key(view)).is_some()
+fn has_sealing_key(context: &NodeContext) -> bool {
+    context.reader.read(|view| secrets::sealing_key(view)).is_some()
 }
 
 /// Gives the log the key that `onward init` made, if this server has it.
-async fn give_sealing_key(ports: &Ports, data_dir: &Path, task: &Task) {
+async fn give_sealing_key(context: &NodeContext, data_dir: &Path, task: &Task) {
     match FirstKey::load(data_dir) {
-        Ok(Some(key)) => propose(ports, AnyCommand::Secrets(key.command()), task).await,
+        Ok(Some(key)) => propose(context, AnyCommand::Secrets(key.command()), task).await,
         Ok(None) => {}
         Err(error) => task.failed(error),
     }
 }
 
-async fn propose(ports: &Ports, command: AnyCommand, task: &Task) {
+async fn propose(context: &NodeContext, command: AnyCommand, task: &Task) {
     let proposal = Proposal::new(Actor::new("node:access"), command);
-    if let Err(error) = ports.proposer.propose(proposal, DEADLINE_MS).await {
+    if let Err(error) = context.proposer.propose(proposal, DEADLINE_MS).await {
         task.failed(error);
     }
 }

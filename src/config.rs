@@ -4,19 +4,21 @@
 mod packaged;
 pub mod template;
 
-use crate::backups::config::Backup;
 use crate::http::tls;
 use crate::join::Admission;
 use anyhow::{Context, Error, bail, ensure};
 use clap::Args;
 use onward_access::{Keys, Networks};
+use onward_appliers_backups::config::Backup;
 use onward_appliers_deployments as deployments;
 use onward_appliers_deployments::config::{Apps, Git, Ingress};
 use onward_appliers_files as files;
-use onward_appliers_machines::{dhcp, power, tftp};
-use onward_appliers_objects as objects;
-use onward_appliers_services::dns;
+use onward_appliers_machines::power;
 use onward_cli::text;
+use onward_servers_dhcp as dhcp;
+use onward_servers_dns as dns;
+use onward_servers_tftp as tftp;
+use onward_servers_zeo as zeo;
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -139,7 +141,7 @@ pub struct Config {
     /// The DNS server.
     pub dns: dns::Config,
     /// Storages for ZODB's programs.
-    pub zeo: objects::Config,
+    pub zeo: zeo::Config,
     /// The ingress.
     pub ingress: Ingress,
     /// The repositories that apps come from.
@@ -243,7 +245,7 @@ impl Default for Config {
             bmc: power::Config::default(),
             tftp: tftp::Config::default(),
             dns: dns::Config::default(),
-            zeo: objects::Config::default(),
+            zeo: zeo::Config::default(),
             ingress: Ingress::default(),
             git: Git::default(),
             apps: Apps::default(),

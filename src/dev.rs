@@ -6,8 +6,8 @@
 mod secure;
 
 use crate::config::{self, Config};
+use crate::ports::PORTS;
 use crate::private;
-use crate::servers;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use futures::StreamExt;
@@ -137,7 +137,7 @@ async fn run_in(dir: &Path, flags: &Flags, signals: &mut crate::Signals) -> anyh
             .and_then(|()| {
                 files
                     .iter()
-                    .try_for_each(|file| onward_appliers_deployments::shut(file))
+                    .try_for_each(|file| onward_node::permissions::shut(file))
             })
             .with_context(|| format!("cannot close {} to others", node.dir.display()))?;
     }
@@ -206,7 +206,8 @@ async fn start(
     let scheme = if access.is_some() { "https" } else { "http" };
     let announced = nodes.iter().zip(children.iter()).filter_map(|(node, child)| {
         let mut config = node.config.clone();
-        let mut listens: BTreeMap<_, _> = servers::ports()
+        let mut listens: BTreeMap<_, _> = PORTS
+            .iter()
             .map(|port| (port.name, (port.setting)(&mut config).to_string()))
             .collect();
         listens.insert("http", format!("{scheme}://{}", config.http.listen));
@@ -302,7 +303,7 @@ fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, Option<Ports
             ..Config::default()
         };
         config.zeo.create = true;
-        for of in servers::ports() {
+        for of in PORTS {
             *(of.setting)(&mut config) = port(of.offset)?;
         }
         configs.push(config);
@@ -495,6 +496,6 @@ mod tests {
 
     #[test]
     fn a_run_has_a_port_for_each_server_of_seven_nodes() {
-        assert!(7 * servers::ports().count() < usize::from(PORTS_EACH));
+        assert!(7 * PORTS.len() < usize::from(PORTS_EACH));
     }
 }

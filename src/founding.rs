@@ -4,7 +4,7 @@
 //! would serve a second cluster of the same name beside the real one, open to everybody.
 
 use crate::config::{self, Config, Flags, template};
-use crate::servers;
+use crate::ports::PORTS;
 use anyhow::bail;
 use onward_access::{FirstKey, Keys};
 use std::net::{IpAddr, SocketAddr};
@@ -52,7 +52,9 @@ pub fn permit(flags: &Flags, config: &Config) -> anyhow::Result<()> {
 fn is_alone(config: &Config) -> bool {
     let mut listens = config.clone();
     let advertised = [&config.peer.advertise, &config.http.advertise];
-    servers::ports().all(|port| (port.setting)(&mut listens).ip().is_loopback())
+    PORTS
+        .iter()
+        .all(|port| (port.setting)(&mut listens).ip().is_loopback())
         && advertised
             .into_iter()
             .flatten()

@@ -2,8 +2,8 @@
 
 use crate::config::{self, Config, template};
 use crate::init::{self, Place};
+use crate::ports::PORTS;
 use crate::private;
-use crate::servers;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use onward_access::Keys;
@@ -238,7 +238,8 @@ fn take_over(
         admission.cluster
     );
     let mut listens = config.clone();
-    let found: BTreeSet<IpAddr> = servers::ports()
+    let found: BTreeSet<IpAddr> = PORTS
+        .iter()
         .map(|port| (port.setting)(&mut listens).ip())
         .collect();
     let (mut text, mut changed) = (config::text_of(path)?, Vec::new());

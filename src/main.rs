@@ -1,7 +1,6 @@
 //! `onward`: one replicated control plane for a data center, in one binary.
 
 mod access;
-mod backups;
 mod certificate;
 mod config;
 mod dev;
@@ -14,6 +13,7 @@ mod manager;
 mod members;
 #[cfg(feature = "mutants")]
 mod mutants;
+mod ports;
 mod private;
 mod restore;
 mod secrets;

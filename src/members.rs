@@ -1,9 +1,8 @@
 //! The way to the other members, as appliers and the API use it.
 
-use onward_access::{Members, Serve, Stream};
+use onward_node::{BoxFuture, Members, Serve, Stream};
 use onward_raft::Streams;
 use onward_statemachine::NodeId;
-use onward_statemachine::ports::BoxFuture;
 use std::io;
 use std::sync::Arc;
 

@@ -4,6 +4,7 @@ use crate::config::Config;
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::Uid;
 use onward_appliers_deployments as deployments;
+use onward_node::permissions;
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
@@ -31,14 +32,14 @@ pub fn close_data(config: &Config) {
 }
 
 fn close_entries(data_dir: &Path) -> io::Result<()> {
-    deployments::each(data_dir, |entry| {
+    permissions::each(data_dir, |entry| {
         if entry.file_name() == deployments::FOLDER {
             return Ok(());
         }
         // A part may lie on another disk, behind a link.
         match entry.path().canonicalize() {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            path => deployments::shut(&path?),
+            path => permissions::shut(&path?),
         }
     })
 }

@@ -2,7 +2,7 @@
 //! app either, whichever server runs it.
 
 use crate::config::Config;
-use onward_statemachine::ports::{Ports, Proposal, Role};
+use onward_node::{NodeContext, Proposal, Role};
 use onward_statemachine::secrets::{Command, SERVERS_FEATURE_LEVEL, of_servers};
 use onward_statemachine::{Actor, Command as AnyCommand, NodeId, system};
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,11 +36,11 @@ fn collect(settings: &Table, found: &mut BTreeSet<String>) {
 }
 
 /// Keeps the log in step with the settings of this server; the leader has it forget those of servers that left.
-pub async fn run(ports: Ports, names: BTreeSet<String>) {
-    let task = ports.tasks.add("secrets", Vec::new());
+pub async fn run(context: NodeContext, names: BTreeSet<String>) {
+    let task = context.tasks.add("secrets", Vec::new());
     loop {
-        let status = ports.cluster.status();
-        let known = ports.reader.read(|view| {
+        let status = context.cluster.status();
+        let known = context.reader.read(|view| {
             let is_early = system::gate(view)?.feature_level < SERVERS_FEATURE_LEVEL;
             Ok((!is_early).then_some(of_servers(view)?.named))
         });
@@ -55,7 +55,7 @@ pub async fn run(ports: Ports, names: BTreeSet<String>) {
         for (node, names) in news.into_iter().flatten() {
             let command = AnyCommand::Secrets(Command::Name { node, names });
             let proposal = Proposal::new(Actor::new(&format!("node:secrets@{}", status.node)), command);
-            if let Err(error) = ports.proposer.propose(proposal, DEADLINE_MS).await {
+            if let Err(error) = context.proposer.propose(proposal, DEADLINE_MS).await {
                 task.failed(error);
             }
         }

@@ -4,20 +4,19 @@
 //! no new requests, requests under way, appliers, and the log last.
 
 use crate::config::{Config, Flags};
-use crate::founding;
 use crate::http::tls::Shown;
 use crate::join::Admission;
 use crate::manager::{self, Kept};
 use crate::members::ByStreams;
-use crate::private;
-use crate::servers::{self, SERVERS};
+use crate::servers::{self, Bound};
+use crate::{founding, private};
 use anyhow::Context;
-use futures::future::join_all;
 use onward_access::{KeyRing, Opener, Required};
 use onward_appliers_deployments::stop_instances;
+use onward_node::{NodeContext, Secrets, Task, Tasks};
 use onward_raft::{InitialMember, Join, Node, PeerTls, SnapshotPolicy, StartError, Timings};
+use onward_servers_ingress::Drain;
 use onward_statemachine::NodeId;
-use onward_statemachine::ports::{BoxFuture, Ports, Secrets, Task, Tasks};
 use sd_notify::NotifyState;
 use std::num::NonZeroU64;
 use std::path::Path;
@@ -43,7 +42,7 @@ pub async fn run(flags: Flags, kept: Kept) -> anyhow::Result<()> {
     founding::permit(&flags, &config)?;
     private::close_data(&config);
     let data_dir = config.data_dir.clone();
-    let mut start = std::pin::pin!(Server::start(config, kept));
+    let mut start = Box::pin(Server::start(config, kept));
     let started = tokio::select! {
         started = &mut start => started,
         // A node that joins may wait long for its cluster.
@@ -101,7 +100,7 @@ fn exit_with_parent() -> anyhow::Result<()> {
 /// A running node.
 struct Server {
     node: Node,
-    drains: Vec<BoxFuture<'static, ()>>,
+    ingress: Drain,
     stop: CancellationToken,
     running: TaskTracker,
     /// The part of the node that answers its peers.
@@ -112,10 +111,7 @@ impl Server {
     async fn start(config: Config, mut kept: Kept) -> anyhow::Result<Server> {
         let keys = KeyRing::load(&config.data_dir)?;
         let shown = Shown::of(&config, keys.as_ref())?;
-        let mut starts = Vec::new();
-        for server in SERVERS {
-            starts.push((server.bind)(&config, &mut kept, shown.as_ref())?);
-        }
+        let bound = Bound::new(&config, &mut kept, shown.as_ref())?;
         kept.none_left()?;
         let peers = manager::listen("peer.listen", config.peer.listen)?.into_std()?;
         let peer_address = peers.local_addr()?;
@@ -124,55 +120,46 @@ impl Server {
         raft.peer_tls = keys.as_ref().map(|keys| peer_tls(keys, &required)).transpose()?;
         let node = Node::start(raft).await?;
         Admission::is_used(&config.data_dir);
-        let ports = Ports {
+        let context = NodeContext {
             proposer: node.proposer(),
             reader: node.reader(),
             cluster: node.cluster(),
             tasks: Tasks::new(std::time::Instant::now),
             secrets: keys.as_ref().map(|keys| opener(keys, &node)),
         };
-        let mut api = onward_api::Services::new(
-            ports.proposer.clone(),
-            ports.reader.clone(),
-            ports.cluster.clone(),
-            node.backups(),
-        );
-        api.tasks = Some(ports.tasks.clone());
-        api.required = required;
-        api.cluster_name.clone_from(&config.cluster);
-        api.keys = keys;
-        let peers = ports.tasks.add("peer", vec![peer_address]);
+        let peers = context.tasks.add("peer", vec![peer_address]);
         peers.set("serves");
-        let mut starting = servers::Node {
-            ports,
-            api,
+        let starting = servers::Node {
+            config,
+            context,
             members: Arc::new(ByStreams(node.streams())),
-            queries: None,
+            backups: node.backups(),
+            keys,
+            required,
             running: TaskTracker::new(),
             stop: CancellationToken::new(),
-            drains: Vec::new(),
         };
-        let started = starts
-            .into_iter()
-            .rev()
-            .try_for_each(|start| start(&mut starting));
+        let started = bound.start(&starting);
         let servers::Node {
+            config,
             running,
             stop,
-            drains,
             ..
         } = starting;
-        if let Err(error) = started {
-            // What runs already must not keep the directory locked.
-            stop.cancel();
-            node.shutdown().await;
-            return Err(error);
-        }
+        let ingress = match started {
+            Ok(ingress) => ingress,
+            Err(error) => {
+                // What runs already must not keep the directory locked.
+                stop.cancel();
+                node.shutdown().await;
+                return Err(error);
+            }
+        };
         running.close();
         tracing::info!(node = %node.id(), cluster = %node.cluster_id(), http = %config.http.listen, "serving");
         Ok(Server {
             node,
-            drains,
+            ingress,
             stop,
             running,
             _peers: peers,
@@ -182,7 +169,7 @@ impl Server {
     async fn stop(self) {
         manager::tell(&[NotifyState::Stopping]);
         // Everything serves until then, also new clients of the ingress.
-        join_all(self.drains).await;
+        self.ingress.finished().await;
         self.stop.cancel();
         self.running.wait().await;
         self.node.shutdown().await;

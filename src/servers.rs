@@ -1,334 +1,246 @@
-//! The servers and loops of a node, in one list.
+//! Starts the servers and appliers of a node.
 //!
-//! A new one is a crate that exports its settings, `bind` and `run`, a section in [`Config`], and a row here: `serve` then
-//! takes its ports before anything is written and starts it once the node runs, `dev` gives it ports of its own, and an
-//! operator sees how it is.
+//! [`Bound::new`] takes all ports before anything is written. [`Bound::start`] starts each part with the handles of those that it
+//! needs, so a wrong order, or a handle that the API lacks, does not compile.
 
-use crate::access;
-use crate::backups::{Destination, Scheduled};
 use crate::config::Config;
 use crate::http::local::Socket;
 use crate::http::tls::{self, Shown};
 use crate::http::{self, Https, Served};
 use crate::manager::Kept;
-use crate::secrets;
+use crate::{access, secrets};
 use anyhow::Context;
 use axum::Router;
-use axum::extract::Request;
-use axum::http::StatusCode;
-use axum::middleware::{self, Next};
-use axum::response::IntoResponse;
-use onward_access::{Members, Networks, Renewal};
-use onward_api::{Hosts, Peer};
+use onward_access::{CertificateFiles, KeyRing, Renewal, Required};
+use onward_api::{Dependencies, Hosts};
+use onward_appliers_backups::{Destination, Scheduled};
 use onward_appliers_deployments as deployments;
 use onward_appliers_files as files;
-use onward_appliers_machines::{self as machines, dhcp, power, reboots, silence, tftp};
-use onward_appliers_objects as objects;
-use onward_appliers_services::{dns, expiry};
+use onward_appliers_machines::{power, reboots, unreachable};
+use onward_node::{Backups, FileStore, Members, NodeContext, Schedule};
+use onward_servers_boot as boot;
+use onward_servers_dhcp as dhcp;
+use onward_servers_dns as dns;
+use onward_servers_ingress::Drain;
+use onward_servers_tftp as tftp;
+use onward_servers_zeo as zeo;
 use onward_statemachine::Command;
 use onward_statemachine::machines::netboot;
-use onward_statemachine::ports::{BoxFuture, FileStore, Ports};
-use std::net::SocketAddr;
-use std::path::Path;
+use rustls::ServerConfig;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// A server, or a loop that listens nowhere.
-pub struct Server {
-    pub ports: &'static [Port],
-    /// Takes its ports, and checks what it can.
-    pub bind: fn(&Config, &mut Kept, Option<&Shown>) -> anyhow::Result<Start>,
-}
-
-/// Where a server listens.
-pub struct Port {
-    /// What `onward dev --json` calls it.
-    pub name: &'static str,
-    /// Its distance from the first port of a node of `onward dev`.
-    pub offset: u16,
-    pub setting: fn(&mut Config) -> &mut SocketAddr,
-}
-
-/// Starts a server that has its ports.
-pub type Start = Box<dyn FnOnce(&mut Node) -> anyhow::Result<()> + Send>;
-
-/// A node while its servers start.
+/// A node whose log runs, and on which servers and appliers are started.
 pub struct Node {
-    pub ports: Ports,
-    /// What the API stands on, to which the others add what it shows of them. `api.files` has the files of this node for others,
-    /// too, since their server starts first.
-    pub api: onward_api::Services,
-    pub running: TaskTracker,
-    /// Who answers DNS over HTTPS.
-    pub queries: Option<dns::Queries>,
-    /// The way to the other members.
+    pub config: Config,
+    pub context: NodeContext,
     pub members: Arc<dyn Members>,
-    /// What ends all of them.
+    pub backups: Arc<dyn Backups>,
+    pub keys: Option<KeyRing>,
+    pub required: Required,
+    pub running: TaskTracker,
+    /// Ends all that was started.
     pub stop: CancellationToken,
-    /// What is waited for before that: servers that finish the requests they have.
-    pub drains: Vec<BoxFuture<'static, ()>>,
 }
 
-impl Node {
-    /// The files of this node.
-    fn files(&self) -> anyhow::Result<Arc<dyn FileStore>> {
-        let files = self.api.files.clone();
-        files.context("the files of this node are not kept")
+/// The servers of a node, which have their ports and answer nobody yet.
+pub struct Bound {
+    http: TcpListener,
+    https: Option<onward_access::ApiTls>,
+    http_certificate: Option<Arc<CertificateFiles>>,
+    dns: dns::Bound,
+    dns_tls: Arc<ServerConfig>,
+    dhcp: Option<dhcp::Bound>,
+    tftp: Option<tftp::Bound>,
+    zeo: zeo::Bound,
+    deployments: deployments::Bound,
+}
+
+impl Bound {
+    /// Takes the ports, and checks the settings as far as that needs no log.
+    pub fn new(config: &Config, kept: &mut Kept, shown: Option<&Shown>) -> anyhow::Result<Bound> {
+        let s3 = config.backup.s3.as_ref();
+        if s3.is_none_or(|s3| s3.credentials_secret.is_none()) {
+            Destination::of(&config.backup, None)?;
+        }
+        Ok(Bound {
+            http: kept.listen("http.listen", config.http.listen)?,
+            https: shown.map(|shown| shown.https(config)).transpose()?,
+            http_certificate: shown.and_then(|shown| shown.files.clone()),
+            dns: dns::bind(&config.dns).context("dns.listen")?,
+            dns_tls: tls::for_dns(config, shown)?,
+            dhcp: dhcp::bind(&config.dhcp)?,
+            tftp: tftp::bind(&config.tftp).context("tftp.listen")?,
+            zeo: zeo::bind(&config.zeo)?,
+            deployments: deployments::bind(
+                config.deployments(),
+                kept.listen("ingress.listen", config.ingress.listen)?,
+            )?,
+        })
+    }
+
+    /// Starts everything, the API last. The ingress is to be drained before the node stops.
+    pub fn start(self, node: &Node) -> anyhow::Result<Drain> {
+        let config = &node.config;
+        let (context, stop) = (|| node.context.clone(), || node.stop.clone());
+        let files = node.start_files()?;
+        let renewal = node.start_access()?;
+        let schedule = node.start_backups(files.clone())?;
+        let controllers = node.start_machines();
+        node.running
+            .spawn(onward_appliers_services::run(context(), stop()));
+
+        let apps = self
+            .deployments
+            .run(context(), node.members.clone(), files.clone(), stop())?;
+        let (logs, commands, drain) = (apps.logs(), apps.commands(), apps.drain());
+        node.running.spawn(apps.ended());
+
+        let mut certificates = Vec::from_iter(self.zeo.certificate().map(|files| ("zeo.certificate", files)));
+        if let Some(files) = self.http_certificate {
+            certificates.push(("http.certificate", files.clone()));
+            node.spawn(files.follow());
+        }
+        let (zeo, programs) = self
+            .zeo
+            .start(context(), files.clone(), node.required.clone(), stop());
+        node.running.spawn(zeo);
+        if let Some(tftp) = self.tftp {
+            node.running
+                .spawn(tftp.run(context(), files.clone(), config.boot.networks.clone(), stop()));
+        }
+        if let Some(dhcp) = self.dhcp {
+            let (http_port, loaders) = (config.http.listen.port(), config.boot.loaders.clone());
+            node.running
+                .spawn(dhcp.run(context(), http_port, loaders, stop()));
+        }
+        let (dns, queries) = self.dns.start(context(), self.dns_tls, stop());
+        node.running.spawn(dns);
+
+        let api = Dependencies {
+            proposer: context().proposer,
+            reader: context().reader,
+            cluster: context().cluster,
+            tasks: Some(context().tasks),
+            backups: node.backups.clone(),
+            schedule,
+            logs: Some(logs),
+            commands: Some(commands),
+            controllers: Some(controllers),
+            names: Some(Arc::new(queries.clone())),
+            programs: Some(programs),
+            files: Some(files),
+            certificates,
+            required: node.required.clone(),
+            cluster_name: config.cluster.clone(),
+            keys: node.keys.clone(),
+            renewal,
+            check: check_content,
+            try_boot_template: boot::try_template,
+            boot_document: boot::document,
+            limits: onward_api::Limits::default(),
+            shutdown: stop(),
+        };
+        let open = http::open::router(&node.context, &api, config.boot.networks.clone(), queries);
+        let https = self.https.map(|tls| Https {
+            tls,
+            required: node.required.clone(),
+            open: open.clone().fallback(onward_api::problem::https_required),
+        });
+        node.start_http(self.http, onward_api::router(api).merge(open), https)?;
+        Ok(drain)
     }
 }
 
-/// Ports are taken from the first to the last, and servers started from the last to the first: the API finds the others
-/// there.
-pub const SERVERS: &[Server] = &[
-    Server {
-        ports: &[Port {
-            name: "http",
-            offset: 0,
-            setting: |config| &mut config.http.listen,
-        }],
-        bind: api,
-    },
-    Server {
-        ports: &[
-            Port {
-                name: "dns",
-                offset: 53,
-                setting: |config| &mut config.dns.listen,
-            },
-            Port {
-                name: "dns_tls",
-                offset: 54,
-                setting: |config| &mut config.dns.listen_tls,
-            },
-        ],
-        bind: |config, _, shown| {
-            let dns = dns::bind(&config.dns).context("dns.listen")?;
-            let tls = tls::for_dns(config, shown)?;
-            Ok(Box::new(move |node| {
-                let (running, queries) = dns.start(node.ports.clone(), tls, node.stop.clone());
-                node.api.names = Some(Arc::new(queries.clone()));
-                node.queries = Some(queries);
-                node.running.spawn(running);
-                Ok(())
-            }))
-        },
-    },
-    Server {
-        ports: &[Port {
-            name: "dhcp",
-            offset: 67,
-            setting: |config| &mut config.dhcp.listen,
-        }],
-        bind: |config, _, _| {
-            let (dhcp, http) = (dhcp::bind(&config.dhcp)?, config.http.listen);
-            let loaders = config.boot.loaders.clone();
-            Ok(Box::new(move |node| {
-                if let Some(dhcp) = dhcp {
-                    let (ports, stop) = (node.ports.clone(), node.stop.clone());
-                    node.running.spawn(dhcp.run(ports, http.port(), loaders, stop));
-                }
-                Ok(())
-            }))
-        },
-    },
-    Server {
-        ports: &[Port {
-            name: "tftp",
-            offset: 69,
-            setting: |config| &mut config.tftp.listen,
-        }],
-        bind: |config, _, _| {
-            let tftp = tftp::bind(&config.tftp).context("tftp.listen")?;
-            let networks = config.boot.networks.clone();
-            Ok(Box::new(move |node| {
-                let files = node.files()?;
-                if let Some(tftp) = tftp {
-                    let (ports, stop) = (node.ports.clone(), node.stop.clone());
-                    node.running.spawn(tftp.run(ports, files, networks, stop));
-                }
-                Ok(())
-            }))
-        },
-    },
-    Server {
-        ports: &[Port {
-            name: "zeo",
-            offset: 90,
-            setting: |config| &mut config.zeo.listen,
-        }],
-        bind: |config, _, _| {
-            let zeo = objects::bind(&config.zeo)?;
-            Ok(Box::new(move |node| {
-                let certificate = zeo.certificate().map(|files| ("zeo.certificate", files));
-                node.api.certificates.extend(certificate);
-                let (files, required) = (node.files()?, node.api.required.clone());
-                let (running, programs) = zeo.start(node.ports.clone(), files, required, node.stop.clone());
-                node.api.programs = Some(programs);
-                node.running.spawn(running);
-                Ok(())
-            }))
-        },
-    },
-    Server {
-        ports: &[Port {
-            name: "ingress",
-            offset: 80,
-            setting: |config| &mut config.ingress.listen,
-        }],
-        bind: |config, kept, _| {
-            let ingress = kept.listen("ingress.listen", config.ingress.listen)?;
-            let deployments = deployments::bind(config.deployments(), ingress)?;
-            Ok(Box::new(move |node| {
-                let files = node.files()?;
-                let (ports, members) = (node.ports.clone(), node.members.clone());
-                let deployments = deployments.run(ports, members, files, node.stop.clone())?;
-                node.api.logs = Some(deployments.logs());
-                node.api.commands = Some(deployments.commands());
-                let drain = deployments.drain();
-                node.drains.push(Box::pin(async move { drain.finished().await }));
-                node.running.spawn(deployments.ended());
-                Ok(())
-            }))
-        },
-    },
-    Server {
-        ports: &[],
-        bind: |_, _, _| {
-            Ok(Box::new(|node| {
-                node.running
-                    .spawn(expiry::run(node.ports.clone(), node.stop.clone()));
-                Ok(())
-            }))
-        },
-    },
-    Server {
-        ports: &[],
-        bind: |config, _, _| {
-            let config = config.bmc.clone();
-            Ok(Box::new(move |node| {
-                onward_access::use_ring();
-                let (ports, stop) = (node.ports.clone(), node.stop.clone());
-                let controllers = Arc::new(power::Controllers::new(config, ports.clone()));
-                node.api.controllers = Some(controllers.clone());
-                node.running.spawn(reboots::run(ports, stop.clone()));
-                node.running.spawn(power::run(controllers, stop));
-                Ok(())
-            }))
-        },
-    },
-    Server {
-        ports: &[],
-        bind: |config, _, _| {
-            let after = Duration::from_secs(config.boot.silent_after_s);
-            Ok(Box::new(move |node| {
-                let (ports, stop) = (node.ports.clone(), node.stop.clone());
-                node.running.spawn(silence::run(after, ports, stop));
-                Ok(())
-            }))
-        },
-    },
-    Server {
-        ports: &[],
-        bind: backups,
-    },
-    Server {
-        ports: &[],
-        bind: |config, _, _| {
-            let data_dir = config.data_dir.clone();
-            Ok(Box::new(move |node| {
-                if let Some(keys) = node.api.keys.clone() {
-                    let renewal = Renewal::serve(keys, node.members.clone(), node.ports.clone());
-                    node.api.renewal = Some(renewal.clone());
-                    let follow = node.stop.clone().run_until_cancelled_owned(renewal.follow());
-                    node.running.spawn(follow);
-                }
-                let follow = access::run(node.ports.clone(), node.api.required.clone(), data_dir);
-                node.running
-                    .spawn(node.stop.clone().run_until_cancelled_owned(follow));
-                Ok(())
-            }))
-        },
-    },
-    Server {
-        ports: &[],
-        bind: |config, _, _| {
-            let names = secrets::named(config).context("the settings")?;
-            Ok(Box::new(move |node| {
-                // Without keys there are no secrets.
-                if node.ports.secrets.is_some() {
-                    let tell = secrets::run(node.ports.clone(), names);
-                    node.running
-                        .spawn(node.stop.clone().run_until_cancelled_owned(tell));
-                }
-                Ok(())
-            }))
-        },
-    },
-    Server {
-        ports: &[],
-        bind: |config, _, _| {
-            let (config, data_dir) = (config.files.clone(), config.data_dir.clone());
-            Ok(Box::new(move |node| {
-                let (members, stop) = (node.members.clone(), node.stop.clone());
-                let (store, keeping) = files::run(&config, &data_dir, &node.ports, members, stop)
-                    .with_context(|| format!("the folder of files in {}", data_dir.display()))?;
-                node.api.files = Some(store);
-                node.running.spawn(keeping);
-                Ok(())
-            }))
-        },
-    },
-];
+impl Node {
+    /// Runs `work` until the node stops.
+    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.running
+            .spawn(self.stop.clone().run_until_cancelled_owned(work));
+    }
 
-/// The port that other members connect to, which the node itself serves.
-pub const PEER: Port = Port {
-    name: "peer",
-    offset: 1,
-    setting: |config| &mut config.peer.listen,
-};
+    fn start_files(&self) -> anyhow::Result<Arc<dyn FileStore>> {
+        let Config { files, data_dir, .. } = &self.config;
+        let (store, keeping) = files::run(
+            files,
+            data_dir,
+            &self.context,
+            self.members.clone(),
+            self.stop.clone(),
+        )
+        .with_context(|| format!("the folder of files in {}", data_dir.display()))?;
+        self.running.spawn(keeping);
+        Ok(store)
+    }
 
-/// Every port of a node.
-pub fn ports() -> impl Iterator<Item = &'static Port> {
-    SERVERS.iter().flat_map(|server| server.ports).chain([&PEER])
-}
-
-fn api(config: &Config, kept: &mut Kept, shown: Option<&Shown>) -> anyhow::Result<Start> {
-    let listener = kept.listen("http.listen", config.http.listen)?;
-    let tls = shown.map(|shown| shown.https(config)).transpose()?;
-    let files = shown.and_then(|shown| shown.files.clone());
-    let (networks, data_dir) = (config.boot.networks.clone(), config.data_dir.clone());
-    let names = http::names::names(config);
-    Ok(Box::new(move |node| {
-        if let Some(files) = files {
-            node.api.certificates.push(("http.certificate", files.clone()));
-            let follow = node.stop.clone().run_until_cancelled_owned(files.follow());
-            node.running.spawn(follow);
-        }
-        let mut api = node.api.clone();
-        api.shutdown = node.stop.clone();
-        api.check = check_content;
-        api.try_boot_template = machines::try_template;
-        api.boot_document = machines::document;
-        // Machines boot without TLS.
-        let documents = onward_api::guard_past_documents(api.clone(), machines::router(node.ports.clone()));
-        let documents = documents.merge(onward_api::boot_files(api.clone()));
-        let machines = open_to(networks, documents);
-        // Who is asked by DNS tells clients apart by their addresses.
-        let open = match node.queries.clone() {
-            Some(queries) => machines.merge(http::doh::router(queries)),
-            None => machines,
+    fn start_access(&self) -> anyhow::Result<Option<Arc<Renewal>>> {
+        self.spawn(access::run(
+            self.context.clone(),
+            self.required.clone(),
+            self.config.data_dir.clone(),
+        ));
+        // Without keys there are no secrets.
+        let Some(keys) = self.keys.clone() else {
+            return Ok(None);
         };
-        let router = onward_api::router(api).merge(open.clone());
-        serve_locally(&data_dir, router.clone(), node);
-        let https = tls.map(|tls| Https {
-            tls,
-            required: node.api.required.clone(),
-            open: open.fallback(onward_api::problem::https_required),
-        });
-        let task = node.ports.tasks.add("http", vec![listener.local_addr()?]);
-        let cluster = node.ports.cluster.clone();
+        let names = secrets::named(&self.config).context("the settings")?;
+        self.spawn(secrets::run(self.context.clone(), names));
+        let renewal = Renewal::serve(keys, self.members.clone(), self.context.clone());
+        self.spawn(renewal.clone().follow());
+        Ok(Some(renewal))
+    }
+
+    fn start_backups(&self, files: Arc<dyn FileStore>) -> anyhow::Result<Option<Arc<dyn Schedule>>> {
+        let config = &self.config.backup;
+        let Some(destination) = Destination::of(config, self.context.secrets.clone())? else {
+            return Ok(None);
+        };
+        let scheduled = Scheduled::new(
+            config,
+            destination,
+            self.context.clone(),
+            (self.backups.clone(), files),
+        );
+        self.running.spawn(scheduled.clone().run(self.stop.clone()));
+        Ok(Some(scheduled))
+    }
+
+    fn start_machines(&self) -> Arc<power::Controllers> {
+        onward_access::use_ring();
+        let controllers = Arc::new(power::Controllers::new(
+            self.config.bmc.clone(),
+            self.context.clone(),
+        ));
+        let silent_after = Duration::from_secs(self.config.boot.silent_after_s);
+        self.running.spawn(unreachable::run(
+            silent_after,
+            self.context.clone(),
+            self.stop.clone(),
+        ));
+        self.running
+            .spawn(reboots::run(self.context.clone(), self.stop.clone()));
+        self.running
+            .spawn(power::run(controllers.clone(), self.stop.clone()));
+        controllers
+    }
+
+    /// Serves the API on its port and on the Unix socket. A node that cannot have the socket serves the port alone.
+    fn start_http(&self, listener: TcpListener, router: Router, https: Option<Https>) -> anyhow::Result<()> {
+        let data_dir = &self.config.data_dir;
+        match Socket::open(data_dir) {
+            Ok(socket) => drop(
+                self.running
+                    .spawn(socket.serve(router.clone(), self.stop.clone())),
+            ),
+            Err(error) => {
+                tracing::warn!(data_dir = %data_dir.display(), %error, "no Unix socket for the API in the data directory");
+            }
+        }
+        let task = self.context.tasks.add("http", vec![listener.local_addr()?]);
+        let cluster = self.context.cluster.clone();
         let urls = move || {
             let members = cluster.status().members.into_iter();
             members.map(|member| member.http_url).collect()
@@ -336,43 +248,16 @@ fn api(config: &Config, kept: &mut Kept, shown: Option<&Shown>) -> anyhow::Resul
         let served = Served {
             router,
             https,
-            hosts: Hosts::new(&names, node.api.required.clone(), Box::new(urls)),
+            hosts: Hosts::new(
+                &http::names::names(&self.config),
+                self.required.clone(),
+                Box::new(urls),
+            ),
             limits: http::Limits::default(),
         };
-        node.running
-            .spawn(http::serve(listener, served, task, node.stop.clone()));
+        self.running
+            .spawn(http::serve(listener, served, task, self.stop.clone()));
         Ok(())
-    }))
-}
-
-/// What takes no credentials, for those who ask from `networks`; they are told apart by where they are.
-fn open_to(networks: Networks, router: Router) -> Router {
-    let check = move |mut request: Request, next: Next| {
-        let address = request.extensions().get::<Peer>().and_then(Peer::address);
-        let is_allowed = address.is_none_or(|address| networks.allow(address));
-        if let Some(address) = address {
-            request.extensions_mut().insert(machines::Client(address));
-        }
-        if onward_api::is_browser(request.headers()) {
-            request.extensions_mut().insert(machines::Looks);
-        }
-        async move {
-            match is_allowed {
-                true => next.run(request).await,
-                false => (StatusCode::FORBIDDEN, "boot.networks: not for this address\n").into_response(),
-            }
-        }
-    };
-    router.layer(middleware::from_fn(check))
-}
-
-/// Serves the API on the Unix socket as well. A node without that socket serves everybody else.
-fn serve_locally(data_dir: &Path, router: Router, node: &Node) {
-    match Socket::open(data_dir) {
-        Ok(socket) => drop(node.running.spawn(socket.serve(router, node.stop.clone()))),
-        Err(error) => {
-            tracing::warn!(data_dir = %data_dir.display(), %error, "no Unix socket for the API in the data directory");
-        }
     }
 }
 
@@ -380,64 +265,13 @@ fn serve_locally(data_dir: &Path, router: Router, node: &Node) {
 fn check_content(command: &Command) -> Result<(), String> {
     match command {
         Command::Netboot(netboot::Command::SetTemplate { name, kind, body, .. }) => {
-            let source = machines::Source {
+            let source = boot::Source {
                 name,
                 kind: *kind,
                 body,
             };
-            machines::check_template(source).map_err(|error| error.to_string())
+            boot::check_template(source).map_err(|error| error.to_string())
         }
         _ => Ok(()),
-    }
-}
-
-fn backups(config: &Config, _: &mut Kept, _: Option<&Shown>) -> anyhow::Result<Start> {
-    let config = config.backup.clone();
-    let is_sealed = config
-        .s3
-        .as_ref()
-        .is_some_and(|s3| s3.credentials_secret.is_some());
-    // What can be wrong with it is said before the node starts.
-    let early = (!is_sealed).then(|| Destination::of(&config, None)).transpose()?;
-    Ok(Box::new(move |node| {
-        let destination = match early {
-            Some(destination) => destination,
-            None => Destination::of(&config, node.ports.secrets.clone())?,
-        };
-        if let Some(destination) = destination {
-            let files = node.files()?;
-            let taken = (node.api.backups.clone(), files);
-            let scheduled = Scheduled::new(&config, destination, node.ports.clone(), taken);
-            node.api.schedule = Some(scheduled.clone());
-            node.running.spawn(scheduled.run(node.stop.clone()));
-        }
-        Ok(())
-    }))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::collections::BTreeSet;
-
-    /// A section with an address and without a row fails here.
-    #[test]
-    fn every_address_of_the_settings_is_in_the_list() {
-        let settings = toml::Table::try_from(Config::default()).expect("settings are TOML");
-        let listens = |section: &toml::Value| -> Vec<String> {
-            let fields = section.as_table().into_iter().flatten();
-            let fields = fields.filter(|(name, _)| name.starts_with("listen"));
-            fields
-                .filter_map(|(_, address)| Some(address.as_str()?.to_owned()))
-                .collect()
-        };
-        let named: BTreeSet<String> = settings.values().flat_map(listens).collect();
-        let mut config = Config::default();
-        let listed: BTreeSet<String> = ports()
-            .map(|port| (port.setting)(&mut config).to_string())
-            .collect();
-        assert_eq!(listed, named);
-        let offsets: BTreeSet<u16> = ports().map(|port| port.offset).collect();
-        assert_eq!(offsets.len(), ports().count(), "two have the same place");
     }
 }

@@ -1,25 +1,55 @@
 //! The house rules that a compiler does not check: who may depend on whom, and which names stay where.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// Every folder with source files.
-pub const ALL: [&str; 11] = [
-    "zodb",
-    "src",
-    "access",
-    "statemachine",
-    "raft",
-    "api",
-    "cli",
-    "appliers",
-    "bench",
-    "jepsen",
-    "tests",
-];
+fn manifest(member: &str) -> toml::Table {
+    let text = std::fs::read_to_string(Path::new(member).join("Cargo.toml")).expect("a manifest");
+    text.parse().expect("valid TOML")
+}
+
+/// The folders of the crates of the workspace.
+fn members() -> Vec<String> {
+    manifest(".")["workspace"]["members"]
+        .clone()
+        .try_into()
+        .expect("paths")
+}
+
+/// Every source file of the workspace, with its text.
+pub fn all_sources() -> Vec<(PathBuf, String)> {
+    let of = |member: &String| match member.as_str() {
+        "." => [sources("src"), sources("tests")].concat(),
+        folder => sources(folder),
+    };
+    members().iter().flat_map(of).collect()
+}
+
+/// Fails where code outside the `allowed` paths has one of these words. Comments do not count, nor does this file.
+fn only_in(allowed: &[&str], words: &[&str]) {
+    for (path, text) in all_sources() {
+        if path == Path::new(file!()) || allowed.iter().any(|allowed| path.starts_with(allowed)) {
+            continue;
+        }
+        for (line, number) in text.lines().zip(1..) {
+            let code = line
+                .split(" // ")
+                .next()
+                .filter(|code| !code.trim_start().starts_with("//"));
+            let found = words
+                .iter()
+                .find(|word| code.is_some_and(|code| code.to_lowercase().contains(&word.to_lowercase())));
+            assert_eq!(
+                found,
+                None,
+                "{}:{number}: that belongs in {allowed:?}",
+                path.display()
+            );
+        }
+    }
+}
 
 /// Source files below `folder` with the extension `rs`.
-pub fn sources(folder: &str) -> Vec<(PathBuf, String)> {
+fn sources(folder: &str) -> Vec<(PathBuf, String)> {
     let mut found = Vec::new();
     let mut folders = vec![PathBuf::from(folder)];
     while let Some(folder) = folders.pop() {
@@ -37,73 +67,34 @@ pub fn sources(folder: &str) -> Vec<(PathBuf, String)> {
     found
 }
 
-/// DESIGN: dependencies point one way. Any other edge fails here.
+/// The edges are those that ARCHITECTURE.md draws, as `from, from -> to, to`.
 #[test]
 fn dependencies_point_one_way() {
-    let allowed: BTreeMap<&str, &[&str]> = BTreeMap::from([
-        (
-            ".",
-            &[
-                "onward-access",
-                "onward-api",
-                "onward-appliers-deployments",
-                "onward-appliers-files",
-                "onward-appliers-machines",
-                "onward-appliers-objects",
-                "onward-appliers-services",
-                "onward-cli",
-                "onward-raft",
-                "onward-statemachine",
-            ][..],
-        ),
-        ("cli", &["onward-api", "onward-zodb"]),
-        ("access", &["onward-statemachine"]),
-        ("api", &["onward-access", "onward-statemachine", "onward-zodb"]),
-        ("appliers/deployments", &["onward-access", "onward-statemachine"]),
-        ("appliers/files", &["onward-access", "onward-statemachine"]),
-        ("appliers/machines", &["onward-access", "onward-statemachine"]),
-        (
-            "appliers/objects",
-            &["onward-access", "onward-statemachine", "onward-zodb"],
-        ),
-        ("appliers/services", &["onward-access", "onward-statemachine"]),
-        ("raft", &["onward-statemachine"]),
-        ("statemachine", &[]),
-        ("bench", &["onward-api"]),
-        (
-            "jepsen",
-            &[
-                "onward-access",
-                "onward-api",
-                "onward-raft",
-                "onward-statemachine",
-            ],
-        ),
-        ("zodb", &[]),
-    ]);
-    let manifest = |folder: &str| -> toml::Table {
-        let text = std::fs::read_to_string(Path::new(folder).join("Cargo.toml")).expect("a manifest");
-        text.parse().expect("valid TOML")
+    let page = std::fs::read_to_string("ARCHITECTURE.md").expect("readable");
+    let (_, section) = page
+        .split_once("Dependencies point one way")
+        .expect("the section");
+    let drawing = section.split("```").nth(1).expect("the drawing");
+    let edges: Vec<_> = drawing
+        .lines()
+        .filter_map(|line| line.split_once(" -> "))
+        .collect();
+    let has = |list: &str, folder: &str| {
+        list.split(", ").any(|name| {
+            name == folder
+                || name
+                    .strip_suffix('*')
+                    .is_some_and(|group| folder.starts_with(group))
+        })
     };
-    let members = manifest(".")["workspace"]["members"]
-        .as_array()
-        .expect("members")
-        .clone();
-    for member in members {
-        let member = member.as_str().expect("a path").to_owned();
-        let allowed = allowed
-            .get(member.as_str())
-            .unwrap_or_else(|| panic!("{member} is not in this test's table"));
+    for member in members() {
+        let from = if member == "." { "src" } else { &member };
         let manifest = manifest(&member);
-        let dependencies = manifest
-            .get("dependencies")
-            .and_then(|table| table.as_table())
-            .cloned()
-            .unwrap_or_default();
-        for name in dependencies.keys().filter(|name| name.starts_with("onward-")) {
+        let names = manifest["dependencies"].as_table().expect("a table").keys();
+        for to in names.filter_map(|name| Some(name.strip_prefix("onward-")?.replace('-', "/"))) {
             assert!(
-                allowed.contains(&name.as_str()),
-                "{member} must not depend on {name}"
+                edges.iter().any(|edge| has(edge.0, from) && has(edge.1, &to)),
+                "{from} must not depend on {to}"
             );
         }
     }
@@ -112,12 +103,8 @@ fn dependencies_point_one_way() {
 /// Planted bugs are for those who ask for them: nothing turns the feature on but a feature of the same name.
 #[test]
 fn bugs_are_planted_on_demand_only() {
-    let text = std::fs::read_to_string("Cargo.toml").expect("a manifest");
-    let workspace: toml::Table = text.parse().expect("valid TOML");
-    for member in workspace["workspace"]["members"].as_array().expect("members") {
-        let path = Path::new(member.as_str().expect("a path")).join("Cargo.toml");
-        let text = std::fs::read_to_string(&path).expect("a manifest");
-        let mut manifest: toml::Table = text.parse().expect("valid TOML");
+    for member in members() {
+        let mut manifest = manifest(&member);
         if let Some(features) = manifest
             .get_mut("features")
             .and_then(|table| table.as_table_mut())
@@ -125,38 +112,13 @@ fn bugs_are_planted_on_demand_only() {
             features.remove("mutants");
         }
         let rest = manifest.to_string();
-        assert!(
-            !rest.contains("mutants"),
-            "{} turns planted bugs on",
-            path.display()
-        );
+        assert!(!rest.contains("mutants"), "{member} turns planted bugs on");
     }
 }
 
 #[test]
 fn engine_names_stay_in_raft() {
-    for folder in [
-        "src",
-        "access",
-        "statemachine/src",
-        "api/src",
-        "cli/src",
-        "appliers",
-    ] {
-        for (path, text) in sources(folder) {
-            for (number, line) in text.lines().enumerate() {
-                let code = line.split("//").next().unwrap_or_default().to_lowercase();
-                for name in ["openraft", "rocksdb"] {
-                    assert!(
-                        !code.contains(name),
-                        "{}:{} names {name}",
-                        path.display(),
-                        number + 1
-                    );
-                }
-            }
-        }
-    }
+    only_in(&["raft", "bench", "jepsen", "tests"], &["openraft", "rocksdb"]);
 }
 
 #[test]
@@ -190,57 +152,35 @@ fn the_core_imports_nothing_around_it() {
 
 #[test]
 fn bincode_is_named_in_the_codec_only() {
-    for folder in [
-        "src",
-        "statemachine/src",
-        "api/src",
-        "cli/src",
-        "appliers",
-        "raft",
-    ] {
-        for (path, text) in sources(folder) {
-            let named = text
-                .lines()
-                .any(|line| line.split("//").next().unwrap_or_default().contains("bincode"));
-            assert!(
-                !named || path.ends_with("statemachine/src/core/codec.rs"),
-                "{} names bincode",
-                path.display()
-            );
-        }
-    }
+    only_in(&["statemachine/src/core/codec.rs"], &["bincode"]);
 }
 
 /// Checkouts share what is compiled (`scripts/env`): a test that names the folder where it was compiled looks into another one, or
 /// into none. Tests run in the folder of their package.
 #[test]
 fn no_source_knows_where_it_was_compiled() {
-    for folder in ALL {
-        for (path, text) in sources(folder) {
-            let known = "env!(\"CARGO_MANIFEST".to_owned() + "_DIR\")";
-            assert!(!text.contains(&known), "{} does", path.display());
-        }
+    for (path, text) in all_sources() {
+        let known = "env!(\"CARGO_MANIFEST".to_owned() + "_DIR\")";
+        assert!(!text.contains(&known), "{} does", path.display());
     }
 }
 
 #[test]
 fn nothing_is_left_open() {
-    for folder in ALL {
-        for (path, text) in sources(folder) {
-            for (number, line) in text.lines().enumerate() {
-                for mark in [
-                    "to".to_owned() + "do!(",
-                    "unimple".to_owned() + "mented!(",
-                    "FIX".to_owned() + "ME",
-                    "TO".to_owned() + "DO",
-                ] {
-                    assert!(
-                        !line.contains(&mark),
-                        "{}:{} has {mark}",
-                        path.display(),
-                        number + 1
-                    );
-                }
+    for (path, text) in all_sources() {
+        for (number, line) in text.lines().enumerate() {
+            for mark in [
+                "to".to_owned() + "do!(",
+                "unimple".to_owned() + "mented!(",
+                "FIX".to_owned() + "ME",
+                "TO".to_owned() + "DO",
+            ] {
+                assert!(
+                    !line.contains(&mark),
+                    "{}:{} has {mark}",
+                    path.display(),
+                    number + 1
+                );
             }
         }
     }
@@ -249,14 +189,12 @@ fn nothing_is_left_open() {
 /// Sizes: past about 500 lines a file usually has two ideas in it.
 #[test]
 fn files_stay_readable() {
-    for folder in ALL {
-        for (path, text) in sources(folder) {
-            let lines = text.lines().count();
-            assert!(
-                lines <= 700,
-                "{} has {lines} lines: look for the two ideas in it",
-                path.display()
-            );
-        }
+    for (path, text) in all_sources() {
+        let lines = text.lines().count();
+        assert!(
+            lines <= 700,
+            "{} has {lines} lines: look for the two ideas in it",
+            path.display()
+        );
     }
 }

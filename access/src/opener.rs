@@ -1,7 +1,7 @@
 //! The port by which servers and loops of a node read secrets.
 
 use crate::vault::{Vault, VaultError};
-use onward_statemachine::ports::{BoxFuture, Freshness, Proposal, Proposer, Reader, Secrets, Unsealed};
+use onward_node::{BoxFuture, Freshness, Proposal, Proposer, Reader, Secrets, Unsealed};
 use onward_statemachine::secrets::Command;
 use onward_statemachine::{Actor, Command as AnyCommand, NodeId, Outcome};
 use std::collections::BTreeMap;

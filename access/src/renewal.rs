@@ -7,10 +7,9 @@
 
 use crate::key_ring::{KeyRing, Step};
 use crate::keys::{Keys, KeysError};
-use crate::members::{Members, Stream};
 use futures::future::join_all;
+use onward_node::{Members, NodeContext, Stream};
 use onward_statemachine::NodeId;
-use onward_statemachine::ports::Ports;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
@@ -60,13 +59,13 @@ struct Standing {
 pub struct Renewal {
     ring: KeyRing,
     members: Arc<dyn Members>,
-    ports: Ports,
+    context: NodeContext,
     alone: tokio::sync::Mutex<()>,
 }
 
 impl Renewal {
     /// Takes part from now on.
-    pub fn serve(ring: KeyRing, members: Arc<dyn Members>, ports: Ports) -> Arc<Self> {
+    pub fn serve(ring: KeyRing, members: Arc<dyn Members>, context: NodeContext) -> Arc<Self> {
         let own = ring.clone();
         members.serve(
             SERVICE,
@@ -82,7 +81,7 @@ impl Renewal {
         Arc::new(Renewal {
             ring,
             members,
-            ports,
+            context,
             alone: tokio::sync::Mutex::new(()),
         })
     }
@@ -93,7 +92,7 @@ impl Renewal {
     /// If one of them does not take part.
     pub async fn prepare(&self, without: Option<NodeId>) -> Result<(), RenewalError> {
         let _alone = self.alone.lock().await;
-        let status = self.ports.cluster.status();
+        let status = self.context.cluster.status();
         if without == Some(status.node) {
             return Err(RenewalError::Own(status.node));
         }
@@ -147,7 +146,7 @@ impl Renewal {
 
     /// Puts the old keys away whenever the log says that they open nothing any more.
     pub async fn follow(self: Arc<Self>) {
-        let task = self.ports.tasks.add("keys", Vec::new());
+        let task = self.context.tasks.add("keys", Vec::new());
         let (mut changes, vault) = (self.ring.changes(), self.ring.vault());
         loop {
             task.set("are settled");
@@ -156,7 +155,7 @@ impl Renewal {
                 return;
             }
             task.set("are renewed; waits until the secrets are sealed for the new ones");
-            while !self.ports.reader.read(|view| vault.is_renewed(view)) {
+            while !self.context.reader.read(|view| vault.is_renewed(view)) {
                 tokio::time::sleep(LOOK_INTERVAL).await;
             }
             match self.ring.settle() {

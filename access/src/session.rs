@@ -2,11 +2,9 @@
 //! looked up in the very state that is read, so that a revocation holds for reads as it does for writes.
 
 use crate::uses::Uses;
+use onward_node::{Freshness, Past, PastError, Proposal, ProposeError, Proposer, ReadError, Reader};
 use onward_statemachine::access::{
     Grants, Kind, Objects, Refusal, Verb, built_in, grants_of, is_required, missing, reading,
-};
-use onward_statemachine::ports::{
-    Freshness, Past, PastError, Proposal, ProposeError, Proposer, ReadError, Reader,
 };
 use onward_statemachine::{
     Command, Fault, Found, Millis, Order, Outcome, Revision, View, Visit, history, system,

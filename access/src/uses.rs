@@ -1,8 +1,8 @@
 //! When tokens are used. The log has it by the hour, whichever node was asked: the first node that sees a token in an hour takes
 //! note of it.
 
+use onward_node::{Proposal, Proposer, Reader};
 use onward_statemachine::access::{Command, USE_MS, USES_FEATURE_LEVEL, is_unnoted};
-use onward_statemachine::ports::{Proposal, Proposer, Reader};
 use onward_statemachine::{Actor, Command as AnyCommand, Outcome, system};
 use std::collections::{BTreeSet, HashSet};
 use std::mem;

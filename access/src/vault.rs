@@ -369,8 +369,8 @@ impl Vault {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use onward_statemachine::ports::{Proposal, Proposer, Reader};
-    use onward_statemachine::testing::SingleNode;
+    use onward_node::testing::SingleNode;
+    use onward_node::{Proposal, Proposer, Reader};
     use onward_statemachine::{Actor, Command as AnyCommand, Outcome};
 
     async fn accept(node: &SingleNode, command: Command) {

@@ -7,9 +7,10 @@
 
 use crate::deployments::{apps, builds, data, instances, jobs, releases};
 use crate::dispatch::{areas, commands, kinds, subjects};
+use crate::dns::zones;
 use crate::machines::{assets, boots, ipam, netboot, power, progress, reboots, registry};
 use crate::server::routes::Routes;
-use crate::services::{catalog, kv, zones};
+use crate::services::{catalog, kv};
 use crate::wire::Expect;
 use crate::{access, cluster, deployments, files, objects, secrets, server, system};
 use onward_statemachine as log;
@@ -57,7 +58,7 @@ areas! {
     /// To an asset.
     Assets "assets" = Assets: machines::assets;
     /// To a zone of DNS.
-    Zones "zones" = Zones: services::zones;
+    Zones "zones" = Zones: dns::zones;
 }
 
 /// The routes that belong to no area of the log, or to several.

@@ -21,6 +21,7 @@ pub mod client;
 mod cluster;
 mod deployments;
 mod dispatch;
+mod dns;
 mod files;
 mod machines;
 mod objects;
@@ -33,7 +34,7 @@ mod tests;
 pub mod wire;
 
 pub use onward_statemachine::backup;
-pub use server::app::{Limits, Services};
+pub use server::app::{Dependencies, Limits};
 pub use server::hosts::{Hosts, is_browser};
 pub use server::request::{ForeignCertificate, Peer};
 pub use server::{boot_files, guard_past_documents, problem, router};

@@ -9,6 +9,7 @@
 mod access;
 mod cluster;
 mod deployments;
+mod dns;
 mod documents;
 mod files;
 mod history;
@@ -29,7 +30,7 @@ use history::event;
 use machines::{asset, boot};
 use onward_api::client::{self, Client};
 use serde::Serialize;
-use services::{catalog, dns, kv};
+use services::{catalog, kv};
 use shell::completion::{self, Completion};
 use shell::{Environment, Output, Result, Session, Streams, commands, examples};
 use std::process::ExitCode;

@@ -1,6 +1,6 @@
 //! Counters of a node, read by `metrics()`.
 
-use onward_statemachine::ports::Histogram;
+use onward_node::Histogram;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 

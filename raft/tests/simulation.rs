@@ -1,9 +1,9 @@
 //! Nodes on simulated machines: a cluster forms, works, survives what the models do to it, and a seed repeats.
 
+use onward_node::{Freshness, Proposal};
 use onward_raft::sim::{DiskFaults, Link, Machine, World};
 use onward_raft::{Config, InitialMember, Join, Node, SnapshotPolicy};
 use onward_statemachine::backup_checksum::state_hash;
-use onward_statemachine::ports::{Freshness, Proposal};
 use onward_statemachine::services::kv;
 use onward_statemachine::{Actor, Command, CommandId, NodeId, Outcome, Revision};
 use std::time::Duration;

@@ -9,7 +9,7 @@ use axum::routing::get;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use onward_api::Peer;
-use onward_appliers_services::dns::Queries;
+use onward_servers_dns::Queries;
 use serde::Deserialize;
 use std::net::IpAddr;
 

@@ -1,9 +1,10 @@
 //! The HTTP listener: TLS, a limit on connections, time limits for clients, and a graceful end.
 
 mod connection;
-pub mod doh;
+mod doh;
 pub mod local;
 pub mod names;
+pub mod open;
 mod places;
 #[cfg(test)]
 mod tests;
@@ -20,7 +21,7 @@ use hyper_util::service::TowerToHyperService;
 use nix::sys::socket::{setsockopt, sockopt};
 use onward_access::{ApiTls, Required};
 use onward_api::{Hosts, Peer};
-use onward_statemachine::ports::Task;
+use onward_node::Task;
 pub use places::Limits;
 use places::{Place, Places};
 use std::error::Error;

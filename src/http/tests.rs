@@ -7,7 +7,7 @@ use axum::extract::Request;
 use axum::routing::{any, get};
 use onward_access::{KeyRing, Keys, Required};
 use onward_api::{Hosts, Peer};
-use onward_statemachine::ports::Tasks;
+use onward_node::Tasks;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};

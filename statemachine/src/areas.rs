@@ -59,7 +59,7 @@ areas! {
     /// What machines boot from, in versions.
     Assets: machines::assets;
     /// Zones of DNS.
-    Zones: services::zones;
+    Zones: dns::zones;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

@@ -21,13 +21,13 @@ pub mod check;
 mod core;
 pub mod deployments;
 mod dispatch;
+pub mod dns;
 pub mod dump;
 pub mod files;
 pub mod keys;
 mod log;
 pub mod machines;
 pub mod objects;
-pub mod ports;
 pub mod prefetch;
 pub mod secrets;
 pub mod services;
@@ -41,7 +41,6 @@ pub use crate::core::{
     check_length, codec, every, mutant,
 };
 pub use crate::log::{
-    Envelope, Outcome, backup, backup_checksum, history, idempotency, journal, replica_hash, retention,
-    system,
+    Envelope, Outcome, backup, backup_checksum, history, idempotency, journal, membership, replica_hash,
+    retention, system,
 };
-pub use crate::ports::membership;

@@ -20,7 +20,7 @@ fn documented(document: &Value) -> BTreeSet<(String, String)> {
 /// The routes that are added beside those. A router does not list its routes, so the sources are searched.
 fn undocumented() -> BTreeSet<(String, String)> {
     let mut routes = BTreeSet::new();
-    for (file, text) in tidy::ALL.into_iter().flat_map(tidy::sources) {
+    for (file, text) in tidy::all_sources() {
         if file.to_string_lossy().contains("tests") {
             continue;
         }

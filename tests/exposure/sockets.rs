@@ -22,7 +22,7 @@ const SOCKETS: [(&str, &str, Probe); 9] = [
     ("dns", "udp", |_, address| gets_own_names_only(address, "+notcp")),
     ("dns", "tcp", |_, address| gets_own_names_only(address, "+tcp")),
     ("dns_tls", "tcp", |_, address| {
-        gets_own_names_only(address, "+tls")
+        gets_own_names_only(address, "+tls");
     }),
     ("dhcp", "udp", is_offered_an_address_of_the_pool),
     ("tftp", "udp", gets_boot_files_only),

@@ -18,7 +18,7 @@ const PAGE: usize = 1000;
 
 /// Those that the caller may see, with what to do about them.
 pub(crate) fn alarm(app: &App) -> Option<String> {
-    let now = app.services.proposer.now();
+    let now = app.dependencies.proposer.now();
     let ending = app.session.look(|sight| {
         let mut ending = Vec::new();
         for token in every(|after| access::tokens(sight, after, PAGE)) {

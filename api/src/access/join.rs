@@ -9,9 +9,9 @@ use crate::server::request::{Call, Json, Peer};
 use crate::server::routes::{Routes, op};
 use axum::Extension;
 use onward_access::{Keys, Step};
+use onward_node::Member;
 use onward_statemachine::access::Command;
 use onward_statemachine::apply::rehearse;
-use onward_statemachine::ports::Member;
 use onward_statemachine::{Command as AnyCommand, Stop, system};
 
 pub(super) fn routes(routes: Routes) -> Routes {
@@ -45,13 +45,13 @@ pub(super) fn routes(routes: Routes) -> Routes {
 
 /// What a new server is given, and the member that gives it.
 fn own(app: &App) -> Result<(Keys, Member), Problem> {
-    let keys = app.services.keys.clone().ok_or_else(|| {
+    let keys = app.dependencies.keys.clone().ok_or_else(|| {
         NO_KEYS.because("this cluster has no keys, so a server joins it with `onward serve --join` alone")
     })?;
     if keys.step() != Step::Settled {
         return Err(NO_KEYS.because("the keys of this cluster are being renewed: ask again in some seconds"));
     }
-    let status = app.services.cluster.status();
+    let status = app.dependencies.cluster.status();
     let own = status.members.into_iter().find(|member| member.id == status.node);
     let own = own.ok_or_else(|| NO_KEYS.because("this server does not belong to the cluster yet"))?;
     Ok((keys.shown(), own))
@@ -76,7 +76,7 @@ async fn join(app: App, peer: Option<Extension<Peer>>, call: Call, Json(join): J
         hash: onward_access::hash(&join.secret),
         by: join.id,
     });
-    let now = app.services.proposer.now();
+    let now = app.dependencies.proposer.now();
     // A stranger with a wrong secret writes nothing to the log.
     let refusal = app.look_up(|view| {
         let revision = system::clock(view)?.revision;
@@ -93,7 +93,7 @@ async fn join(app: App, peer: Option<Extension<Peer>>, call: Call, Json(join): J
     let app = app.trusted();
     let done = app.propose(call, command).await?;
     done.answer_with(&Joined {
-        cluster: app.services.cluster_name.clone(),
+        cluster: app.dependencies.cluster_name.clone(),
         peer_address: own.peer_address,
         keys: keys.to_text(),
     })

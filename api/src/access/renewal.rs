@@ -26,7 +26,7 @@ pub(super) fn routes(routes: Routes) -> Routes {
 }
 
 async fn renew(app: App, call: Call, Json(body): Json<RenewKeys>) -> Answer {
-    let services = &app.services;
+    let services = &app.dependencies;
     let asked = services.keys.as_ref().zip(services.renewal.as_ref());
     let (keys, renewal) = asked
         .filter(|_| services.required.get())

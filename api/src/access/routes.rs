@@ -124,7 +124,7 @@ pub(super) fn routes(routes: Routes) -> Routes {
 }
 
 async fn whoami(app: App, Params(Now { fresh }): Params<Now>) -> Answer {
-    let (name, now) = (own_token(&app.session), app.services.proposer.now());
+    let (name, now) = (own_token(&app.session), app.dependencies.proposer.now());
     app.read(fresh.0, |view| {
         let token = match name {
             Some(name) => shown(view, now, name.to_owned())?,
@@ -148,7 +148,10 @@ fn shown(view: &dyn View, now: Millis, name: String) -> Result<Option<Token>, Fa
 }
 
 async fn tokens(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
-    let (after, now) = (TOKENS.text(which.cursor.as_deref())?, app.services.proposer.now());
+    let (after, now) = (
+        TOKENS.text(which.cursor.as_deref())?,
+        app.dependencies.proposer.now(),
+    );
     let listing = app
         .read(fresh, |view| {
             let read = |after: Option<&String>| access::tokens(view, after, which.limit);
@@ -166,7 +169,7 @@ async fn tokens(app: App, Params(List { fresh, page: which }): Params<List>) -> 
 }
 
 async fn get_token(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
-    let now = app.services.proposer.now();
+    let now = app.dependencies.proposer.now();
     let found = app
         .read(read.fresh, |view| shown(view, now, name.clone()))
         .await?;

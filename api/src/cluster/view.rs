@@ -15,7 +15,10 @@ pub(super) async fn answer_of<T: DeserializeOwned>(
     path: &str,
     query: &[(&str, String)],
 ) -> Option<Seen<T>> {
-    let asked = app.members.get(&*app.services.cluster, node, path, query).await;
+    let asked = app
+        .members
+        .get(&*app.dependencies.cluster, node, path, query)
+        .await;
     let answer = asked.ok().filter(|answer| answer.status == StatusCode::OK)?;
     let stamped: Stamped<T> = serde_json::from_slice(&answer.body).ok()?;
     Some(Seen {
@@ -35,7 +38,7 @@ pub(super) async fn of_leader<T: DeserializeOwned>(
     if view != "leader" {
         return Err(QUERY_INVALID.because(format!("query parameter `view` is `{view}`; it takes `leader`")));
     }
-    let status = app.services.cluster.status();
+    let status = app.dependencies.cluster.status();
     let Some(leader) = status.leader.filter(|leader| *leader != status.node) else {
         return Ok(None);
     };

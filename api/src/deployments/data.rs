@@ -97,7 +97,7 @@ async fn give_up(app: App, Path(name): Path<String>, call: Call) -> Answer {
 
 /// The apps that cannot run because the node that has their data is out of contact, each with what to do.
 pub(crate) fn alarms(app: &App) -> Vec<String> {
-    let data = app.services.reader.read(data::list);
+    let data = app.dependencies.reader.read(data::list);
     let waiting = data.iter().filter(|(_, data)| data.waiting_since.is_some());
     waiting
         .map(|(app, data)| {

@@ -15,8 +15,8 @@ use futures::stream;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use http_range_header::parse_range_header;
+use onward_node::{FilePieces, FilesError};
 use onward_statemachine::files::{self, Digest};
-use onward_statemachine::ports::{FilePieces, FilesError};
 use std::convert::Infallible;
 use std::io;
 
@@ -110,7 +110,7 @@ impl Asked {
         };
         let body = match sent {
             Some((from, size)) if size > 0 && self.method != Method::HEAD => {
-                let store = app.services.files.as_ref();
+                let store = app.dependencies.files.as_ref();
                 let store = store.ok_or_else(|| FilesError::Io("this node keeps no files".to_owned()))?;
                 body(store.read(digest, from).await?, size)
             }

@@ -18,8 +18,8 @@ use crate::server::problem::{
     DISK_NEARLY_FULL, FILE_FAILED, FILE_UNAVAILABLE, NOT_READY, Problem, UPLOAD_DIGEST, UPLOAD_NOT_KEPT,
     UPLOAD_OFFSET, UPLOAD_SIZE, codes,
 };
+use onward_node::{FileStore, FilesError};
 use onward_statemachine::files::{self, Event as Happening};
-use onward_statemachine::ports::{FileStore, FilesError};
 use onward_statemachine::{Event as Logged, Fault, View};
 pub(crate) use routes::routes;
 use serde_json::Value;
@@ -39,7 +39,7 @@ codes!(files::Refusal {
 });
 
 pub(crate) fn store(app: &App) -> Result<Arc<dyn FileStore>, Problem> {
-    let store = app.services.files.clone();
+    let store = app.dependencies.files.clone();
     store.ok_or_else(|| NOT_READY.because("this node keeps no files"))
 }
 

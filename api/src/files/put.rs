@@ -10,8 +10,8 @@ use crate::server::request::{Conditional, Fresh, Json, Params, sent_as_it_is};
 use axum::body::Body;
 use http::{HeaderMap, Uri, header};
 use http_body_util::BodyExt;
+use onward_node::{Announced, FileStore, ProposeError, Upload};
 use onward_statemachine::files::{self, Digest, FEATURE_LEVEL};
-use onward_statemachine::ports::{Announced, FileStore, ProposeError, Upload};
 use onward_statemachine::{Command, Fault, Revision, Stop, View, system};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -42,7 +42,7 @@ struct Wanted<'a> {
 
 /// Waits a moment for the feature level that files need, which a cluster that was just formed has yet to raise.
 async fn wait_for_level(app: &App) -> Result<(), Problem> {
-    let reader = &app.services.reader;
+    let reader = &app.dependencies.reader;
     let level = || reader.read(system::gate).feature_level;
     let raised = async {
         while level() < FEATURE_LEVEL {

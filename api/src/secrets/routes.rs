@@ -94,7 +94,7 @@ pub(crate) async fn with_vault<T: Send>(
     app: &App,
     read: impl FnOnce(&Vault, &dyn View) -> Result<T, VaultError> + Send,
 ) -> Result<T, Problem> {
-    let keys = app.services.keys.as_ref().ok_or_else(|| {
+    let keys = app.dependencies.keys.as_ref().ok_or_else(|| {
         NO_KEYS.because(
             "this cluster has no keys, with which it could seal secrets: `onward init` makes one that has",
         )

@@ -154,7 +154,7 @@ impl Gate {
             request.extensions_mut().insert(session);
             return true;
         }
-        !self.app.services.required.get()
+        !self.app.dependencies.required.get()
     }
 
     /// Finds out who asks and whether they may; from then on the request is made in their name.
@@ -184,7 +184,7 @@ impl Gate {
 
     /// Whether a member of this cluster asks for `path`.
     async fn member(&self, pass: &str, path: &str, peer: Option<&Peer>) -> Result<(), Problem> {
-        let keys = self.app.services.keys.as_ref();
+        let keys = self.app.dependencies.keys.as_ref();
         if keys.is_some_and(|keys| keys.vault().is_pass(path, pass)) {
             return Ok(());
         }

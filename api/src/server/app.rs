@@ -1,4 +1,4 @@
-//! What every handler holds: the ports, the limits, and the two roads through them, `propose` and `read`.
+//! What every handler holds: the handles of the node, the limits, and the two roads through them, `propose` and `read`.
 
 use crate::server::access;
 use crate::server::answer::{Done, Seen};
@@ -11,12 +11,12 @@ use crate::server::request::{Call, Fresh};
 use axum::extract::FromRequestParts;
 use http::request::Parts;
 use onward_access::{Caller, CertificateFiles, KeyRing, NotProposed, Renewal, Required, Session, Sight};
-use onward_statemachine::machines::netboot;
-use onward_statemachine::machines::registry::Machine;
-use onward_statemachine::ports::{
+use onward_node::{
     Backups, Cluster, Commands, Controllers, FileStore, Logs, Names, Programs, Proposal, Proposer, Reader,
     Schedule, Tasks,
 };
+use onward_statemachine::machines::netboot;
+use onward_statemachine::machines::registry::Machine;
 use onward_statemachine::{Command, Fault, Outcome, Reply, View, idempotency, journal};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -26,9 +26,9 @@ use tokio_util::sync::CancellationToken;
 /// The document of a machine, or why there is none.
 pub type BootDocument = fn(&dyn View, netboot::Kind, &Machine) -> Result<Result<String, String>, Fault>;
 
-/// What the API stands on.
+/// The handles that the API depends on. Those that are `None` in tests and simulations are all given by `onward serve`.
 #[derive(Clone)]
-pub struct Services {
+pub struct Dependencies {
     /// Puts demands into the log.
     pub proposer: Arc<dyn Proposer>,
     /// Reads this node's replica.
@@ -77,7 +77,7 @@ pub struct Services {
     pub shutdown: CancellationToken,
 }
 
-impl Services {
+impl Dependencies {
     /// With the default limits and a shutdown of its own.
     pub fn new(
         proposer: Arc<dyn Proposer>,
@@ -85,7 +85,7 @@ impl Services {
         cluster: Arc<dyn Cluster>,
         backups: Arc<dyn Backups>,
     ) -> Self {
-        Services {
+        Dependencies {
             proposer,
             reader,
             cluster,
@@ -160,7 +160,7 @@ pub(crate) struct App {
 }
 
 pub(crate) struct Inner {
-    pub(crate) services: Services,
+    pub(crate) dependencies: Dependencies,
     pub(crate) metrics: Metrics,
     pub(crate) receiving: Receiving,
     pub(crate) members: Members,
@@ -186,14 +186,14 @@ impl FromRequestParts<App> for App {
 }
 
 impl App {
-    pub(crate) fn new(services: Services, metrics: Metrics) -> Self {
-        let streams = Arc::new(Semaphore::new(services.limits.streams));
-        let receiving = Receiving::new(services.limits.receiving_bytes);
-        let members = Members::new(services.keys.clone());
+    pub(crate) fn new(dependencies: Dependencies, metrics: Metrics) -> Self {
+        let streams = Arc::new(Semaphore::new(dependencies.limits.streams));
+        let receiving = Receiving::new(dependencies.limits.receiving_bytes);
+        let members = Members::new(dependencies.keys.clone());
         App {
-            session: Session::trusted(services.proposer.clone(), services.reader.clone()),
+            session: Session::trusted(dependencies.proposer.clone(), dependencies.reader.clone()),
             inner: Arc::new(Inner {
-                services,
+                dependencies,
                 metrics,
                 receiving,
                 members,
@@ -219,7 +219,7 @@ impl App {
             actor: call.actor,
             command,
         };
-        let deadline_ms = self.services.limits.deadline_ms;
+        let deadline_ms = self.dependencies.limits.deadline_ms;
         match self.session.propose(proposal, deadline_ms).await {
             Ok(Outcome::Accepted { revision, reply }) => Ok(Done { revision, reply }),
             Ok(Outcome::Refused { revision, refusal }) => Err(problem::refused(revision, &refusal)),
@@ -270,7 +270,7 @@ impl App {
             single => std::slice::from_ref(single),
         };
         each.iter().try_for_each(|command| {
-            (self.services.check)(command).map_err(|rule| CONTENT_INVALID.because(rule))
+            (self.dependencies.check)(command).map_err(|rule| CONTENT_INVALID.because(rule))
         })
     }
 
@@ -291,7 +291,7 @@ impl App {
 
     /// The right to keep one stream open.
     pub(crate) fn stream_permit(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        let limit = self.services.limits.streams;
+        let limit = self.dependencies.limits.streams;
         Arc::clone(&self.streams).try_acquire_owned().map_err(|_| {
             problem::STREAMS_EXHAUSTED.because(format!("{limit} streams are open, which is the limit"))
         })

@@ -196,7 +196,7 @@ async fn diff(app: App, Params(query): Params<Between>) -> Answer {
     if from > to {
         return Err(QUERY_INVALID.because(format!("query parameter `from` is {from}, which is after {to}")));
     }
-    let reader = &app.services.reader;
+    let reader = &app.dependencies.reader;
     let before = reader.past(from).await?;
     let mut subjects = changed(&app, &areas, from, to).await?;
     let limit = query.page.limit;
@@ -246,7 +246,7 @@ async fn changed(
     let mut subjects = BTreeSet::new();
     let mut position = from;
     while position < to {
-        let page = app.services.reader.read(|view| {
+        let page = app.dependencies.reader.read(|view| {
             let mut left = (to.0 - position.0).min(SCAN_MAX as u64) as usize;
             journal::read(view, position, usize::MAX, left.max(1), |record| {
                 left -= 1;

@@ -6,7 +6,7 @@
 
 use crate::server::app::App;
 use crate::server::problem::Problem;
-use onward_statemachine::ports::{Freshness, ReadError, Reader};
+use onward_node::{Freshness, ReadError, Reader};
 use onward_statemachine::{Fault, View};
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -43,7 +43,7 @@ impl App {
         &self,
         find: impl Fn(&dyn View) -> Result<Result<T, E>, Fault>,
     ) -> Result<Result<T, E>, Problem> {
-        let reader = &self.services.reader;
+        let reader = &self.dependencies.reader;
         if let Ok(found) = reader.read(&find) {
             return Ok(Ok(found));
         }

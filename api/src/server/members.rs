@@ -2,8 +2,8 @@
 
 use http::{HeaderMap, StatusCode, header};
 use onward_access::KeyRing;
+use onward_node::Cluster;
 use onward_statemachine::NodeId;
-use onward_statemachine::ports::Cluster;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 

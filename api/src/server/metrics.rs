@@ -2,7 +2,7 @@
 //! atomics, so that counting costs a request nothing that it would notice.
 
 use crate::server::access::RefusedSignIns;
-use onward_statemachine::ports::{BOUNDS_US, Histogram, Metric, Reading, Times};
+use onward_node::{BOUNDS_US, Histogram, Metric, Reading, Times};
 use std::fmt::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

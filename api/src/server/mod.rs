@@ -22,7 +22,7 @@ pub(crate) mod stream;
 
 use crate::areas;
 use access::{Allow, Gate, Kind, Verb};
-use app::{App, Services};
+use app::{App, Dependencies};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
@@ -35,13 +35,13 @@ use std::sync::atomic::Ordering::Relaxed;
 
 /// The API of one node. To learn the peer's address for the journal, serve it with
 /// `into_make_service_with_connect_info::<SocketAddr>()`.
-pub fn router(services: Services) -> Router {
+pub fn router(dependencies: Dependencies) -> Router {
     let routes = routes();
     let metrics = Metrics {
         routes: routes.stats.clone(),
         ..Metrics::default()
     };
-    let app = App::new(services, metrics);
+    let app = App::new(dependencies, metrics);
     routes
         .into_router(&app)
         .fallback(no_route)
@@ -50,8 +50,8 @@ pub fn router(services: Services) -> Router {
 }
 
 /// The files below `boot/`, which machines load without credentials: `GET /boot/v1/files/NAME`, whole or in part.
-pub fn boot_files(services: Services) -> Router {
-    let app = App::new(services, Metrics::default());
+pub fn boot_files(dependencies: Dependencies) -> Router {
+    let app = App::new(dependencies, Metrics::default());
     Router::new()
         .route("/boot/v1/files/{*name}", get(crate::files::for_machines))
         .with_state(app)
@@ -59,8 +59,8 @@ pub fn boot_files(services: Services) -> Router {
 
 /// Keeps earlier boot documents (`?at=`) for those who may read boot templates. A password that was taken out of a template is
 /// still in them, and an earlier state costs the node disk and time.
-pub fn guard_past_documents(services: Services, documents: Router) -> Router {
-    let app = App::new(services, Metrics::default());
+pub fn guard_past_documents(dependencies: Dependencies, documents: Router) -> Router {
+    let app = App::new(dependencies, Metrics::default());
     let gate = Gate::new(app, "", Allow::All(Verb::Read, Kind::BootTemplate));
     let guard = async |State(gate): State<Gate>, mut request: Request, next: Next| {
         let query = request.uri().query().unwrap_or_default();

@@ -8,8 +8,8 @@ use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
 use onward_access::Denied;
-use onward_statemachine::membership::{ChangeError, ChangeRefusal};
-use onward_statemachine::ports::{BackupError, PastError, ProposeError, ReadError};
+use onward_node::membership::{ChangeError, ChangeRefusal};
+use onward_node::{BackupError, PastError, ProposeError, ReadError};
 use onward_statemachine::{CommandId, Refusal, Revision, system};
 
 /// A kind of problem: what a client can tell apart.

@@ -5,7 +5,7 @@
 //! sends nothing takes nothing from anybody.
 
 use crate::server::problem::{OVERLOADED, Problem};
-use onward_statemachine::ports::{Metric, Reading};
+use onward_node::{Metric, Reading};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 

@@ -13,7 +13,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, header};
 use http_body_util::BodyExt;
 use onward_access::{Caller, Session};
-use onward_statemachine::ports::Freshness;
+use onward_node::Freshness;
 use onward_statemachine::{Actor, CommandId, Revision};
 use serde::de::DeserializeOwned;
 use std::net::IpAddr;
@@ -41,7 +41,7 @@ impl<T: DeserializeOwned + Default> FromRequest<App> for MaybeJson<T> {
         if axum::body::HttpBody::is_end_stream(request.body()) {
             return Ok(MaybeJson(T::default()));
         }
-        json(request, app, app.services.limits.body_bytes)
+        json(request, app, app.dependencies.limits.body_bytes)
             .await
             .map(MaybeJson)
     }
@@ -50,14 +50,16 @@ impl<T: DeserializeOwned + Default> FromRequest<App> for MaybeJson<T> {
 impl<T: DeserializeOwned> FromRequest<App> for Json<T> {
     type Rejection = Problem;
     async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
-        json(request, app, app.services.limits.body_bytes).await.map(Json)
+        json(request, app, app.dependencies.limits.body_bytes)
+            .await
+            .map(Json)
     }
 }
 
 impl<T: DeserializeOwned> FromRequest<App> for LargeJson<T> {
     type Rejection = Problem;
     async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
-        json(request, app, app.services.limits.large_body_bytes)
+        json(request, app, app.dependencies.limits.large_body_bytes)
             .await
             .map(LargeJson)
     }
@@ -94,7 +96,7 @@ impl<T: DeserializeOwned> FromRequest<App> for BytesOr<T> {
         let (parts, body) = request.into_parts();
         not_wrapped(&parts.headers)?;
         let is_json = is_json(content_type(&parts.headers));
-        let bytes = read_body(&parts.headers, body, app, app.services.limits.body_bytes).await?;
+        let bytes = read_body(&parts.headers, body, app, app.dependencies.limits.body_bytes).await?;
         if !is_json {
             return Ok(BytesOr::Bytes(bytes));
         }
@@ -121,7 +123,13 @@ impl<T: DeserializeOwned> FromRequest<App> for TextOr<T> {
         let (parts, body) = request.into_parts();
         not_wrapped(&parts.headers)?;
         if is_json(content_type(&parts.headers)) {
-            let bytes = read_body(&parts.headers, body, app, app.services.limits.large_body_bytes).await?;
+            let bytes = read_body(
+                &parts.headers,
+                body,
+                app,
+                app.dependencies.limits.large_body_bytes,
+            )
+            .await?;
             return parse_json(&bytes).map(TextOr::Json);
         }
         let bytes = read_body(&parts.headers, body, app, TEXT_BYTES_MAX).await?;

@@ -62,9 +62,9 @@ pub(crate) fn follow<L: Lens>(
     lens: L,
 ) -> Result<Response, Problem> {
     let position = last_event_id(headers)?.or(after);
-    let position = position.unwrap_or_else(|| app.services.reader.stamp().applied);
+    let position = position.unwrap_or_else(|| app.dependencies.reader.stamp().applied);
     let first = app
-        .services
+        .dependencies
         .reader
         .read(|view| journal::read(view, position, 1, 1, |_| true));
     first.map_err(compacted)?;
@@ -124,21 +124,21 @@ impl<L> Drop for Following<L> {
 impl<L: Lens> Following<L> {
     /// The next bytes to send; `None` ends the stream.
     async fn next(&mut self) -> Option<Bytes> {
-        let progress = Duration::from_millis(self.app.services.limits.progress_ms);
+        let progress = Duration::from_millis(self.app.dependencies.limits.progress_ms);
         let mut told = tokio::time::Instant::now();
         loop {
             if self.ended {
                 return None;
             }
             if self.caught_up {
-                let reader = &self.app.services.reader;
+                let reader = &self.app.dependencies.reader;
                 // In this order, so that a simulation repeats.
                 tokio::select! {
                     biased;
-                    () = self.app.services.shutdown.cancelled() => return None,
+                    () = self.app.dependencies.shutdown.cancelled() => return None,
                     _ = reader.changed(self.position.max(self.applied)) => {}
                     () = tokio::time::sleep_until(told + progress) => {
-                        if reader.stamp().age_ms <= self.app.services.limits.ready_age_ms {
+                        if reader.stamp().age_ms <= self.app.dependencies.limits.ready_age_ms {
                             return Some(self.progress());
                         }
                         told = tokio::time::Instant::now();
@@ -167,7 +167,7 @@ impl<L: Lens> Following<L> {
 
     /// The messages of the next records; empty where the filter let none through.
     fn read(&mut self) -> Bytes {
-        self.applied = self.app.services.reader.stamp().applied;
+        self.applied = self.app.dependencies.reader.stamp().applied;
         let Following {
             app, lens, position, ..
         } = &*self;

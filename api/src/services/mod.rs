@@ -2,4 +2,3 @@
 
 pub(crate) mod catalog;
 pub(crate) mod kv;
-pub(crate) mod zones;

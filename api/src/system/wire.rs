@@ -1,7 +1,7 @@
 //! What is set of the machinery itself: how much of the journal is kept.
 
 use crate::wire::{Invalid, Time, known};
-use onward_statemachine::membership::Change;
+use onward_node::membership::Change;
 use onward_statemachine::{Revision, retention, system};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

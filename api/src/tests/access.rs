@@ -23,7 +23,7 @@ impl Site {
         let site = Site::new();
         site.token("root", SECRET, "admin").await;
         site.propose(json!({"Access": "Require"})).await;
-        site.services.required.set(true);
+        site.dependencies.required.set(true);
         site
     }
 
@@ -109,8 +109,8 @@ async fn every_route_is_closed_to_those_who_may_not() {
 /// Gives the server the keys of a cluster; their vault.
 pub(super) fn give_keys(site: &mut Site) -> Vault {
     let keys = Keys::new().expect("can be made");
-    site.services.keys = Some(KeyRing::fixed(keys.clone()).expect("are whole"));
-    site.router = router(site.services.clone());
+    site.dependencies.keys = Some(KeyRing::fixed(keys.clone()).expect("are whole"));
+    site.router = router(site.dependencies.clone());
     keys.vault()
 }
 
@@ -205,7 +205,7 @@ async fn a_reader_sees_nothing_else_by_any_road() {
     site.put("b/1", "hidden").await;
     site.token("root", SECRET, "admin").await;
     site.propose(json!({"Access": "Require"})).await;
-    site.services.required.set(true);
+    site.dependencies.required.set(true);
     site.role("readers", &["read kv/a/*"]).await;
     site.token("reader", "onward_reader", "readers").await;
     let reads = async |path: &str| site.as_token("onward_reader", "GET", path, &json!({})).await;

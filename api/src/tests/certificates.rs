@@ -25,9 +25,9 @@ async fn a_certificate_that_ends_soon_is_an_alarm_and_a_metric() {
         let file = folder.join(setting);
         std::fs::write(&file, certificate.pem() + &key.serialize_pem()).expect("writable");
         let files = CertificateFiles::open(file.clone(), file).expect("is right");
-        site.services.certificates.push((setting, files));
+        site.dependencies.certificates.push((setting, files));
     }
-    site.router = router(site.services.clone());
+    site.router = router(site.dependencies.clone());
 
     let status = site.get("/v1/cluster").await.ok();
     let file = folder.join("http.certificate");

@@ -3,7 +3,7 @@
 use super::Site;
 use crate::client::{Client, Consistency, Error, JournalRange, Paging, Url};
 use crate::wire::kv::Event;
-use onward_statemachine::ports::ProposeError;
+use onward_node::ProposeError;
 use onward_statemachine::{CommandId, Millis};
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use crate::{Limits, router};
 use axum::body::Body;
 use bytes::Bytes;
 use http_body_util::BodyExt;
-use onward_statemachine::ports::{ProposeError, ReadError};
+use onward_node::{ProposeError, ReadError};
 use onward_statemachine::{CommandId, NodeId, Revision};
 use serde_json::json;
 use std::convert::Infallible;
@@ -376,7 +376,7 @@ async fn a_batch_is_done_whole_or_not_at_all() {
 
 #[tokio::test]
 async fn history_that_was_compacted_is_gone_and_says_so() {
-    use onward_statemachine::ports::{Proposal, Proposer};
+    use onward_node::{Proposal, Proposer};
     let site = Site::new();
     for value in ["1", "2", "3"] {
         site.put("a", value).await;
@@ -403,12 +403,12 @@ async fn history_that_was_compacted_is_gone_and_says_so() {
 #[tokio::test]
 async fn servers_and_loops_are_shown_where_they_are_asked_for() {
     let mut site = Site::new();
-    let tasks = site.node.ports().tasks;
+    let tasks = site.node.context().tasks;
     let ingress = tasks.add("ingress", vec!["10.0.0.1:80".parse().expect("an address")]);
     ingress.set("serves");
     ingress.failed("no descriptors");
-    site.services.tasks = Some(tasks);
-    site.router = router(site.services.clone());
+    site.dependencies.tasks = Some(tasks);
+    site.router = router(site.dependencies.clone());
     // Clients of before would not know them.
     let plain = site.get("/v1/cluster").await.ok();
     assert_eq!(plain["members"][0].get("tasks"), None);

@@ -3,10 +3,8 @@
 use super::Site;
 use bytes::Bytes;
 use http_body_util::BodyExt;
+use onward_node::{Announced, BoxFuture, FilePieces, FileStore, Files, FilesError, Metric, Upload};
 use onward_statemachine::files::Digest;
-use onward_statemachine::ports::{
-    Announced, BoxFuture, FilePieces, FileStore, Files, FilesError, Metric, Upload,
-};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;

@@ -12,7 +12,7 @@ async fn machine(site: &Site, serial: &str, zone: &str) -> u64 {
 }
 
 async fn level_two(site: &Site) {
-    use onward_statemachine::ports::{Proposal, Proposer};
+    use onward_node::{Proposal, Proposer};
     use onward_statemachine::{Actor, Command, system};
     let raise = Command::System(system::Command::RaiseFeatureLevel { level: 2 });
     let proposal = Proposal::new(Actor::new("upgrade@1"), raise);

@@ -135,7 +135,7 @@ async fn what_is_hidden_is_leapt_over() {
     }
     site.token("root", SECRET, "admin").await;
     site.propose(json!({"Access": "Require"})).await;
-    site.services.required.set(true);
+    site.dependencies.required.set(true);
     site.role("some", &["read kv/c/*"]).await;
     site.token("looker", "onward_looker", "some").await;
     let path = "/v1/kv?limit=1";

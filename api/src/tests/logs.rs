@@ -3,8 +3,8 @@
 use super::Site;
 use crate::router;
 use http_body_util::BodyExt;
+use onward_node::{BoxFuture, Logs, Output, Piece, Place, Proposal, Proposer, Start};
 use onward_statemachine::deployments::{apps, builds};
-use onward_statemachine::ports::{BoxFuture, Logs, Output, Piece, Place, Proposal, Proposer, Start};
 use onward_statemachine::{Actor, Command, NodeId, Outcome};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -70,8 +70,8 @@ async fn site() -> Site {
 
 async fn site_with(logs: Arc<dyn Logs>) -> Site {
     let mut site = Site::new();
-    site.services.logs = Some(logs);
-    site.router = router(site.services.clone());
+    site.dependencies.logs = Some(logs);
+    site.router = router(site.dependencies.clone());
     let spec = json!({"source": {"repository": "/srv/hello", "ref": "main"}, "run": "./serve"});
     site.json("PUT", "/v1/apps/hello", &spec).await.ok();
     let app = apps::Name("hello".to_owned());
@@ -141,7 +141,7 @@ async fn output_ends_for_a_token_that_is_revoked() {
     let site = site_with(Arc::new(Hiccups::default())).await;
     site.token("reader", "onward_reader", "reader").await;
     site.propose(json!({"Access": "Require"})).await;
-    site.services.required.set(true);
+    site.dependencies.required.set(true);
     let bearer = [("authorization", "Bearer onward_reader")];
     let path = "/v1/apps/hello/logs?build=1&follow";
     let mut body = site.raw("GET", path, &bearer, "").await.into_body();

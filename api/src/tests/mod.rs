@@ -20,14 +20,14 @@ mod strangers;
 mod streams;
 mod writes;
 
-use crate::{Limits, Services, router};
+use crate::{Dependencies, Limits, router};
 use axum::Router;
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::BodyExt;
-use onward_statemachine::ports::{Proposal, Proposer};
-use onward_statemachine::testing::SingleNode;
+use onward_node::testing::SingleNode;
+use onward_node::{Proposal, Proposer};
 use onward_statemachine::{Actor, Outcome};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -37,7 +37,7 @@ use tower::ServiceExt;
 struct Site {
     node: Arc<SingleNode>,
     files: Arc<files::Memory>,
-    services: Services,
+    dependencies: Dependencies,
     router: Router,
 }
 
@@ -82,15 +82,15 @@ impl Site {
 
     fn with(limits: Limits) -> Self {
         let node = Arc::new(SingleNode::new());
-        let mut services = Services::new(node.clone(), node.clone(), node.clone(), node.clone());
-        services.limits = limits;
+        let mut dependencies = Dependencies::new(node.clone(), node.clone(), node.clone(), node.clone());
+        dependencies.limits = limits;
         let files = Arc::new(files::Memory::default());
-        services.files = Some(files.clone());
-        let router = router(services.clone());
+        dependencies.files = Some(files.clone());
+        let router = router(dependencies.clone());
         Site {
             node,
             files,
-            services,
+            dependencies,
             router,
         }
     }

@@ -135,8 +135,7 @@ async fn health_readiness_cluster_errors_and_document_are_served() {
     assert!(codes.contains(&&Value::from("kv_revision_mismatch")));
     assert_eq!(site.get("/v1/openapi.json").await.ok()["openapi"], "3.1.0");
 
-    site.node
-        .fail_barriers(Some(onward_statemachine::ports::ReadError::NoLeader));
+    site.node.fail_barriers(Some(onward_node::ReadError::NoLeader));
     site.get("/readyz")
         .await
         .problem(503, "not_ready", &["no leader"]);

@@ -2,14 +2,14 @@
 
 use super::Site;
 use super::access::{SECRET, give_keys};
-use crate::{Peer, Services, router};
+use crate::{Dependencies, Peer, router};
 use axum::Router;
 use axum::body::Body;
 use http::{Request, StatusCode};
 use http_body_util::BodyExt;
 use onward_access::hash;
-use onward_statemachine::ports::{BoxFuture, Freshness, Past, PastError, ReadError, Reader, Stamp};
-use onward_statemachine::testing::SingleNode;
+use onward_node::testing::SingleNode;
+use onward_node::{BoxFuture, Freshness, Past, PastError, ReadError, Reader, Stamp};
 use onward_statemachine::{Fault, Revision, View, journal, system};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -60,11 +60,11 @@ fn behind(site: &Site) -> (Arc<Behind>, Router) {
         empty: SingleNode::new(),
         asked: AtomicUsize::new(0),
     });
-    let services = Services {
+    let dependencies = Dependencies {
         reader: reader.clone(),
-        ..site.services.clone()
+        ..site.dependencies.clone()
     };
-    (reader, router(services))
+    (reader, router(dependencies))
 }
 
 /// Asks as a stranger from the network.

@@ -1,13 +1,13 @@
 //! The journal as it happens.
 
 use super::Site;
-use crate::{Limits, Services, router};
+use crate::{Dependencies, Limits, router};
 use axum::body::Body;
 use axum::response::Response;
 use http::Request;
 use http_body_util::BodyExt;
-use onward_statemachine::ports::{BoxFuture, Freshness, Past, PastError, ReadError, Reader, Stamp};
-use onward_statemachine::testing::SingleNode;
+use onward_node::testing::SingleNode;
+use onward_node::{BoxFuture, Freshness, Past, PastError, ReadError, Reader, Stamp};
 use onward_statemachine::{Fault, Revision, View};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -98,7 +98,7 @@ async fn events_begin_now_unless_said_otherwise_and_filter_by_area() {
     let site = Site::new();
     site.put("a", "1").await;
     let mut now = Reading::of(site.raw("GET", "/v1/events", &[], "").await);
-    let mut services = Reading::of(site.raw("GET", "/v1/events?after=0&area=catalog", &[], "").await);
+    let mut dependencies = Reading::of(site.raw("GET", "/v1/events?after=0&area=catalog", &[], "").await);
     site.put("a", "2").await;
     let spec = json!({"address": "10.0.0.1", "port": 1});
     site.json("PUT", "/v1/services/s/instances/i", &spec).await.ok();
@@ -107,7 +107,7 @@ async fn events_begin_now_unless_said_otherwise_and_filter_by_area() {
         (name.as_str(), id.as_str(), &data["actor"]),
         ("revision", "2", &json!("http"))
     );
-    let (_, id, data) = services.next().await.expect("a message");
+    let (_, id, data) = dependencies.next().await.expect("a message");
     assert_eq!(
         (id.as_str(), &data["events"][0]["event"]),
         ("3", &json!("registered"))
@@ -141,7 +141,7 @@ async fn streams_are_bounded_and_end_with_the_node() {
     site.get("/v1/events")
         .await
         .problem(429, "streams_exhausted", &["1 streams"]);
-    site.services.shutdown.cancel();
+    site.dependencies.shutdown.cancel();
     assert_eq!(first.next().await, None);
     drop(first);
     assert_eq!(site.raw("GET", "/v1/events", &[], "").await.status(), 200);
@@ -149,7 +149,7 @@ async fn streams_are_bounded_and_end_with_the_node() {
 
 #[tokio::test]
 async fn a_slow_stream_that_is_overtaken_by_compaction_ends_with_the_reason() {
-    use onward_statemachine::ports::{Proposal, Proposer};
+    use onward_node::{Proposal, Proposer};
     use onward_statemachine::{Actor, Command, system};
     let site = Site::new();
     for _ in 0..200 {
@@ -207,13 +207,13 @@ async fn a_stream_rests_after_entries_that_carry_no_command() {
         reads: AtomicUsize::new(0),
     });
     node.apply_blank();
-    let mut services = Services::new(node.clone(), reader.clone(), node.clone(), node.clone());
-    services.limits.progress_ms = 100;
+    let mut dependencies = Dependencies::new(node.clone(), reader.clone(), node.clone(), node.clone());
+    dependencies.limits.progress_ms = 100;
     let request = Request::builder()
         .uri("/v1/events?after=0")
         .body(Body::empty())
         .expect("a request");
-    let response = router(services)
+    let response = router(dependencies)
         .oneshot(request)
         .await
         .expect("the router never fails");

@@ -1,7 +1,7 @@
 //! What a write says besides its value: conditions, its key for retries, and of what type it is.
 
 use super::Site;
-use onward_statemachine::ports::{Proposal, Proposer};
+use onward_node::{Proposal, Proposer};
 use onward_statemachine::{Actor, Command, system};
 use serde_json::json;
 use uuid::Uuid;

@@ -17,6 +17,7 @@ pub use crate::areas::{Command, Event};
 pub use crate::cluster::{backups::wire as backup, members::wire as members, status::wire as cluster};
 pub use crate::deployments::apps::wire as apps;
 pub use crate::deployments::instances::wire::{AppCancel, AppDeploy, AppRestart, AppRollback};
+pub use crate::dns::zones::wire as zones;
 pub use crate::files::wire as files;
 pub use crate::machines::{
     assets::wire as assets, boots::wire as boots, ipam::wire as ipam, leases::wire as leases,
@@ -26,7 +27,7 @@ pub use crate::machines::{
 pub use crate::objects::storages::wire as storages;
 pub use crate::objects::wire as objects;
 pub use crate::secrets::wire as secrets;
-pub use crate::services::{catalog::wire as catalog, kv::wire as kv, zones::wire as zones};
+pub use crate::services::{catalog::wire as catalog, kv::wire as kv};
 pub use crate::system::wire::SystemEvent;
 pub use batch::{Batch, Expect, Results};
 pub use event::{Entry, JournalPage};

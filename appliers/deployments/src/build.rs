@@ -7,17 +7,16 @@
 //!
 //! Limits: [`BUILD_TIME`]; the log of a build is cut at [`LOG_BYTES_MAX`].
 
-use crate::archive;
 use crate::driver::container::EngineError;
 use crate::driver::procfs;
-use crate::environment;
 use crate::git::{Git, GitError};
 use crate::logs::with_output;
 use crate::user::User;
+use crate::{archive, environment};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use onward_node::FilesError;
 use onward_statemachine::deployments::builds::Inputs;
-use onward_statemachine::ports::FilesError;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::process::ExitStatusExt;

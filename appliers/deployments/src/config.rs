@@ -1,8 +1,8 @@
 //! The sections `[ingress]`, `[git]` and `[apps]` of a node's settings, and the flags above them.
 
-use crate::ingress::{Settings, loopback};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use onward_access::Networks;
+use onward_servers_ingress::{Settings, loopback};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -8,7 +8,7 @@
 use crate::build::Builds;
 use crate::driver::container::Images;
 use memchr::memmem;
-use onward_access::{Members, Stream};
+use onward_node::{Members, Stream};
 use onward_statemachine::NodeId;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -91,7 +91,7 @@ impl Shelf {
         let mut stream = BufReader::new(stream);
         let mut line = String::new();
         let naming = async { (&mut stream).take(LINE_BYTES_MAX).read_line(&mut line).await };
-        tokio::time::timeout(crate::reach::CONNECT, naming).await??;
+        tokio::time::timeout(onward_servers_ingress::reach::CONNECT, naming).await??;
         let line = line.trim_end();
         if let Some(name) = line.strip_prefix("image ") {
             let image = self.images.packed(name).await.map_err(io::Error::other)?;

@@ -16,12 +16,9 @@ mod environment;
 mod exchange;
 mod git;
 mod health;
-mod ingress;
 mod lease;
 mod logs;
 mod passage;
-mod published;
-mod reach;
 mod rollout;
 #[cfg(test)]
 mod testing;
@@ -37,23 +34,18 @@ use driver::site::SiteDriver;
 use driver::{Driver, DriverError, Drivers};
 use exchange::Exchange;
 use git::{GitError, Logins, Ssh};
-pub use ingress::Drain;
-use ingress::Ingress;
 pub use lease::{COMMAND as GUARD, guard};
-use onward_access::Members;
+use onward_node::{Commands, Files, Logs, Members, NodeContext, Secrets};
+use onward_servers_ingress::reach::Reach;
+use onward_servers_ingress::{Drain, Ingress, published};
 use onward_statemachine::Actor;
-use onward_statemachine::ports::{Commands, Files, Logs, Ports, Secrets};
-pub use passage::{close, each, shut};
-use reach::Reach;
+pub use passage::close;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-
-/// The least time between two looks at a log that moves on: each wakes the node.
-const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Why deployments could not be started on this node.
 #[derive(Debug, thiserror::Error)]
@@ -123,7 +115,7 @@ impl Bound {
     /// Starts the ingress and the loops, which end at `stop`.
     pub fn run(
         self,
-        ports: Ports,
+        context: NodeContext,
         members: Arc<dyn Members>,
         files: Arc<dyn Files>,
         stop: CancellationToken,
@@ -139,7 +131,7 @@ impl Bound {
         let data = config.apps_data_dir();
         let data = data::Store::new(std::path::absolute(&data).map_err(unusable(&data))?);
         let address = ingress.local_addr().map_err(unusable(&folder))?;
-        let status = ports.cluster.status();
+        let status = context.cluster.status();
         let (cluster_id, node) = (status.cluster_id, status.node);
         let runs = config.apps.driver.unwrap_or_default();
         let engine = match runs {
@@ -160,30 +152,30 @@ impl Bound {
             builds: builds(),
             folder: folder.clone(),
         });
-        let (logins, ssh) = git_credentials(config.git.clone(), ports.secrets.clone())?;
+        let (logins, ssh) = git_credentials(config.git.clone(), context.secrets.clone())?;
         let registries = match config.apps.registries_secret.clone() {
             None => None,
             Some(name) => Some(Logins::Secret {
                 setting: "apps.registries_secret",
                 name,
-                secrets: ports.secrets.clone().ok_or(StartError::NoSecrets)?,
+                secrets: context.secrets.clone().ok_or(StartError::NoSecrets)?,
             }),
         };
         let images = Images::new(engine, cluster_id, registries);
         let exchange = Exchange::new(Arc::clone(&members), builds(), images.clone());
-        let reach = Reach::new(node, members, Arc::clone(&ports.reader));
+        let reach = Reach::new(node, members, Arc::clone(&context.reader));
         let published = published::Published {
             address: address.ip(),
             allowed: config.published_ports(),
-            reader: Arc::clone(&ports.reader),
+            reader: Arc::clone(&context.reader),
             reach: reach.clone(),
         };
-        let router = Ingress::new(config.ingress_settings(), Arc::clone(&ports.reader), reach);
+        let router = Ingress::new(config.ingress_settings(), Arc::clone(&context.reader), reach);
         let lost_after_s = config.apps.lost_after_s.unwrap_or(config::LOST_AFTER_S);
         let users = user::Users::new(
             config.apps.user.clone(),
             folder.clone(),
-            Arc::clone(&ports.reader),
+            Arc::clone(&context.reader),
         );
         let worker = Arc::new(rollout::Worker {
             node,
@@ -202,19 +194,19 @@ impl Bound {
             users,
             folder,
             ingress: router.clone(),
-            proposer: ports.proposer,
-            reader: ports.reader,
-            cluster: ports.cluster,
+            proposer: context.proposer,
+            reader: context.reader,
+            cluster: context.cluster,
             files,
-            secrets: ports.secrets,
+            secrets: context.secrets,
         });
         let commands = Arc::new(commands::Starter(Arc::clone(&worker)));
         let drain = Drain::default();
         let [serves, publishes, rolls, tidies] = [
-            ports.tasks.add("ingress", vec![address]),
-            ports.tasks.add("published ports", Vec::new()),
-            ports.tasks.add("rollouts", Vec::new()),
-            ports.tasks.add("cleanup", Vec::new()),
+            context.tasks.add("ingress", vec![address]),
+            context.tasks.add("published ports", Vec::new()),
+            context.tasks.add("rollouts", Vec::new()),
+            context.tasks.add("cleanup", Vec::new()),
         ];
         let tasks = vec![
             tokio::spawn(router.serve(ingress, drain.clone(), serves, stop.clone())),

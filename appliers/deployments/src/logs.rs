@@ -8,7 +8,7 @@
 use crate::build::Builds;
 use crate::driver::{Driver, InstanceId};
 use crate::rollout::output_of;
-use onward_statemachine::ports::{BoxFuture, Logs, Output, Piece, Place, Start};
+use onward_node::{BoxFuture, Logs, Output, Piece, Place, Start};
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, MetadataExt};

@@ -3,16 +3,16 @@
 //! An access control list (acl(5)) names that user, and no group does: decision 0024. On a file system without such lists
 //! everybody passes, to folders that show nothing, and the log says so.
 
-use crate::Config;
-use crate::config;
 use crate::driver::process::kept;
+use crate::{Config, config};
 use nix::unistd::Uid;
+use onward_node::permissions::{OF_OTHERS, change_mode, each, shut};
 use rustix::fs::{XattrFlags, getxattr, removexattr, setxattr};
 use rustix::io::Errno;
 use std::collections::BTreeSet;
-use std::fs::{self, DirEntry, Permissions};
+use std::fs::{self};
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Once;
 
@@ -21,8 +21,6 @@ const OPEN: [&str; 3] = ["builds", "instances", READERS_HOME];
 /// The home of programs that read for the server as the user of apps.
 pub(crate) const READERS_HOME: &str = "reader";
 
-/// The rights of all but the owner.
-const OF_OTHERS: u32 = 0o077;
 /// The list of a file itself, and the one that new files in a folder begin with.
 const LIST: &str = "system.posix_acl_access";
 const INHERITED: &str = "system.posix_acl_default";
@@ -85,41 +83,6 @@ fn shut_but(folder: &Path, open: &[&str]) -> io::Result<()> {
             false => shut(&entry.path()),
         }
     })
-}
-
-/// Closes a file to others, or a folder with all that is in it. A folder that is closed already is done: it is closed last. Links are
-/// left alone.
-pub fn shut(path: &Path) -> io::Result<()> {
-    let found = match fs::symlink_metadata(path) {
-        // Files come and go while a node works.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        found => found?,
-    };
-    if found.is_symlink() || found.mode() & OF_OTHERS == 0 {
-        return Ok(());
-    }
-    if found.is_dir() {
-        each(path, |entry| shut(&entry.path()))?;
-    }
-    match change_mode(path, |mode| mode & !OF_OTHERS) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        changed => changed,
-    }
-}
-
-/// Does something with each entry of a folder, and then tells what first went wrong.
-pub fn each(folder: &Path, work: impl Fn(DirEntry) -> io::Result<()>) -> io::Result<()> {
-    let results = fs::read_dir(folder)?.map(|entry| work(entry?));
-    results.fold(Ok(()), Result::and)
-}
-
-/// Gives a file or folder the mode that `change` makes of its own.
-pub(crate) fn change_mode(path: &Path, change: impl Fn(u32) -> u32) -> io::Result<()> {
-    let mode = fs::metadata(path)?.mode() & 0o7777;
-    match change(mode) {
-        same if same == mode => Ok(()),
-        other => fs::set_permissions(path, Permissions::from_mode(other)),
-    }
 }
 
 /// As whom instances were started that are kept.

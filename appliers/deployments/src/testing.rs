@@ -5,7 +5,12 @@ use crate::{Config, Handle, config};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper_util::rt::TokioIo;
-use onward_access::{Members, Serve, Stream};
+use onward_node::membership::{Change, ChangeError, Changed};
+use onward_node::testing::{Alone, SingleNode};
+use onward_node::{
+    BoxFuture, Cluster, ClusterStatus, Files, FilesError, Members, Metric, NodeContext, Proposal,
+    ProposeError, Proposer, Reader, Tasks,
+};
 use onward_statemachine::deployments::apps::{
     self, Commit, Health, Name, Probe, Protocol, Route, Source, Spec,
 };
@@ -13,16 +18,9 @@ use onward_statemachine::deployments::instances::{
     self, Instance, Reply as InstancesReply, Rollout, RolloutNumber, Serving, Step,
 };
 use onward_statemachine::files::Digest;
-use onward_statemachine::membership::{Change, ChangeError, Changed};
-use onward_statemachine::ports::{
-    BoxFuture, Cluster, ClusterStatus, Files, FilesError, Metric, Ports, Proposal, ProposeError, Proposer,
-    Reader, Tasks,
-};
-use onward_statemachine::testing::SingleNode;
 use onward_statemachine::{Actor, Command, Fault, Millis, NodeId, Outcome, Reply, View};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
-use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -183,8 +181,8 @@ struct LogReader(Arc<Log>);
 impl Reader for LogReader {
     fn barrier(
         &self,
-        freshness: onward_statemachine::ports::Freshness,
-    ) -> BoxFuture<'_, Result<onward_statemachine::ports::Stamp, onward_statemachine::ports::ReadError>> {
+        freshness: onward_node::Freshness,
+    ) -> BoxFuture<'_, Result<onward_node::Stamp, onward_node::ReadError>> {
         self.0.node.barrier(freshness)
     }
     fn with_view(&self, read: &mut dyn FnMut(&dyn View) -> Result<(), Fault>) {
@@ -193,33 +191,21 @@ impl Reader for LogReader {
     fn vouched(
         &self,
         seen: onward_statemachine::Revision,
-    ) -> BoxFuture<'_, Result<(), onward_statemachine::ports::ReadError>> {
+    ) -> BoxFuture<'_, Result<(), onward_node::ReadError>> {
         self.0.node.vouched(seen)
     }
-    fn stamp(&self) -> onward_statemachine::ports::Stamp {
+    fn stamp(&self) -> onward_node::Stamp {
         self.0.node.stamp()
     }
     fn past(
         &self,
         at: onward_statemachine::Revision,
-    ) -> BoxFuture<'_, Result<Arc<dyn onward_statemachine::ports::Past>, onward_statemachine::ports::PastError>>
-    {
+    ) -> BoxFuture<'_, Result<Arc<dyn onward_node::Past>, onward_node::PastError>> {
         self.0.node.past(at)
     }
     fn changed(&self, after: onward_statemachine::Revision) -> BoxFuture<'_, onward_statemachine::Revision> {
         self.0.node.changed(after)
     }
-}
-
-/// A cluster of one member.
-pub(crate) struct Alone;
-
-impl Members for Alone {
-    fn connect<'a>(&'a self, node: NodeId, _: &'a str) -> BoxFuture<'a, io::Result<Stream>> {
-        Box::pin(async move { Err(io::Error::other(format!("there is no node {node}"))) })
-    }
-
-    fn serve(&self, _: &str, _: Serve) {}
 }
 
 /// A folder with the content of files, each by its digest.
@@ -300,7 +286,7 @@ impl Bed {
         let log = &self.log;
         let ingress = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let ingress_addr = ingress.local_addr().unwrap();
-        let ports = Ports {
+        let ports = NodeContext {
             proposer: Arc::new(Applier(Arc::clone(log))),
             reader: self.reader(),
             cluster: Arc::clone(log) as Arc<dyn Cluster>,

@@ -1,10 +1,11 @@
 //! All of it at work: a real repository, real processes, real requests, and one node's log in memory.
 
 use crate::build::Builds;
-use crate::ingress::{Ingress, Settings};
-use crate::reach::Reach;
 use crate::rollout::needed;
-use crate::testing::{Alone, Bed, Repository, SERVER, get, spec};
+use crate::testing::{Bed, Repository, SERVER, get, spec};
+use onward_node::testing::Alone;
+use onward_servers_ingress::reach::Reach;
+use onward_servers_ingress::{Ingress, Settings};
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::{self, Spec};
 use onward_statemachine::deployments::instances::{self, Kind, State, Step};

@@ -10,8 +10,9 @@ use nix::fcntl::{AtFlags, OFlag};
 use nix::sys::stat::Mode;
 use nix::unistd::{Gid, Uid, User as Entry, fchown, fchownat};
 use onward_access::Keys;
+use onward_node::Reader;
+use onward_node::permissions::change_mode;
 use onward_statemachine::access;
-use onward_statemachine::ports::Reader;
 use std::ffi::CString;
 use std::fmt;
 use std::fs;
@@ -118,7 +119,7 @@ impl User {
         let mut between = folder
             .ancestors()
             .take_while(|above| above.starts_with(top) && *above != top);
-        between.try_for_each(|folder| passage::change_mode(folder, |mode| mode | 0o011))
+        between.try_for_each(|folder| change_mode(folder, |mode| mode | 0o011))
     }
 
     /// Lets this user pass through a folder of the server's, and no other than may already.
@@ -322,10 +323,10 @@ mod tests {
 
         let ready = || User::ready(Some("nobody"), true, &scratch.path().join("data/apps"));
         fs::create_dir_all(scratch.path().join("data/apps/git")).unwrap();
-        passage::change_mode(scratch.path(), |_| 0o700).unwrap();
+        change_mode(scratch.path(), |_| 0o700).unwrap();
         let error = ready().unwrap_err().to_string();
         assert!(error.contains("chmod o+x"), "{error}");
-        passage::change_mode(scratch.path(), |_| 0o711).unwrap();
+        change_mode(scratch.path(), |_| 0o711).unwrap();
         assert_eq!(ready().unwrap(), user);
     }
 }

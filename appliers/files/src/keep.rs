@@ -4,8 +4,8 @@
 use crate::Content;
 use crate::incoming::{blocking, failed};
 use futures::{StreamExt, stream};
+use onward_node::{FilesError, Freshness, Task};
 use onward_statemachine::files::{self, Digest, Total};
-use onward_statemachine::ports::{FilesError, Freshness, Task};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;

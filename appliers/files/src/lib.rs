@@ -21,13 +21,12 @@ mod wire;
 pub use import::{digest, import};
 
 use incoming::{Incoming, blocking};
-use onward_access::Members;
+use onward_node::{
+    Announced, BoxFuture, Cluster, FilePieces, FileStore, Files, FilesError, Members, Metric, NodeContext,
+    Reader, Reading, Upload,
+};
 use onward_statemachine::NodeId;
 use onward_statemachine::files::{self, Digest};
-use onward_statemachine::ports::{
-    Announced, BoxFuture, Cluster, FilePieces, FileStore, Files, FilesError, Metric, Ports, Reader, Reading,
-    Upload,
-};
 use room::Room;
 use serde::{Deserialize, Serialize};
 use source::Source;
@@ -80,26 +79,26 @@ pub struct Content {
 pub fn run(
     config: &Config,
     data_dir: &Path,
-    ports: &Ports,
+    context: &NodeContext,
     members: Arc<dyn Members>,
     stop: CancellationToken,
 ) -> io::Result<(Arc<dyn FileStore>, impl Future<Output = ()> + Send + use<>)> {
     let store = Store::open(data_dir)?;
     let room = Arc::new(Room {
         dir: store.dir().to_owned(),
-        cluster: Arc::clone(&ports.cluster),
+        cluster: Arc::clone(&context.cluster),
     });
     let content = Arc::new_cyclic(|itself| Content {
         store,
         room,
         members,
-        reader: Arc::clone(&ports.reader),
-        cluster: Arc::clone(&ports.cluster),
+        reader: Arc::clone(&context.reader),
+        cluster: Arc::clone(&context.cluster),
         quota: config.quota_mib.map(|mib| mib.saturating_mul(1 << 20)),
         missing: AtomicU64::new(0),
         itself: itself.clone(),
     });
-    let task = ports.tasks.add("files", Vec::new());
+    let task = context.tasks.add("files", Vec::new());
     members::serve(&content);
     let keeping = keep::run(Arc::clone(&content), task);
     let running = async move {

@@ -5,9 +5,9 @@ use crate::members::ask;
 use crate::source::Source;
 use crate::wire::Stream;
 use bytes::Bytes;
+use onward_node::{BoxFuture, FilePieces, FilesError};
 use onward_statemachine::NodeId;
 use onward_statemachine::files::Digest;
-use onward_statemachine::ports::{BoxFuture, FilePieces, FilesError};
 use std::sync::Arc;
 
 enum From {

@@ -1,6 +1,6 @@
 //! Whether the disk of this node has room: its reserve stays free for the log and the state.
 
-use onward_statemachine::ports::{Cluster, FilesError};
+use onward_node::{Cluster, FilesError};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use crate::incoming::{blocking, failed};
 use bytes::Bytes;
-use onward_statemachine::ports::FilesError;
+use onward_node::FilesError;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;

@@ -2,10 +2,9 @@
 
 use crate::members::push;
 use crate::source::Source;
-use onward_access::Members;
+use onward_node::{Cluster, FilesError, Members};
 use onward_statemachine::NodeId;
 use onward_statemachine::files::Digest;
-use onward_statemachine::ports::{Cluster, FilesError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;

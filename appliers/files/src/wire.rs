@@ -23,7 +23,7 @@ const READING_MAX: Duration = Duration::from_secs(3600);
 pub(crate) const SERVICE: &str = "files";
 
 /// A connection to another member.
-pub(crate) struct Stream(pub(crate) onward_access::Stream);
+pub(crate) struct Stream(pub(crate) onward_node::Stream);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Request {

@@ -1,10 +1,10 @@
 //! Takes rounds of reboots forward, while this node leads: has machines rebooted, a few at a time, and sees when they are up again.
 
+use onward_node::{NodeContext, Proposal, ProposeError, Role, Task};
 use onward_statemachine::machines::power::{self, Action};
 use onward_statemachine::machines::progress::{self, Stage};
 use onward_statemachine::machines::reboots::{self, Command, Member, Plan, Round, State};
 use onward_statemachine::machines::registry::{self, Serial, State as Life};
-use onward_statemachine::ports::{Ports, Proposal, ProposeError, Role, Task};
 use onward_statemachine::{Actor, Command as AnyCommand, Fault, Millis, Revision, View};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -13,12 +13,12 @@ const TICK: Duration = Duration::from_secs(1);
 const PROPOSE_MS: u64 = 10_000;
 
 /// Works until `stop`.
-pub async fn run(ports: Ports, stop: CancellationToken) {
-    let task = ports.tasks.add("reboots", Vec::new());
+pub async fn run(context: NodeContext, stop: CancellationToken) {
+    let task = context.tasks.add("reboots", Vec::new());
     let work = async {
         loop {
-            let rounds = match ports.cluster.status().role {
-                Role::Leader => ports.reader.read(reboots::running),
+            let rounds = match context.cluster.status().role {
+                Role::Leader => context.reader.read(reboots::running),
                 _ => Vec::new(),
             };
             task.set(match rounds.len() {
@@ -26,7 +26,7 @@ pub async fn run(ports: Ports, stop: CancellationToken) {
                 count => format!("reboots machines of {count} rounds"),
             });
             for (number, round) in rounds {
-                if let Err(error) = take_forward(&ports, number, &round).await {
+                if let Err(error) = take_forward(&context, number, &round).await {
                     told(&task, number, &error);
                 }
             }
@@ -40,9 +40,9 @@ fn told(task: &Task, number: u64, error: &ProposeError) {
     task.failed(format_args!("round {number}: {error}"));
 }
 
-async fn take_forward(ports: &Ports, number: u64, round: &Round) -> Result<(), ProposeError> {
-    let now = ports.proposer.now();
-    let (ended, next) = ports.reader.read(|view| {
+async fn take_forward(context: &NodeContext, number: u64, round: &Round) -> Result<(), ProposeError> {
+    let now = context.proposer.now();
+    let (ended, next) = context.reader.read(|view| {
         let members = reboots::members(view, number)?;
         let mut ended = Vec::new();
         for (serial, member) in &members {
@@ -62,7 +62,7 @@ async fn take_forward(ports: &Ports, number: u64, round: &Round) -> Result<(), P
             serial,
             failure,
         };
-        propose(ports, AnyCommand::Reboots(end)).await?;
+        propose(context, AnyCommand::Reboots(end)).await?;
     }
     for serial in next {
         let order = power::Command::Order {
@@ -83,7 +83,7 @@ async fn take_forward(ports: &Ports, number: u64, round: &Round) -> Result<(), P
                 Life::Healthy | Life::Unhealthy | Life::Unreachable
             )
         };
-        let machine = ports.reader.read(|view| registry::get(view, &serial));
+        let machine = context.reader.read(|view| registry::get(view, &serial));
         let update =
             (round.plan.update && machine.is_some_and(may_update)).then_some(AnyCommand::Registry(update));
         let begin = Command::Begin {
@@ -92,15 +92,19 @@ async fn take_forward(ports: &Ports, number: u64, round: &Round) -> Result<(), P
         };
         // One revision tells which order belongs to the round.
         let all = [AnyCommand::Reboots(begin), AnyCommand::Power(order)];
-        propose(ports, AnyCommand::Batch(all.into_iter().chain(update).collect())).await?;
+        propose(
+            context,
+            AnyCommand::Batch(all.into_iter().chain(update).collect()),
+        )
+        .await?;
     }
     Ok(())
 }
 
-async fn propose(ports: &Ports, command: AnyCommand) -> Result<(), ProposeError> {
+async fn propose(context: &NodeContext, command: AnyCommand) -> Result<(), ProposeError> {
     let proposal = Proposal::new(Actor::new("applier:reboots"), command);
     // What is refused was overtaken, which the next look sees.
-    ports.proposer.propose(proposal, PROPOSE_MS).await.map(|_| ())
+    context.proposer.propose(proposal, PROPOSE_MS).await.map(|_| ())
 }
 
 /// The machines that may begin now: of the group that is under way, or else of the first one that waits.

@@ -3,10 +3,10 @@
 use super::swarm::Plan;
 use crate::history::{Edge, Fault, Record};
 use axum::Router;
-use onward_api::Services;
+use onward_api::Dependencies;
+use onward_node::{Backups, Cluster, Proposer, Reader};
 use onward_raft::sim::{Link, Machine, World};
 use onward_raft::{Config, InitialMember, Join, Node, StartError};
-use onward_statemachine::ports::{Backups, Cluster, Proposer, Reader};
 use onward_statemachine::{NodeId, Revision, journal};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -37,9 +37,10 @@ impl Ports {
     pub(super) fn api(&self) -> Router {
         let build = || {
             let (proposer, reader) = (self.proposer.clone(), self.reader.clone());
-            let mut services = Services::new(proposer, reader, self.cluster.clone(), self.backups.clone());
-            services.limits.progress_ms = PROGRESS_MS;
-            onward_api::router(services)
+            let mut dependencies =
+                Dependencies::new(proposer, reader, self.cluster.clone(), self.backups.clone());
+            dependencies.limits.progress_ms = PROGRESS_MS;
+            onward_api::router(dependencies)
         };
         self.api.get_or_init(build).clone()
     }

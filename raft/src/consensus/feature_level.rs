@@ -6,7 +6,7 @@
 use super::read::NodeReader;
 use crate::node::core::NodeCore;
 use crate::node::reports::Report;
-use onward_statemachine::ports::{Freshness, ProposeError, Reader};
+use onward_node::{Freshness, ProposeError, Reader};
 use onward_statemachine::{Command, system};
 use std::collections::BTreeMap;
 use std::sync::Arc;

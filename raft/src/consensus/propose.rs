@@ -17,8 +17,8 @@ use crate::platform::runtime::new_uuid;
 use crate::state::BatchView;
 use crate::types::{Payload, PeerNode, Reply, TypeConfig};
 use bytes::Bytes;
+use onward_node::{BoxFuture, Proposal, ProposeError, Proposer};
 use onward_statemachine::apply::{self, ENVELOPE_BYTES_MAX};
-use onward_statemachine::ports::{BoxFuture, Proposal, ProposeError, Proposer};
 use onward_statemachine::{
     CommandId, Envelope, Fault, Millis, NodeId, Outcome, Revision, codec, prefetch, system,
 };

@@ -13,7 +13,7 @@ use super::read_rounds::Waits;
 use crate::node::core::NodeCore;
 use crate::peer::frame::Lane;
 use crate::peer::wire::kind;
-use onward_statemachine::ports::{BoxFuture, Freshness, Past, PastError, ReadError, Reader, Stamp};
+use onward_node::{BoxFuture, Freshness, Past, PastError, ReadError, Reader, Stamp};
 use onward_statemachine::{Fault, Revision, View, codec};
 use openraft::raft::linearizable_read::LinearizerOption;
 use std::sync::Arc;

@@ -31,7 +31,7 @@ use crate::platform::net::Net;
 use crate::platform::runtime::Tasks;
 use crate::types::PeerNode;
 use futures::future::join_all;
-use onward_statemachine::membership::ChangeRefusal;
+use onward_node::membership::ChangeRefusal;
 use onward_statemachine::{NodeId, codec};
 use std::io;
 use std::path::Path;

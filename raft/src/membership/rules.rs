@@ -2,8 +2,8 @@
 
 use crate::peer::wire::Reservation;
 use crate::types::PeerNode;
+use onward_node::membership::ChangeRefusal;
 use onward_statemachine::NodeId;
-use onward_statemachine::membership::ChangeRefusal;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 

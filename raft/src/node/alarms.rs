@@ -2,7 +2,7 @@
 
 use crate::node::core::NodeCore;
 use crate::node::reports::FRESH;
-use onward_statemachine::ports::{ClusterStatus, Member, Role};
+use onward_node::{ClusterStatus, Member, Role};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// A member that has not answered the leader for this long is an alarm.

@@ -3,7 +3,7 @@
 
 use crate::node::core::NodeCore;
 use crate::node::disk_space::Stage;
-use onward_statemachine::ports::{ClusterStatus, Metric, Reading, Role};
+use onward_node::{ClusterStatus, Metric, Reading, Role};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// All metrics, those of one name together.

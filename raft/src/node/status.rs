@@ -1,12 +1,11 @@
 //! What a node says about itself and the cluster.
 
-use crate::node::alarms;
 use crate::node::core::NodeCore;
 use crate::node::disk_space::{Measured, Stage};
-use crate::node::metrics;
+use crate::node::{alarms, metrics};
 use crate::types::{PeerNode, TypeConfig, revision_of};
-use onward_statemachine::membership::{Change, ChangeError, Changed, JoinStep, UnderWay};
-use onward_statemachine::ports::{BoxFuture, Cluster, ClusterStatus, Disk, Member, Metric, Role};
+use onward_node::membership::{Change, ChangeError, Changed, JoinStep, UnderWay};
+use onward_node::{BoxFuture, Cluster, ClusterStatus, Disk, Member, Metric, Role};
 use onward_statemachine::{NodeId, Revision, history, retention, system};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant, RaftMetrics, ServerState};

@@ -6,8 +6,8 @@
 use super::frame::{self, Lane};
 use crate::node::core::NodeCore;
 use crate::platform::net::{ReadHalf, WriteHalf};
+use onward_node::BoxFuture;
 use onward_statemachine::NodeId;
-use onward_statemachine::ports::BoxFuture;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -2,7 +2,7 @@
 
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::{KeepAlive, TcpKeepIdle, TcpKeepInterval, TcpUserTimeout};
-use onward_statemachine::ports::BoxFuture;
+use onward_node::BoxFuture;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! TLS between members, over any network.
 
 use super::net::{Listen, Net, ReadHalf, WriteHalf};
-use onward_statemachine::ports::BoxFuture;
+use onward_node::BoxFuture;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ServerConfig};
 use std::io::{Cursor, IoSlice};

@@ -8,7 +8,7 @@ use super::process::Process;
 use super::world::World;
 use crate::platform::net::{Listen, Net, ReadHalf, WriteHalf};
 use bytes::{Buf, Bytes};
-use onward_statemachine::ports::BoxFuture;
+use onward_node::BoxFuture;
 use rand::RngExt;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;

@@ -22,7 +22,7 @@ use crate::platform::runtime::new_uuid;
 use crate::state::database::StateDisk;
 use crate::state::stores::Stores;
 use crate::types::revision_of;
-use onward_statemachine::ports::Past;
+use onward_node::Past;
 use onward_statemachine::{Changes, Fault, Revision, View, history, system};
 use std::collections::BTreeSet;
 use std::io;

@@ -9,8 +9,8 @@ use crate::testing::{copy_as_of_now, open_state};
 use crate::types::{Entry, EntryPayload, LeaderId, Payload, StoredMembership};
 use bytes::Bytes;
 use futures::stream;
+use onward_node::{Proposal, ProposeError};
 use onward_statemachine::backup_checksum::state_hash;
-use onward_statemachine::ports::{Proposal, ProposeError};
 use onward_statemachine::replica_hash::{FEATURE_LEVEL, StateHash};
 use onward_statemachine::services::kv;
 use onward_statemachine::{

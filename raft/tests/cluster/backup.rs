@@ -1,9 +1,9 @@
 //! A backup whose reader is slow.
 
 use super::site::*;
+use onward_node::Freshness;
 use onward_raft::Node;
 use onward_statemachine::backup::{Damage, Reader, Summary};
-use onward_statemachine::ports::Freshness;
 use std::time::Duration;
 
 /// Takes a backup with so much patience, and does not ask for anything for a while after the first piece.

@@ -1,8 +1,8 @@
 //! A node whose disk is nearly full: what takes room there is put off.
 
 use super::site::*;
+use onward_node::{PastError, Proposal, ProposeError};
 use onward_raft::Node;
-use onward_statemachine::ports::{PastError, Proposal, ProposeError};
 use onward_statemachine::{Actor, Command, Outcome, Revision, history, system};
 
 /// Starts the only member with so much of its disk in reserve.

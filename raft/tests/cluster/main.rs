@@ -8,9 +8,9 @@ mod site;
 mod streams;
 mod tls;
 
+use onward_node::membership::{Change, Changed};
+use onward_node::{Freshness, ProposeError, ReadError, Role};
 use onward_raft::{Config, Node, StartError};
-use onward_statemachine::membership::{Change, Changed};
-use onward_statemachine::ports::{Freshness, ProposeError, ReadError, Role};
 use onward_statemachine::{CommandId, NodeId, Outcome, Refusal, Revision};
 use site::*;
 use std::path::Path;

@@ -2,9 +2,9 @@
 
 use crate::site::*;
 use futures::future::join_all;
+use onward_node::membership::{Change, Changed};
 use onward_raft::{Config, InitialMember, Join, Node, SnapshotPolicy, StartError};
 use onward_statemachine::NodeId;
-use onward_statemachine::membership::{Change, Changed};
 use std::num::NonZeroU64;
 use std::process::Command;
 use std::time::Duration;

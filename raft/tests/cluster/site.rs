@@ -1,9 +1,9 @@
 //! Some nodes in this process, each on a directory and a port of its own, and what tests ask of them.
 
 use futures::future::join_all;
+use onward_node::{Freshness, Proposal, Role};
 use onward_raft::{Config, InitialMember, Node, PeerTls, SnapshotPolicy};
 use onward_statemachine::backup_checksum::StateHasher;
-use onward_statemachine::ports::{Freshness, Proposal, Role};
 use onward_statemachine::services::kv;
 use onward_statemachine::{Actor, Command, NodeId, Order, Outcome, Revision, journal, keys};
 use std::net::TcpListener;

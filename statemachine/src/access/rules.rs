@@ -1,7 +1,7 @@
 //! What a role allows: `read,write kv/site/*`.
 
 use super::types::FEATURE_LEVEL;
-use crate::services::zones;
+use crate::dns::zones;
 use crate::{files, secrets};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

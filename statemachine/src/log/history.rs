@@ -15,12 +15,49 @@
 //! out. A state that was folded holds the rows of the domains, feature level and retention, and a clock at its revision;
 //! it has no journal, no replies and no measure of the journal.
 
-use crate::apply;
 use crate::core::{Changes, Fault, Found, MemoryStore, Order, Revision, Txn, View, Visit, after_prefix};
-use crate::keys;
 use crate::log::{journal, system};
-use crate::ports::PastError;
+use crate::{apply, keys};
 use std::ops::ControlFlow;
+
+/// Why an earlier state cannot be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PastError {
+    /// The journal was compacted past it.
+    #[error("revision {at} is no longer kept: history begins at revision {oldest}")]
+    Compacted {
+        at: Revision,
+        /// The oldest revision that can be read.
+        oldest: Revision,
+    },
+    /// The revision is in the future.
+    #[error("revision {at} is not there yet: the last one is {head}")]
+    Future {
+        at: Revision,
+        /// The last one that this node has applied.
+        head: Revision,
+    },
+    /// Folding the events takes longer than a read may wait, or other reads come first. A later read may succeed.
+    #[error("the state as of revision {at} is not put together yet; ask again in {retry_after_ms} ms")]
+    NotReady { at: Revision, retry_after_ms: u64 },
+    /// An earlier state takes disk space, and this node has none to spare.
+    #[error(
+        "the state as of revision {at} is not put together while the disk of this node is nearly full: {} MiB are free, \
+         and {} MiB are kept in reserve. Ask another node, or enlarge the disk",
+        free_bytes >> 20, reserve_bytes >> 20
+    )]
+    NoRoom {
+        at: Revision,
+        /// What is free on the disk.
+        free_bytes: u64,
+        /// What is kept in reserve.
+        reserve_bytes: u64,
+        retry_after_ms: u64,
+    },
+    /// This node is going down.
+    #[error("this node is shutting down")]
+    ShuttingDown,
+}
 
 /// The base below a state, as a view of its own.
 pub struct Base<'a>(pub &'a dyn View);

@@ -6,6 +6,7 @@ mod envelope;
 pub mod history;
 pub mod idempotency;
 pub mod journal;
+pub mod membership;
 pub mod replica_hash;
 pub mod retention;
 pub mod system;

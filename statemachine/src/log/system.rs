@@ -8,10 +8,10 @@ use crate::core::{
     Revision, Row, Span, Stop, Table, Tables, Txn, View, Violation,
 };
 use crate::keys;
+use crate::log::membership::Change;
 use crate::log::replica_hash::HashValue;
 use crate::log::retention::{self, Retention};
 use crate::log::{idempotency, journal};
-use crate::ports::membership::Change;
 use serde::{Deserialize, Serialize};
 
 /// The highest feature level that this build can apply. New behaviour of a `decide` rides on a higher level, so that

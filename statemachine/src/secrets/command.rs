@@ -7,7 +7,7 @@ use crate::core::{
     check_label_key, check_length,
 };
 use crate::deployments::apps;
-use crate::services::zones;
+use crate::dns::zones;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

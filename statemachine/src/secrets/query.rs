@@ -1,7 +1,7 @@
 use super::types::*;
 use crate::core::{Fault, Order, Page, Range, View};
+use crate::dns::zones;
 use crate::log::system;
-use crate::services::zones;
 use std::collections::BTreeSet;
 
 pub fn sealing_key(view: &dyn View) -> Result<Option<SealingKey>, Fault> {

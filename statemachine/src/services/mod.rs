@@ -2,4 +2,3 @@
 
 pub mod catalog;
 pub mod kv;
-pub mod zones;

@@ -18,8 +18,8 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures::stream;
 use http::{HeaderValue, header};
+use onward_node::{BackupPieces, Metric, Reading, Role, ScheduleStatus};
 use onward_statemachine::NodeId;
-use onward_statemachine::ports::{BackupPieces, Metric, Reading, Role, ScheduleStatus};
 use std::io;
 use tokio_util::sync::CancellationToken;
 
@@ -67,9 +67,13 @@ async fn backups(app: App, Params(Whose { view }): Params<Whose>) -> Answer {
             return seen.answer();
         }
     }
-    let stamp = app.services.reader.stamp();
-    let status = app.services.schedule.as_ref().map(|schedule| schedule.status());
-    let cluster = app.services.cluster.status();
+    let stamp = app.dependencies.reader.stamp();
+    let status = app
+        .dependencies
+        .schedule
+        .as_ref()
+        .map(|schedule| schedule.status());
+    let cluster = app.dependencies.cluster.status();
     Seen {
         value: wire::Backups {
             known_to: view.map(|_| known_to(cluster.node, cluster.role == Role::Leader)),
@@ -84,7 +88,7 @@ async fn backups(app: App, Params(Whose { view }): Params<Whose>) -> Answer {
 /// What an operator has to see to about the scheduled backups, as this node knows. Whether they are late, the leader
 /// knows, which takes them: a node whose directory is its own has none in it before it led.
 pub(crate) fn alarm(app: &App, leads: bool) -> Option<String> {
-    let schedule = app.services.schedule.as_ref()?;
+    let schedule = app.dependencies.schedule.as_ref()?;
     alarm_of(&schedule.status(), leads)
 }
 
@@ -108,7 +112,12 @@ fn alarm_of(status: &ScheduleStatus, leads: bool) -> Option<String> {
 
 /// The numbers of scheduled backups; none where nothing is scheduled.
 pub(crate) fn metrics(app: &App) -> Vec<Metric> {
-    let Some(status) = app.services.schedule.as_ref().map(|schedule| schedule.status()) else {
+    let Some(status) = app
+        .dependencies
+        .schedule
+        .as_ref()
+        .map(|schedule| schedule.status())
+    else {
         return Vec::new();
     };
     let newest = status.newest.map_or(0, |newest| newest.revision.0);
@@ -142,10 +151,14 @@ pub(crate) fn metrics(app: &App) -> Vec<Metric> {
 }
 
 async fn backup(app: App, Params(Now { fresh }): Params<Now>) -> Answer {
-    let backup = app.services.backups.take(fresh.0.freshness(), TIMEOUT_MS).await?;
+    let backup = app
+        .dependencies
+        .backups
+        .take(fresh.0.freshness(), TIMEOUT_MS)
+        .await?;
     let sending = Sending {
         pieces: backup.pieces,
-        shutdown: app.services.shutdown.clone(),
+        shutdown: app.dependencies.shutdown.clone(),
         broken: false,
     };
     let pieces = stream::unfold(sending, |mut sending| async {
@@ -199,7 +212,7 @@ impl Sending {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use onward_statemachine::ports::ScheduledBackup;
+    use onward_node::ScheduledBackup;
     use onward_statemachine::{Millis, Revision};
 
     #[test]

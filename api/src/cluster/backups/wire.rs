@@ -1,7 +1,7 @@
 //! Scheduled backups, as the node that is asked knows them.
 
 use crate::wire::{Time, time};
-use onward_statemachine::ports::{ScheduleStatus, ScheduledBackup};
+use onward_node::{ScheduleStatus, ScheduledBackup};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

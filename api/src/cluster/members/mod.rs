@@ -12,8 +12,8 @@ use crate::server::app::App;
 use crate::server::problem::{self, FIELD_INVALID, PATH_INVALID, Problem, codes};
 use crate::server::request::{Call, Json, MaybeJson, Path};
 use crate::server::routes::{Routes, op};
-use onward_statemachine::membership::{self, Change, ChangeError, Changed};
-use onward_statemachine::ports::{Proposal, ProposeError};
+use onward_node::membership::{self, Change, ChangeError, Changed};
+use onward_node::{Proposal, ProposeError};
 use onward_statemachine::{Command, NodeId, Reply, system};
 use std::net::IpAddr;
 use wire::{AdmittedMember, Leader, NewMember, Transfer};
@@ -114,11 +114,11 @@ async fn admit(app: &App, call: &Call, body: NewMember, replaces: Option<NodeId>
 /// What starts a node where access is required: it needs the keys of the cluster first.
 fn join_command(app: &App, admitted: &AdmittedMember) -> Option<String> {
     let keys = app
-        .services
+        .dependencies
         .keys
         .as_ref()
-        .filter(|_| app.services.required.get())?;
-    let status = app.services.cluster.status();
+        .filter(|_| app.dependencies.required.get())?;
+    let status = app.dependencies.cluster.status();
     let own = status.members.iter().find(|member| member.id == status.node)?;
     let mut command = format!(
         "onward join {} --authority {} --serve",
@@ -153,23 +153,23 @@ async fn transfer(app: App, call: Call, MaybeJson(body): MaybeJson<Transfer>) ->
 
 async fn make(app: &App, call: &Call, change: Change) -> Result<Changed, Problem> {
     tracing::info!(actor = %call.actor, ?change, "a change of the cluster is asked for");
-    let deadline_ms = app.services.limits.deadline_ms;
+    let deadline_ms = app.dependencies.limits.deadline_ms;
     let note = Command::System(system::Command::NoteMembers {
         change: change.clone(),
     });
     let note = Proposal::new(call.actor.clone(), note);
-    match app.services.proposer.propose(note, deadline_ms).await {
+    match app.dependencies.proposer.propose(note, deadline_ms).await {
         // Until every member knows it, the line above is all that says who it was.
         Ok(_) | Err(ProposeError::TooNew { .. }) => {}
         Err(error) => return Err(problem::not_proposed(&error)),
     }
-    let changed = app.services.cluster.change(change, deadline_ms).await;
+    let changed = app.dependencies.cluster.change(change, deadline_ms).await;
     changed.map_err(|error: ChangeError| problem::not_changed(&error))
 }
 
 fn done<T: serde::Serialize>(app: &App, value: &T) -> Answer {
     let done = Done {
-        revision: app.services.reader.stamp().applied,
+        revision: app.dependencies.reader.stamp().applied,
         reply: Reply::None,
     };
     done.answer_with(value)

@@ -1,7 +1,7 @@
 //! Changes of who belongs to the cluster and of who leads it.
 
+use onward_node::membership::{Changed, JoinStep, UnderWay as PortUnderWay};
 use onward_statemachine::NodeId;
-use onward_statemachine::membership::{Changed, JoinStep, UnderWay as PortUnderWay};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

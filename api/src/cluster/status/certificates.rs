@@ -1,10 +1,10 @@
 //! Certificates that the settings of this node name, and that end some day.
 
 use crate::server::app::App;
-use onward_statemachine::ports::{Metric, Reading};
+use onward_node::{Metric, Reading};
 
 pub(super) fn alarms(app: &App) -> impl Iterator<Item = String> {
-    let certificates = app.services.certificates.iter();
+    let certificates = app.dependencies.certificates.iter();
     certificates.filter_map(|(setting, files)| {
         let status = files.status();
         let file = status.file.display();
@@ -14,7 +14,7 @@ pub(super) fn alarms(app: &App) -> impl Iterator<Item = String> {
 }
 
 pub(super) fn metrics(app: &App) -> Vec<Metric> {
-    let certificates = app.services.certificates.iter();
+    let certificates = app.dependencies.certificates.iter();
     let each = certificates.map(|(setting, files)| (setting, files.status()));
     let each: Vec<_> = each.collect();
     let left = each.iter().filter_map(|(setting, status)| {

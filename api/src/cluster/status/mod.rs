@@ -21,8 +21,8 @@ use crate::wire::{ProblemCode, time};
 use axum::response::Response;
 use bytes::Bytes;
 use http::StatusCode;
+use onward_node::{Member, Role};
 use onward_statemachine::backup_checksum::state_hash;
-use onward_statemachine::ports::{Member, Role};
 use onward_statemachine::system;
 use serde_json::json;
 use std::net::IpAddr;
@@ -93,8 +93,8 @@ async fn status(app: App, Params(also): Params<Also>) -> Answer {
             return seen.answer();
         }
     }
-    let stamp = app.services.reader.stamp();
-    let mut status = app.services.cluster.status();
+    let stamp = app.dependencies.reader.stamp();
+    let mut status = app.dependencies.cluster.status();
     let own = own_alarms(&app, status.role == Role::Leader);
     status.alarms.extend(own.iter().cloned());
     status.alarms.extend(data::alarms(&app));
@@ -131,16 +131,16 @@ fn access_open(app: &App, members: &[Member]) -> Option<String> {
         let address: Option<IpAddr> = host.trim_matches(['[', ']']).parse().ok();
         address.map_or(host != "localhost", |address| !address.is_loopback())
     };
-    (!app.services.required.get() && members.iter().any(is_reachable)).then(|| {
+    (!app.dependencies.required.get() && members.iter().any(is_reachable)).then(|| {
         "access_open: whoever reaches this cluster may do everything. `onward secure`, on one of its servers, turns access on".to_owned()
     })
 }
 
 /// Reads every row, so away from the threads that serve.
 async fn hash(app: App, Params(Nothing): Params<Nothing>) -> Answer {
-    let node = app.services.cluster.status().node.0;
-    let age_ms = app.services.reader.stamp().age_ms;
-    let reader = Arc::clone(&app.services.reader);
+    let node = app.dependencies.cluster.status().node.0;
+    let age_ms = app.dependencies.reader.stamp().age_ms;
+    let reader = Arc::clone(&app.dependencies.reader);
     let hashed = tokio::task::spawn_blocking(move || {
         reader.read(|view| Ok((system::clock(view)?.revision, state_hash(view)?)))
     });
@@ -164,12 +164,12 @@ async fn health() -> Response {
 }
 
 async fn ready(app: App) -> Answer {
-    let status = app.services.cluster.status();
-    let stamp = app.services.reader.stamp();
+    let status = app.dependencies.cluster.status();
+    let stamp = app.dependencies.reader.stamp();
     let Some(leader) = status.leader else {
         return Err(NOT_READY.because("no leader is known"));
     };
-    let max = app.services.limits.ready_age_ms;
+    let max = app.dependencies.limits.ready_age_ms;
     if stamp.age_ms > max {
         let age = stamp.age_ms;
         return Err(NOT_READY.because(format!(
@@ -178,7 +178,7 @@ async fn ready(app: App) -> Answer {
     }
     let body = json!({
         "status": "ready", "leader": leader.0, "applied": stamp.applied.0, "age_ms": stamp.age_ms,
-        "time": time(app.services.proposer.now()),
+        "time": time(app.dependencies.proposer.now()),
     });
     Ok(document(
         StatusCode::OK,
@@ -188,12 +188,12 @@ async fn ready(app: App) -> Answer {
 }
 
 async fn metrics(app: App) -> Response {
-    let mut all = app.services.cluster.metrics();
+    let mut all = app.dependencies.cluster.metrics();
     all.extend(backups::metrics(&app));
-    all.extend(app.services.files.iter().flat_map(|files| files.metrics()));
-    all.extend(app.services.names.iter().flat_map(|names| names.metrics()));
+    all.extend(app.dependencies.files.iter().flat_map(|files| files.metrics()));
+    all.extend(app.dependencies.names.iter().flat_map(|names| names.metrics()));
     all.extend(
-        app.services
+        app.dependencies
             .programs
             .iter()
             .flat_map(|programs| programs.metrics()),

@@ -29,7 +29,7 @@ pub(super) async fn show(
     }
     let this = status.node;
     if let Some(member) = status.members.iter_mut().find(|member| member.id == this) {
-        let tasks = app.services.tasks.iter().flat_map(|tasks| tasks.status());
+        let tasks = app.dependencies.tasks.iter().flat_map(|tasks| tasks.status());
         member.tasks = tasks.map(Task::from).collect();
         member.alarms = alarms;
         member.healthy = Some(status.healthy);

@@ -2,9 +2,7 @@
 
 use crate::cluster::members::wire::UnderWay;
 use crate::wire::{Time, time};
-use onward_statemachine::ports::{
-    ClusterStatus, Disk as PortDisk, Member as PortMember, Role as PortRole, TaskStatus,
-};
+use onward_node::{ClusterStatus, Disk as PortDisk, Member as PortMember, Role as PortRole, TaskStatus};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;

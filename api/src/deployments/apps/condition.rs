@@ -1,16 +1,16 @@
 //! How the apps are, for operators: numbers in `/metrics`, and alarms of the cluster.
 
 use crate::server::app::App;
+use onward_node::{Metric, Reading};
 use onward_statemachine::deployments::data;
 use onward_statemachine::deployments::instances::{self, Condition, Trouble};
-use onward_statemachine::ports::{Metric, Reading};
 
 /// The most apps that have an alarm each; the others share one.
 const ALARMS_MAX: usize = 5;
 
 /// Two numbers for each app that should run and was deployed: five hundred apps make a thousand series.
 pub(crate) fn metrics(app: &App) -> Vec<Metric> {
-    let conditions = app.services.reader.read(instances::conditions);
+    let conditions = app.dependencies.reader.read(instances::conditions);
     let serving = conditions.iter().map(|condition| {
         Metric::new(
             "onward_app_serving",
@@ -33,7 +33,7 @@ pub(crate) fn metrics(app: &App) -> Vec<Metric> {
 /// What an operator has to see to about apps, each with the command that shows the cause. An app that waits for its data
 /// has an alarm of its own.
 pub(crate) fn alarms(app: &App) -> Vec<String> {
-    let conditions = app.services.reader.read(|view| {
+    let conditions = app.dependencies.reader.read(|view| {
         let mut conditions = instances::conditions(view)?;
         for (app, data) in data::list(view)? {
             conditions.retain(|condition| condition.app != app || data.waiting_since.is_none());

@@ -15,10 +15,10 @@ use crate::server::request::{Fresh, Params, Path};
 use crate::server::routes::{Routes, op};
 use axum::extract::{FromRequestParts, Request, WebSocketUpgrade};
 pub use client::{Command, CommandInput, CommandOutput, Which};
+use onward_node::Within;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{self, Ordinal};
 use onward_statemachine::deployments::{apps, data, releases};
-use onward_statemachine::ports::Within;
 use onward_statemachine::{Fault, NodeId, View};
 use wire::{FromCommand, ToCommand};
 
@@ -76,7 +76,7 @@ async fn exec(app: App, Path(name): Path<String>, Params(which): Params<Where>, 
         return Err(missing(&name).at(seen.revision));
     }
     let found = found.ok_or_else(|| NOT_FOUND.because(nothing(&name, &which)).at(seen.revision))?;
-    let here = app.services.cluster.status().node;
+    let here = app.dependencies.cluster.status().node;
     if let Some(node) = found.node.filter(|node| *node != here) {
         return relay::to(&app, node, &name, &found.within, request).await;
     }

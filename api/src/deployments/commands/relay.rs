@@ -8,9 +8,9 @@ use axum::extract::Request;
 use axum::response::Response;
 use http::{HeaderMap, HeaderName, StatusCode, header};
 use hyper_util::rt::TokioIo;
+use onward_node::Within;
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::ports::Within;
 
 /// What makes a request one for a WebSocket.
 const ASKS: [HeaderName; 6] = [
@@ -48,7 +48,7 @@ pub(super) async fn to(
     let Some(client) = request.extensions_mut().remove::<hyper::upgrade::OnUpgrade>() else {
         return Err(HEADER_INVALID.because("this route speaks WebSocket over HTTP/1.1"));
     };
-    let cluster = app.services.cluster.as_ref();
+    let cluster = app.dependencies.cluster.as_ref();
     let asked = app.members.open(cluster, node, &path, &query, headers).await;
     let answer = asked.map_err(|why| NODE_SILENT.because(why))?;
     let mut response = Response::new(Body::empty());
@@ -77,7 +77,7 @@ pub(super) async fn to(
             // Whoever broke off is gone.
             _ = both => {}
             () = revoked => {}
-            () = app.services.shutdown.cancelled() => {}
+            () = app.dependencies.shutdown.cancelled() => {}
         }
         drop(permit);
     });

@@ -5,10 +5,8 @@ use crate::server::app::App;
 use axum::extract::ws::{Message, WebSocket};
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
+use onward_node::{AppCommand, CommandInput, CommandOutput, Input, RunningCommand, Said, Within};
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::ports::{
-    AppCommand, CommandInput, CommandOutput, Input, RunningCommand, Said, Within,
-};
 use std::time::Duration;
 
 /// The largest message that a client may send, in bytes.
@@ -32,7 +30,7 @@ pub(super) async fn serve(app: &App, name: Name, within: Within, socket: WebSock
             tokio::select! {
                 end = tell(app, output.as_mut(), &mut sends) => end,
                 () = receives => return,
-                () = app.services.shutdown.cancelled() => failed("this node is going down".to_owned()),
+                () = app.dependencies.shutdown.cancelled() => failed("this node is going down".to_owned()),
             }
         }
     };
@@ -90,7 +88,7 @@ async fn start(
     command: AppCommand,
     sends: &mut SplitSink<WebSocket, Message>,
 ) -> Result<RunningCommand, FromCommand> {
-    let commands = app.services.commands.as_ref();
+    let commands = app.dependencies.commands.as_ref();
     let commands = commands.ok_or_else(|| failed("this node runs no apps".to_owned()))?;
     let mut starting = commands.start(command);
     loop {

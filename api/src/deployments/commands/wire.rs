@@ -1,6 +1,5 @@
 //! What goes over the connection to a command beside its input and output, which are binary messages.
 
-use onward_statemachine::ports;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -19,9 +18,9 @@ pub struct TerminalSize {
     pub rows: u16,
 }
 
-impl From<TerminalSize> for ports::Terminal {
+impl From<TerminalSize> for onward_node::Terminal {
     fn from(TerminalSize { columns, rows }: TerminalSize) -> Self {
-        ports::Terminal { columns, rows }
+        onward_node::Terminal { columns, rows }
     }
 }
 

@@ -122,7 +122,7 @@ impl From<jobs::Event> for Event {
 
 /// What an operator has to see to: jobs that nobody watches, and that failed.
 pub(crate) fn alarms(app: &App) -> Vec<String> {
-    let failing = app.services.reader.read(jobs::failing);
+    let failing = app.dependencies.reader.read(jobs::failing);
     let more = failing.len().saturating_sub(ALARMS_MAX);
     let each = failing.into_iter().take(ALARMS_MAX).map(|(app, job, run)| {
         format!("job `{job}` of app `{app}` failed: see `onward logs {app} --run {run}`")

@@ -7,10 +7,10 @@ use crate::server::app::App;
 use crate::server::problem::{self, CURSOR_INVALID, NOT_FOUND, ROUTE_NOT_FOUND};
 use crate::wire::Problem;
 use http::StatusCode;
+use onward_node::{Piece, Place, Start};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Ordinal;
 use onward_statemachine::deployments::{builds, jobs};
-use onward_statemachine::ports::{Piece, Place, Start};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -79,7 +79,7 @@ impl Following {
         // Instances that ended before are not what is written from now on.
         let serving = self
             .app
-            .services
+            .dependencies
             .reader
             .read(|view| select::since(view, &self.name, self.last));
         let ended = serving.iter().filter(|source| source.ended.is_some());
@@ -108,7 +108,7 @@ impl Following {
             let (number, at) = rest.split_once('.').ok_or_else(invalid)?;
             let number: u64 = number.parse().map_err(|_| invalid())?;
             let start = start(at).ok_or_else(invalid)?;
-            let source = self.app.services.reader.read(|view| match kind {
+            let source = self.app.dependencies.reader.read(|view| match kind {
                 "b" => select::of_build(view, &self.name, builds::Number(number)),
                 "r" => select::of_run(view, &self.name, jobs::Number(number)),
                 _ => select::instance(view, &self.name, number),
@@ -138,7 +138,7 @@ impl Following {
         if self.ended {
             return None;
         }
-        let alive = Duration::from_millis(self.app.services.limits.progress_ms);
+        let alive = Duration::from_millis(self.app.dependencies.limits.progress_ms);
         let told = Instant::now();
         loop {
             if !self.app.session.is_good() {
@@ -159,7 +159,7 @@ impl Following {
             }
             tokio::select! {
                 // Another node goes on with it.
-                () = self.app.services.shutdown.cancelled() => return None,
+                () = self.app.dependencies.shutdown.cancelled() => return None,
                 () = tokio::time::sleep(LOOK) => {}
             }
             if told.elapsed() >= alive {
@@ -249,7 +249,7 @@ impl Following {
     /// Looks at what became of the outputs, and for new ones.
     fn look(&mut self) {
         let (name, later) = (&self.name, self.wanted.later());
-        let (known, new) = self.app.services.reader.read(|view| {
+        let (known, new) = self.app.dependencies.reader.read(|view| {
             let known = self.readings.iter().map(|reading| match reading.source.speaker {
                 Speaker::Instance(_, ordinal) => select::instance(view, name, ordinal.0),
                 Speaker::Build(number) => select::of_build(view, name, number),
@@ -277,7 +277,7 @@ impl Following {
 
     /// Reads an output here, or has the member read it that has it.
     async fn read(&self, source: &Source, from: Start) -> Result<Option<Piece>, String> {
-        let services = &self.app.services;
+        let services = &self.app.dependencies;
         if source.node == services.cluster.status().node {
             return Ok(match &services.logs {
                 Some(logs) => logs.read(source.output.clone(), from).await,

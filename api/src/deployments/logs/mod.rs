@@ -22,9 +22,9 @@ pub use client::{Logs, WhichLogs};
 use follow::Following;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use onward_access::Sight;
+use onward_node::{Place, Start};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{builds, jobs};
-use onward_statemachine::ports::{Place, Start};
 use select::Wanted;
 use std::convert::Infallible;
 use wire::LogPart;
@@ -247,7 +247,7 @@ async fn output(app: App, Path(name): Path<String>, Params(which): Params<WhichP
     };
     // Who has an output has applied what led to it.
     let source = app
-        .services
+        .dependencies
         .reader
         .read(|view| match (which.instance, which.build, which.run) {
             (Some(instance), None, None) => select::instance(view, &name, instance),
@@ -255,7 +255,7 @@ async fn output(app: App, Path(name): Path<String>, Params(which): Params<WhichP
             (None, None, Some(run)) => select::of_run(view, &name, jobs::Number(run)),
             _ => Ok(None),
         });
-    let here = app.services.cluster.status().node;
+    let here = app.dependencies.cluster.status().node;
     if let Some(source) = source.as_ref().filter(|source| source.node != here) {
         return Err(QUERY_INVALID.because(format!(
             "node {0} has this output, and node {here} was asked: set `http.advertise` of node {0} to an address at which \
@@ -263,13 +263,13 @@ async fn output(app: App, Path(name): Path<String>, Params(which): Params<WhichP
             source.node
         )));
     }
-    let piece = match (source, &app.services.logs) {
+    let piece = match (source, &app.dependencies.logs) {
         (Some(source), Some(logs)) => logs.read(source.output, start).await,
         _ => None,
     };
     let piece =
         piece.ok_or_else(|| NOT_FOUND.because(format!("this node has no such output of app `{name}`")))?;
-    let revision = app.services.reader.stamp().applied;
+    let revision = app.dependencies.reader.stamp().applied;
     let mut response = crate::server::answer::raw(piece.bytes, revision, None);
     let next = HeaderValue::from_str(&written(Start::At(piece.next)));
     let headers = response.headers_mut();

@@ -1,9 +1,9 @@
 //! Whose output is read: which instances or builds a request means.
 
+use onward_node::Output;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{self, Ordinal};
 use onward_statemachine::deployments::{builds, jobs, releases};
-use onward_statemachine::ports::Output;
 use onward_statemachine::{Fault, NodeId, View};
 
 /// What a request asks for; what the app runs without any.

@@ -40,7 +40,7 @@ async fn diff(app: App, Params(read): Params<Read>, LargeJson(change): LargeJson
     let objects = Manifest::read(change.objects)?;
     let selector = Selector::parse(&change.selector);
     let selector = selector.map_err(|error| Invalid::new("selector", error.to_string()))?;
-    let document = app.services.boot_document;
+    let document = app.dependencies.boot_document;
     let seen = app
         .read(read.fresh, |view| {
             let draft = match draft(view, &objects)? {

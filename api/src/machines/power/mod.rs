@@ -79,7 +79,7 @@ async fn hardware(app: App, Path(serial): Path<String>) -> Answer {
         .read(Fresh::default(), |view| registry::by_serial(view, &wanted))
         .await?;
     let found = found.or_else(|| NOT_FOUND.because(format!("there is no machine `{serial}`")))?;
-    let controllers = app.services.controllers.clone();
+    let controllers = app.dependencies.controllers.clone();
     let controllers =
         controllers.ok_or_else(|| NOT_READY.because("this node asks no management controllers"))?;
     match controllers.look(&found.value.serial).await {

@@ -3,7 +3,6 @@
 use crate::wire::{Invalid, Time, time};
 use onward_statemachine::machines::power;
 use onward_statemachine::machines::registry::Serial;
-use onward_statemachine::ports;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -146,13 +145,13 @@ pub struct Sensor {
     pub health: Option<String>,
 }
 
-impl From<ports::Hardware> for Hardware {
-    fn from(hardware: ports::Hardware) -> Self {
+impl From<onward_node::Hardware> for Hardware {
+    fn from(hardware: onward_node::Hardware) -> Self {
         let facts = |facts: Vec<(String, String)>| {
             let fact = |(name, value)| Fact { name, value };
             facts.into_iter().map(fact).collect()
         };
-        let sensor = |sensor: ports::Sensor| Sensor {
+        let sensor = |sensor: onward_node::Sensor| Sensor {
             name: sensor.name,
             reading: sensor.reading,
             health: sensor.health,

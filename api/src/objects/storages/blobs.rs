@@ -14,7 +14,7 @@ use crate::server::request::{Call, Params, Path, sent_as_it_is};
 use crate::server::routes::{Routes, op};
 use axum::body::Body;
 use http::HeaderMap;
-use onward_statemachine::ports::Announced;
+use onward_node::Announced;
 use onward_statemachine::{Command as AnyCommand, files, objects};
 
 const BLOBS: Cursors = Cursors("blobs of a storage");

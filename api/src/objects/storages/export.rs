@@ -3,8 +3,8 @@
 use axum::body::Body;
 use bytes::Bytes;
 use futures::stream;
+use onward_node::Reader;
 use onward_statemachine::objects::{self, Holds, Oid, Storage, Tid};
-use onward_statemachine::ports::Reader;
 use onward_statemachine::{Fault, Order, View};
 use onward_zodb::filestorage::{Data, Record, Transaction, Writer};
 use std::io::{self, Write};

@@ -101,7 +101,7 @@ pub(super) async fn import(app: App, call: Call, storage: Storage, body: Body) -
     let rest = Bytes::new();
     tokio::spawn(send(body, to_reader));
     tokio::task::spawn_blocking(move || read(Chunks { chunks, rest }, &to_log));
-    let head = app.services.reader.read(|view| objects::head(view, storage));
+    let head = app.dependencies.reader.read(|view| objects::head(view, storage));
     let mut import = Import {
         app,
         call,
@@ -190,7 +190,7 @@ impl Import {
 
 /// A transaction that is not newer than the last must be one of the storage: else the file is another's.
 fn is_there(app: &App, storage: Storage, tid: Tid) -> Result<(), Problem> {
-    let found = app.services.reader.read(|view| {
+    let found = app.dependencies.reader.read(|view| {
         Ok((
             objects::transaction(view, storage, tid)?,
             objects::about(view, storage)?,

@@ -21,7 +21,7 @@ use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderMap, HeaderValue, header};
 use onward_statemachine::objects::{self, Command, Refusal, Reply as ObjectsReply, Tid};
-use onward_statemachine::{Command as AnyCommand, Millis, Reply, ports};
+use onward_statemachine::{Command as AnyCommand, Millis, Reply};
 use std::net::SocketAddr;
 use wire::{Imported, Pack, Program, Programs, Settings, Storage};
 
@@ -102,14 +102,18 @@ pub(crate) fn routes(routes: Routes) -> Routes {
 }
 
 async fn programs(app: App) -> Answer {
-    let program = |program: ports::Program| Program {
+    let program = |program: onward_node::Program| Program {
         storage: program.storage,
         address: SocketAddr::new(program.address, program.port).to_string(),
         label: program.label,
         read_only: program.read_only,
         since: time(program.since),
     };
-    let all = app.services.programs.iter().flat_map(|programs| programs.list());
+    let all = app
+        .dependencies
+        .programs
+        .iter()
+        .flat_map(|programs| programs.list());
     let programs = all.map(program).collect();
     let now = Fresh {
         local: true,
@@ -193,7 +197,7 @@ async fn drop_storage(app: App, Path(name): Path<String>, call: Call) -> Answer 
 
 async fn pack(app: App, Path(name): Path<String>, call: Call, Json(pack): Json<Pack>) -> Answer {
     let storage = named(&app, &name).await?;
-    let now = app.services.proposer.now();
+    let now = app.dependencies.proposer.now();
     let until = Tid::at(Millis(
         now.0.saturating_sub(pack.older_than_s.saturating_mul(1000)),
     ));
@@ -212,7 +216,7 @@ async fn export(app: App, Path(name): Path<String>, Params(read): Params<Read>) 
         .read(read.fresh, |view| objects::storage(view, &name))
         .await?
         .or_else(missing)?;
-    let mut response = Response::new(export::body(app.services.reader.clone(), found.value));
+    let mut response = Response::new(export::body(app.dependencies.reader.clone(), found.value));
     let headers = response.headers_mut();
     headers.insert(REVISION, found.revision.0.into());
     headers.insert(

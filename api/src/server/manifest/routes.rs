@@ -69,7 +69,7 @@ async fn plan(
     LargeJson(manifest): LargeJson<wire::Manifest>,
 ) -> Answer {
     let objects = Manifest::read(manifest.objects)?;
-    let try_template = app.services.try_boot_template;
+    let try_template = app.dependencies.try_boot_template;
     let seen = app
         .read(read.fresh, |view| {
             let mut draft = match draft(view, &objects)? {

@@ -6,7 +6,7 @@ pub(crate) use pipe::{Ends, Running, pipe};
 
 use crate::driver::{Exec, InstanceId, Place, Status};
 use crate::rollout::Worker;
-use onward_statemachine::ports::{AppCommand, BoxFuture, Commands, RunningCommand, Within};
+use onward_node::{AppCommand, BoxFuture, Commands, RunningCommand, Within};
 use std::sync::Arc;
 
 /// Starts commands as the worker starts instances.

@@ -1,6 +1,6 @@
 //! The two ways between whoever watches a command and the driver that runs it.
 
-use onward_statemachine::ports::{BoxFuture, CommandInput, CommandOutput, Input, Said};
+use onward_node::{BoxFuture, CommandInput, CommandOutput, Input, Said};
 use tokio::sync::mpsc;
 
 /// What may wait in each direction, in pieces: a slow reader slows the command down.

@@ -5,7 +5,7 @@ use super::process::ProcessDriver;
 use super::site::SiteDriver;
 use super::{Driver, DriverError, Exec, InstanceId, Order, Place, Program, Status, procfs};
 use crate::commands::Running;
-use onward_statemachine::ports::BoxFuture;
+use onward_node::BoxFuture;
 use std::path::PathBuf;
 use std::time::Duration;
 

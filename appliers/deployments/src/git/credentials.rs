@@ -5,7 +5,7 @@
 //! configuration or in an error.
 
 use super::error::GitError;
-use onward_statemachine::ports::{Secrets, Unsealed};
+use onward_node::{Secrets, Unsealed};
 use percent_encoding::percent_decode_str;
 use std::fmt;
 use std::os::unix::fs::MetadataExt;

@@ -4,7 +4,7 @@
 //! environment, and nobody can read the memory of the agent, which ends with git.
 
 use super::error::GitError;
-use onward_statemachine::ports::{Secrets, Unsealed};
+use onward_node::{Secrets, Unsealed};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::Write;

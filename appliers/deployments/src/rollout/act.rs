@@ -9,22 +9,17 @@ use crate::driver::container::Images;
 use crate::driver::{Driver, DriverError, InstanceId, Order, Program, Status, procfs};
 use crate::exchange::Exchange;
 use crate::git::Git;
-use crate::ingress::Ingress;
 use crate::lease::Leases;
 use crate::logs::without_output;
 use crate::user::{User, UserError, Users};
+use onward_node::{Cluster, Files, Proposal, ProposeError, Proposer, Reader, Secrets, Unsealed};
+use onward_servers_ingress::Ingress;
 use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::builds;
-use onward_statemachine::deployments::data;
 use onward_statemachine::deployments::instances::{
     self, Command, Ending, Fence, Instance, Progress, Rollout, Step,
 };
-use onward_statemachine::deployments::jobs;
-use onward_statemachine::deployments::nodes;
 use onward_statemachine::deployments::releases::{self, Release};
-use onward_statemachine::ports::{
-    Cluster, Files, Proposal, ProposeError, Proposer, Reader, Secrets, Unsealed,
-};
+use onward_statemachine::deployments::{builds, data, jobs, nodes};
 use onward_statemachine::{Actor, NodeId, Outcome, Reply, secrets};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

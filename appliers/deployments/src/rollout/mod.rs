@@ -22,9 +22,9 @@ pub(crate) use tidy::tidy;
 
 use act::ActError;
 use observe::Observer;
+use onward_node::{Reader, Task};
+use onward_servers_ingress::deployments_changed;
 use onward_statemachine::Millis;
-use onward_statemachine::deployments;
-use onward_statemachine::ports::{Reader, Task};
 use plan::Action;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -136,19 +136,4 @@ pub(crate) async fn run(worker: Arc<Worker>, task: Task) {
 
 fn next_wake(at: Option<Millis>, now: Millis) -> Duration {
     at.map_or(TICK, |at| TICK.min(Duration::from_millis(at.since(now).max(1))))
-}
-
-/// Resolves when the log says something new about deployments.
-pub(crate) async fn deployments_changed(
-    reader: &dyn Reader,
-    mut after: onward_statemachine::Revision,
-    seen: Option<onward_statemachine::Revision>,
-) {
-    loop {
-        after = reader.changed(after).await;
-        if Some(reader.read(deployments::changed)) != seen {
-            return;
-        }
-        tokio::time::sleep(crate::POLL_INTERVAL).await;
-    }
 }

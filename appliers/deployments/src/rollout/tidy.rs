@@ -3,8 +3,8 @@
 
 use super::act::Worker;
 use crate::build::Needed;
+use onward_node::{Freshness, Task};
 use onward_statemachine::deployments::{apps, builds, instances, releases};
-use onward_statemachine::ports::{Freshness, Task};
 use onward_statemachine::{Fault, View};
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Who may ask management controllers: out of a secret, which is read for each order.
 
 use super::PowerError;
-use onward_statemachine::ports::{Secrets, Unsealed};
+use onward_node::{Secrets, Unsealed};
 use std::net::IpAddr;
 use std::sync::Arc;
 

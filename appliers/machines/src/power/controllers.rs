@@ -2,9 +2,9 @@
 
 use super::accounts::{Account, Accounts};
 use super::{ipmi, redfish};
+use onward_node::{BoxFuture, Controllers as Look, Hardware, NodeContext};
 use onward_statemachine::machines::power::{Action, Device};
 use onward_statemachine::machines::registry::{self, Machine, Serial};
-use onward_statemachine::ports::{BoxFuture, Controllers as Look, Hardware, Ports};
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -72,7 +72,7 @@ impl Controller {
 /// Asks the controllers of machines.
 pub struct Controllers {
     pub(super) config: Config,
-    pub(super) ports: Ports,
+    pub(super) context: NodeContext,
     accounts: Accounts,
     http: reqwest::Client,
     /// Who has one may change the power of a machine.
@@ -80,13 +80,13 @@ pub struct Controllers {
 }
 
 impl Controllers {
-    pub fn new(config: Config, ports: Ports) -> Self {
+    pub fn new(config: Config, context: NodeContext) -> Self {
         Controllers {
-            accounts: Accounts::new(config.accounts_secret.clone(), ports.secrets.clone()),
+            accounts: Accounts::new(config.accounts_secret.clone(), context.secrets.clone()),
             http: redfish::client(),
             slots: Arc::new(Semaphore::new(config.at_once.max(1))),
             config,
-            ports,
+            context,
         }
     }
 
@@ -126,7 +126,7 @@ impl Controllers {
     }
 
     async fn look_at(&self, serial: &Serial) -> Result<Hardware, PowerError> {
-        let machine = self.ports.reader.read(|view| registry::get(view, serial));
+        let machine = self.context.reader.read(|view| registry::get(view, serial));
         let machine =
             machine.ok_or_else(|| PowerError::Refused(format!("there is no machine `{serial}`")))?;
         match self.of(&machine).await? {

@@ -1,6 +1,6 @@
 //! What a machine is made of and what is measured in it, out of the resources of Redfish (DSP0268).
 
-use onward_statemachine::ports::Sensor;
+use onward_node::Sensor;
 use serde_json::Value;
 
 /// Text, or a number as text; nothing where there is none.

@@ -3,8 +3,8 @@
 use super::accounts::Account;
 use super::controllers::{Controller, PowerError};
 use super::{is_done, until};
+use onward_node::{Hardware, Sensor};
 use onward_statemachine::machines::power::{Action, Device};
-use onward_statemachine::ports::{Hardware, Sensor};
 use std::io::ErrorKind;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;

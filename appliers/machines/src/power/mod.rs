@@ -17,9 +17,9 @@ mod watch;
 
 use controllers::PowerError;
 pub use controllers::{Config, Controllers};
+use onward_node::{NodeContext, Proposal, Role, Task};
 use onward_statemachine::machines::power::{self, Action, Command, Order, State};
 use onward_statemachine::machines::registry::{self, Serial};
-use onward_statemachine::ports::{Ports, Proposal, Role, Task};
 use onward_statemachine::{Actor, Revision};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -40,15 +40,15 @@ const PROPOSE_MS: u64 = 10_000;
 
 /// Carries orders out while this node leads, until `stop`.
 pub async fn run(controllers: Arc<Controllers>, stop: CancellationToken) {
-    let ports = controllers.ports.clone();
-    let task = ports.tasks.add("power", Vec::new());
+    let context = controllers.context.clone();
+    let task = context.tasks.add("power", Vec::new());
     let retire = retiring::run(&controllers);
     let watch = watch::run(&controllers);
     let worker = Arc::new(Worker {
         actor: Actor::new("applier:power"),
         slots: Semaphore::new(ASKED_MAX),
         controllers: Arc::clone(&controllers),
-        ports,
+        context,
         task,
     });
     let all = async { tokio::join!(worker.follow(), retire, watch) };
@@ -59,7 +59,7 @@ struct Worker {
     actor: Actor,
     controllers: Arc<Controllers>,
     slots: Semaphore,
-    ports: Ports,
+    context: NodeContext,
     task: Task,
 }
 
@@ -69,9 +69,9 @@ impl Worker {
         let mut under_way: HashMap<(Serial, Revision), AbortHandle> = HashMap::new();
         let (mut pending, mut seen) = (Vec::new(), None);
         loop {
-            let stamp = self.ports.reader.stamp().applied;
+            let stamp = self.context.reader.stamp().applied;
             if seen != Some(stamp) {
-                pending = self.ports.reader.read(power::pending);
+                pending = self.context.reader.read(power::pending);
                 seen = Some(stamp);
             }
             let due = self.due(&pending);
@@ -103,10 +103,10 @@ impl Worker {
 
     /// The orders that are to be carried out now, by this node.
     fn due(&self, pending: &[(Serial, Order)]) -> Vec<(Serial, Order)> {
-        if self.ports.cluster.status().role != Role::Leader {
+        if self.context.cluster.status().role != Role::Leader {
             return Vec::new();
         }
-        let now = self.ports.proposer.now();
+        let now = self.context.proposer.now();
         let is_due = |order: &Order| matches!(&order.state, State::Pending { next_attempt_at, .. } if *next_attempt_at <= now);
         pending
             .iter()
@@ -119,7 +119,7 @@ impl Worker {
         let Ok(_slot) = self.slots.acquire().await else {
             return;
         };
-        let machine = self.ports.reader.read(|view| registry::get(view, &serial));
+        let machine = self.context.reader.read(|view| registry::get(view, &serial));
         // One that was deleted takes its orders with it.
         let Some(machine) = machine.filter(|machine| machine.registered_at <= order.at) else {
             return;
@@ -147,7 +147,7 @@ impl Worker {
         };
         let command = onward_statemachine::Command::Power(report);
         let proposal = Proposal::new(self.actor.clone(), command);
-        if let Err(error) = self.ports.proposer.propose(proposal, PROPOSE_MS).await {
+        if let Err(error) = self.context.proposer.propose(proposal, PROPOSE_MS).await {
             self.task
                 .failed(format_args!("what became of {serial} is not in the log: {error}"));
         }

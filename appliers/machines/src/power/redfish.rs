@@ -3,9 +3,9 @@
 use super::controllers::{Controller, PowerError};
 use super::hardware::{self, text};
 use super::{is_done, until};
+use onward_node::Hardware;
 use onward_statemachine::machines::power::{Action, Device};
 use onward_statemachine::machines::registry::Serial;
-use onward_statemachine::ports::Hardware;
 use reqwest::{Client, Method, Response, StatusCode};
 use serde_json::{Value, json};
 use std::error::Error;

@@ -1,9 +1,9 @@
 //! Machines that leave service are switched off.
 
 use super::Controllers;
+use onward_node::{Proposal, Role};
 use onward_statemachine::machines::power::{self, Action, Command};
 use onward_statemachine::machines::registry::{self, Selector, Serial};
-use onward_statemachine::ports::{Proposal, Role};
 use onward_statemachine::{Actor, Fault, View, secrets};
 use std::time::Duration;
 
@@ -14,14 +14,14 @@ const AT_ONCE: usize = 100;
 
 /// Has machines switched off that began to retire, while this node leads.
 pub(super) async fn run(controllers: &Controllers) {
-    let ports = &controllers.ports;
+    let context = &controllers.context;
     let leaving = Selector::parse("state=retiring").expect("it is sound");
     loop {
         tokio::time::sleep(LOOK).await;
-        if ports.cluster.status().role != Role::Leader {
+        if context.cluster.status().role != Role::Leader {
             continue;
         }
-        let found = ports
+        let found = context
             .reader
             .read(|view| to_switch_off(view, &controllers.config.accounts_secret, &leaving));
         for serial in found {
@@ -33,7 +33,7 @@ pub(super) async fn run(controllers: &Controllers) {
             };
             let command = onward_statemachine::Command::Power(order);
             let proposal = Proposal::new(Actor::new("applier:power"), command);
-            if let Err(error) = ports.proposer.propose(proposal, super::PROPOSE_MS).await {
+            if let Err(error) = context.proposer.propose(proposal, super::PROPOSE_MS).await {
                 tracing::warn!(%serial, %error, "a machine that retires is not switched off yet");
                 break;
             }

@@ -1,12 +1,12 @@
 //! Machines whose controllers fall silent are unreachable, where a setting says how long one may be silent.
 
 use super::{Controllers, PowerError};
-use crate::noting::set_state;
 use futures::{StreamExt, stream};
+use onward_node::Role;
+use onward_servers_boot::progress::set_state;
 use onward_statemachine::machines::power::Action;
 use onward_statemachine::machines::progress;
 use onward_statemachine::machines::registry::{self, Machine, Selector, Serial, State};
-use onward_statemachine::ports::Role;
 use onward_statemachine::{Fault, Millis, View, every};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -24,17 +24,17 @@ pub(super) async fn run(controllers: &Controllers) {
     if after.is_zero() {
         return;
     }
-    let ports = &controllers.ports;
+    let context = &controllers.context;
     // When each was last heard, or first asked; a new leader knows of none.
     let mut heard: HashMap<Serial, Instant> = HashMap::new();
     loop {
         tokio::time::sleep(after / 4).await;
-        if ports.cluster.status().role != Role::Leader {
+        if context.cluster.status().role != Role::Leader {
             heard.clear();
             continue;
         }
-        let before = Millis(ports.proposer.now().0.saturating_sub(after.as_millis() as u64));
-        let machines = ports.reader.read(|view| watched(view, before));
+        let before = Millis(context.proposer.now().0.saturating_sub(after.as_millis() as u64));
+        let machines = context.reader.read(|view| watched(view, before));
         heard.retain(|serial, _| machines.iter().any(|machine| machine.serial == *serial));
         let asked = stream::iter(machines).map(|machine| async {
             let asked = controllers.carry_out(&machine, Action::Keep, None);
@@ -66,7 +66,8 @@ pub(super) async fn run(controllers: &Controllers) {
             };
             if let Some((state, reason)) = change {
                 tracing::warn!(serial = %machine.serial, %state, reason, "a machine changes its state");
-                let changed = set_state(ports, &machine.serial, state, &reason, Some(machine.modified)).await;
+                let changed =
+                    set_state(context, &machine.serial, state, &reason, Some(machine.modified)).await;
                 if let Err(error) = changed {
                     tracing::warn!(serial = %machine.serial, %error, "its state is not in the log");
                 }

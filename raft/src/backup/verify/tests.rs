@@ -4,7 +4,7 @@ use super::*;
 use crate::node::Node;
 use crate::node::config::{Config, InitialMember, SnapshotPolicy};
 use crate::testing::copy_as_of_now;
-use onward_statemachine::ports::Proposal;
+use onward_node::Proposal;
 use onward_statemachine::services::kv;
 use onward_statemachine::{Actor, Command, NodeId, Outcome};
 use std::fs;

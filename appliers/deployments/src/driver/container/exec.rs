@@ -15,7 +15,7 @@ use bollard::query_parameters::{
 use futures::{Stream, StreamExt};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use onward_statemachine::ports::{Input, Said, Terminal};
+use onward_node::{Input, Said, Terminal};
 use std::collections::{BTreeSet, HashMap};
 use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};

@@ -1,7 +1,7 @@
 //! Repositories on this machine, which the user of apps reads.
 
 use super::*;
-use crate::passage::change_mode;
+use onward_node::permissions::change_mode;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
 /// A folder for repositories that others may pass, and a node whose apps run as `nobody`; nothing without the right to that.

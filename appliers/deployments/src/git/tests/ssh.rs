@@ -2,7 +2,7 @@
 
 use super::*;
 use futures::future::BoxFuture;
-use onward_statemachine::ports::{Secrets, Unsealed};
+use onward_node::{Secrets, Unsealed};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command};

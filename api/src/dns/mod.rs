@@ -1,0 +1,3 @@
+//! DNS: zones with their records, signatures and keys.
+
+pub(crate) mod zones;

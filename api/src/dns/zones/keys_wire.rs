@@ -1,0 +1,337 @@
+//! Keys of DNS as JSON: those that sign zones, and those of other servers and programs.
+
+use super::master;
+use super::wire::name;
+use crate::wire::{Invalid, Time, time};
+use onward_access::{ECDSA_P256, ED25519, ds};
+use onward_statemachine::Millis;
+use onward_statemachine::dns::zones::{self, Name};
+use serde::{Deserialize, Serialize};
+use std::net::{IpAddr, SocketAddr};
+use utoipa::ToSchema;
+
+/// How signatures are made.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schema(as = ZoneAlgorithm)]
+pub enum Algorithm {
+    /// ECDSA with P-256 and SHA-256, which every resolver knows.
+    #[default]
+    EcdsaP256,
+    /// Ed25519.
+    Ed25519,
+}
+
+impl Algorithm {
+    /// Its number in the registry of DNSSEC.
+    pub(crate) fn number(self) -> u8 {
+        match self {
+            Algorithm::EcdsaP256 => ECDSA_P256,
+            Algorithm::Ed25519 => ED25519,
+        }
+    }
+}
+
+/// How it is proved that there is no such name.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[schema(as = ZoneDenial)]
+pub enum Denial {
+    /// By the names around it.
+    #[default]
+    Nsec,
+    /// By their hashes, so that the zone is harder to list.
+    Nsec3,
+}
+
+/// Has a zone signed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+#[schema(as = SignZone)]
+pub struct Sign {
+    /// How signatures are made; another one than before begins with a new key.
+    pub algorithm: Algorithm,
+    /// How it is proved that there is no such name.
+    pub denial: Denial,
+}
+
+/// How far a key is. All of them sign.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[schema(as = ZoneKeyStage)]
+pub enum Stage {
+    /// Resolvers get to know it.
+    New,
+    /// The zone above is to have its `DS`.
+    Present,
+    /// It goes once the zone above has the `DS` of the one after it.
+    Old,
+}
+
+/// A key that signs a zone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ZoneKey)]
+pub struct SigningKey {
+    /// The number by which signatures name it.
+    pub tag: u16,
+    /// Its algorithm, by the number in the registry of DNSSEC.
+    pub algorithm: u8,
+    /// How far it is.
+    pub stage: Stage,
+    /// What the zone above has of it: the data of a `DS` record.
+    pub ds: String,
+}
+
+/// How a zone is signed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ZoneSigning)]
+pub struct Signing {
+    /// How it is proved that there is no such name.
+    pub denial: Denial,
+    /// The keys.
+    pub keys: Vec<SigningKey>,
+    /// Until when signatures are valid; they are renewed long before.
+    pub valid_until: Time,
+}
+
+impl Signing {
+    pub(super) fn of(zone: &Name, signing: &zones::Signing) -> Self {
+        let key = |key: &zones::SigningKey| SigningKey {
+            tag: key.tag(),
+            algorithm: key.algorithm,
+            stage: match key.stage {
+                zones::Stage::New => Stage::New,
+                zones::Stage::Present => Stage::Present,
+                zones::Stage::Old => Stage::Old,
+            },
+            ds: ds(&zone.wire(), &key.dnskey(), key.tag(), key.algorithm),
+        };
+        Signing {
+            denial: match signing.denial {
+                zones::Denial::Nsec => Denial::Nsec,
+                zones::Denial::Nsec3 => Denial::Nsec3,
+            },
+            keys: signing.keys.iter().map(key).collect(),
+            valid_until: time(Millis(u64::from(signing.expiration) * 1000)),
+        }
+    }
+}
+
+/// Where a zone is copied from.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = ZoneOrigin)]
+pub struct Origin {
+    /// Addresses, with a port if it is not 53; asked in this order.
+    pub servers: Vec<String>,
+    /// The key that signs what they are asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// When one of them last said what there is, as far as the log knows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checked: Option<Time>,
+}
+
+impl From<zones::Origin> for Origin {
+    fn from(origin: zones::Origin) -> Self {
+        Origin {
+            servers: origin.servers.iter().map(SocketAddr::to_string).collect(),
+            key: origin.key.map(|key| key.to_string()),
+            checked: (origin.checked > Millis(0)).then(|| time(origin.checked)),
+        }
+    }
+}
+
+impl Origin {
+    pub(super) fn command(self, zone: Name) -> Result<zones::Command, Invalid> {
+        let server = |text: &String| {
+            let address = text.parse::<IpAddr>().map(|ip| SocketAddr::from((ip, 53)));
+            address.or_else(|_| text.parse()).map_err(|_| {
+                let why = format!("`{text}` is no address, as 10.0.0.53 or 10.0.0.53:5353");
+                Invalid::new("servers", why)
+            })
+        };
+        if self.servers.is_empty() {
+            return Err(Invalid::new("servers", "at least one is needed".to_owned()));
+        }
+        Ok(zones::Command::Follow {
+            zone,
+            servers: self.servers.iter().map(server).collect::<Result<_, _>>()?,
+            key: self.key.as_deref().map(|key| named("key", key)).transpose()?,
+        })
+    }
+}
+
+/// How other servers and programs sign what they ask (TSIG).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schema(as = DnsKeyAlgorithm)]
+pub enum Hmac {
+    /// HMAC with SHA-256.
+    #[default]
+    HmacSha256,
+    /// HMAC with SHA-384.
+    HmacSha384,
+    /// HMAC with SHA-512.
+    HmacSha512,
+}
+
+impl From<zones::Hmac> for Hmac {
+    fn from(hmac: zones::Hmac) -> Self {
+        match hmac {
+            zones::Hmac::Sha256 => Hmac::HmacSha256,
+            zones::Hmac::Sha384 => Hmac::HmacSha384,
+            zones::Hmac::Sha512 => Hmac::HmacSha512,
+        }
+    }
+}
+
+impl From<Hmac> for zones::Hmac {
+    fn from(hmac: Hmac) -> Self {
+        match hmac {
+            Hmac::HmacSha256 => zones::Hmac::Sha256,
+            Hmac::HmacSha384 => zones::Hmac::Sha384,
+            Hmac::HmacSha512 => zones::Hmac::Sha512,
+        }
+    }
+}
+
+/// What a key may do with a zone.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = DnsKeyGrant)]
+pub struct Grant {
+    /// The name of the zone.
+    pub zone: String,
+    /// Whether it may have all of it (AXFR, IXFR).
+    #[serde(default)]
+    pub transfer: bool,
+    /// Whether it may change records (RFC 2136).
+    #[serde(default)]
+    pub update: bool,
+    /// At these names alone, relative to the zone; `*.apps` stands for all below `apps`. All names, without any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<String>,
+    /// Of these types alone; all, without any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub types: Vec<String>,
+}
+
+impl From<&zones::Grant> for Grant {
+    fn from(grant: &zones::Grant) -> Self {
+        let relative = |name: &Name| match name.inside(&grant.zone) {
+            Some(inside) if inside.depth() > 0 => inside.to_string(),
+            _ => "@".to_owned(),
+        };
+        Grant {
+            zone: grant.zone.to_string(),
+            transfer: grant.transfers,
+            update: grant.updates,
+            names: grant.names.iter().map(relative).collect(),
+            types: grant.kinds.iter().copied().map(master::type_name).collect(),
+        }
+    }
+}
+
+impl TryFrom<Grant> for zones::Grant {
+    type Error = Invalid;
+    fn try_from(grant: Grant) -> Result<Self, Invalid> {
+        let zone = name(&grant.zone)?;
+        let owner = |text: &String| master::owner(&zone, text).map_err(|why| Invalid::new("names", why));
+        let kind = |text: &String| {
+            master::type_number(text)
+                .ok_or_else(|| Invalid::new("types", format!("there is no type `{text}`")))
+        };
+        Ok(zones::Grant {
+            names: grant.names.iter().map(owner).collect::<Result<_, _>>()?,
+            kinds: grant.types.iter().map(kind).collect::<Result<_, _>>()?,
+            transfers: grant.transfer,
+            updates: grant.update,
+            zone,
+        })
+    }
+}
+
+/// Has a key with which other servers and programs sign what they ask.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = SetDnsKey)]
+pub struct SetKey {
+    /// How it signs.
+    #[serde(default)]
+    pub algorithm: Hmac,
+    /// The name of the secret that has its own secret, in Base64 or as a key file; without one, the cluster makes one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
+    /// What it may do.
+    pub grants: Vec<Grant>,
+}
+
+impl SetKey {
+    pub(super) fn command(self, key: Name) -> Result<zones::Command, Invalid> {
+        let grant = |(place, grant): (usize, Grant)| {
+            let at = |error: Invalid| Invalid::new(format!("grants[{place}].{}", error.field), error.reason);
+            zones::Grant::try_from(grant).map_err(at)
+        };
+        Ok(zones::Command::SetKey {
+            name: key,
+            hmac: self.algorithm.into(),
+            secret: self.secret,
+            grants: self
+                .grants
+                .into_iter()
+                .enumerate()
+                .map(grant)
+                .collect::<Result<_, _>>()?,
+        })
+    }
+}
+
+/// A key of other servers and programs, without its secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = DnsKey)]
+pub struct Key {
+    /// Its name.
+    pub name: String,
+    /// How it signs.
+    pub algorithm: Hmac,
+    /// The name of the secret that has its own, if the cluster did not make it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
+    /// What it may do.
+    pub grants: Vec<Grant>,
+    /// The revision at which it came into being.
+    pub created: u64,
+    /// The revision at which it last changed.
+    pub modified: u64,
+}
+
+impl From<(Name, zones::Key)> for Key {
+    fn from((name, key): (Name, zones::Key)) -> Self {
+        Key {
+            name: name.to_string(),
+            algorithm: key.hmac.into(),
+            secret: key.secret,
+            grants: key.grants.iter().map(Grant::from).collect(),
+            created: key.created.0,
+            modified: key.modified.0,
+        }
+    }
+}
+
+/// What a program needs to sign with a key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = DnsKeySecret)]
+pub struct KeySecret {
+    /// The name of the key.
+    pub name: String,
+    /// How it signs.
+    pub algorithm: Hmac,
+    /// Its secret, in Base64.
+    pub secret: String,
+}
+
+pub(super) fn named(field: &str, text: &str) -> Result<Name, Invalid> {
+    text.parse()
+        .map_err(|error: zones::DomainError| Invalid::new(field, error.to_string()))
+}

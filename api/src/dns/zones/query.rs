@@ -1,0 +1,90 @@
+//! `/v1/dns/query`: what this node answers to a question, and why.
+
+use super::keys_wire::named;
+use super::master;
+use super::wire::{Explained, Query, Question, Recent, Records};
+use crate::server::access::{Allow, Kind, Verb};
+use crate::server::answer::Answer;
+use crate::server::app::App;
+use crate::server::problem::NOT_READY;
+use crate::server::request::{Fresh, Json};
+use crate::server::routes::{Routes, op};
+use crate::wire::{Invalid, time};
+use onward_node::SeenQuery;
+use onward_statemachine::Millis;
+use std::net::{IpAddr, Ipv4Addr};
+
+pub(super) fn routes(routes: Routes) -> Routes {
+    routes
+        .post(
+            "/v1/dns/query",
+            query,
+            op(
+                "dns_query",
+                "Tells what this node answers to a question of DNS, and why",
+                Allow::All(Verb::Read, Kind::Zone),
+            )
+            .body::<Question>()
+            .answer::<Explained>(),
+        )
+        .get(
+            "/v1/dns/recent",
+            recent,
+            op(
+                "dns_recent",
+                "Lists some of the last questions of DNS that this node was asked, the newest first",
+                Allow::All(Verb::Read, Kind::Zone),
+            )
+            .answer::<Recent>(),
+        )
+}
+
+async fn recent(app: App) -> Answer {
+    let query = |seen: SeenQuery| Query {
+        at: time(Millis(seen.second * 1000)),
+        client: seen.client.map(|client| client.to_string()),
+        transport: seen.transport.to_owned(),
+        name: seen.name.to_string(),
+        kind: master::type_name(seen.kind),
+        code: seen.code.to_owned(),
+    };
+    let names = app.dependencies.names.iter();
+    let queries = names.flat_map(|names| names.seen()).map(query).collect();
+    app.read(PRESENT, |_| Ok(Recent { queries })).await?.answer()
+}
+
+/// What this node knows now.
+const PRESENT: Fresh = Fresh {
+    local: true,
+    at_least: None,
+    at: None,
+};
+
+async fn query(app: App, Json(Question { name, kind, client }): Json<Question>) -> Answer {
+    let name = named("name", &name)?;
+    let kind = master::type_number(&kind)
+        .ok_or_else(|| Invalid::new("type", format!("there is no type `{kind}`")))?;
+    let client = match client {
+        Some(client) => client
+            .parse()
+            .map_err(|_| Invalid::new("client", format!("`{client}` is no address")))?,
+        None => IpAddr::V4(Ipv4Addr::LOCALHOST),
+    };
+    let Some(names) = &app.dependencies.names else {
+        return Err(NOT_READY.because("this node does not answer DNS yet".to_owned()));
+    };
+    let found = names.explain(name, kind, client).await;
+    let records = |sets: Vec<_>| {
+        let sets = sets.into_iter();
+        sets.map(|(name, kind, set)| Records::from(((name, kind), set)))
+            .collect()
+    };
+    let explained = Explained {
+        code: found.code,
+        authoritative: found.is_authoritative,
+        answers: records(found.answers),
+        authorities: records(found.authorities),
+        steps: found.steps,
+    };
+    app.read(PRESENT, |_| Ok(explained)).await?.answer()
+}

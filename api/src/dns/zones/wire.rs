@@ -1,0 +1,430 @@
+//! Zones as JSON.
+
+pub use super::keys_wire::{
+    Algorithm, Denial, Grant, Hmac, Key, KeySecret, Origin, SetKey, Sign, Signing, SigningKey, Stage,
+};
+use super::master;
+use crate::wire::{Invalid, Time};
+use onward_statemachine::dns::zones::{self, Name, Place, Set};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A zone of DNS.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Zone {
+    /// The name of the zone, without a dot at its end.
+    pub name: String,
+    /// The serial number, which rises with each change.
+    pub serial: u32,
+    /// The data of its start of authority.
+    pub soa: String,
+    /// Its TTL, in seconds.
+    pub soa_ttl: u32,
+    /// How many records it has besides.
+    pub records: u64,
+    /// How it is signed, if it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signing: Option<Signing>,
+    /// The revision at which it came into being.
+    pub created: u64,
+    /// The revision at which it last changed: what `If-Match` compares with.
+    pub modified: u64,
+}
+
+impl From<(Name, zones::Zone)> for Zone {
+    fn from((name, zone): (Name, zones::Zone)) -> Self {
+        let soa = zone.soa.data.iter().next().unwrap_or_default();
+        Zone {
+            serial: zone.serial(),
+            soa: master::data_text(zones::kind::SOA, soa),
+            soa_ttl: zone.soa.ttl,
+            records: zone.records,
+            signing: zone.signing.as_ref().map(|signing| Signing::of(&name, signing)),
+            created: zone.created.0,
+            modified: zone.modified.0,
+            name: name.to_string(),
+        }
+    }
+}
+
+/// A zone in a manifest.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = ZoneSpec)]
+pub struct Spec {
+    /// The name of the zone.
+    pub name: String,
+    /// A master file (RFC 1035), with the start of authority. The serial is the cluster's, unless this one is later.
+    pub text: String,
+}
+
+/// A zone as text.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = ZoneText)]
+pub struct Text {
+    /// A master file (RFC 1035), with the start of authority.
+    pub text: String,
+}
+
+/// What differs between a zone and a text.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ZoneDifference)]
+pub struct Difference {
+    /// Lines of a master file that the text has and the zone does not.
+    pub added: Vec<String>,
+    /// Those that the zone has and the text does not.
+    pub removed: Vec<String>,
+}
+
+/// Records of one name and type.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = ZoneRecords)]
+pub struct Records {
+    /// Their name: relative to the zone, or absolute with a dot at its end; `@` is the zone itself.
+    pub name: String,
+    /// As `A`, `MX` or `TYPE1000`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// In seconds.
+    #[serde(default = "ttl")]
+    pub ttl: u32,
+    /// The data of each, as a master file has it; without any, there are none any more.
+    #[serde(default)]
+    pub data: Vec<String>,
+}
+
+fn ttl() -> u32 {
+    3600
+}
+
+impl From<(Place, Set)> for Records {
+    fn from(((name, kind), set): (Place, Set)) -> Self {
+        Records {
+            name: format!("{}.", name.to_string().trim_end_matches('.')),
+            kind: master::type_name(kind),
+            ttl: set.ttl,
+            data: set
+                .data
+                .iter()
+                .map(|data| master::data_text(kind, data))
+                .collect(),
+        }
+    }
+}
+
+impl Records {
+    pub(super) fn parsed(&self, zone: &Name) -> Result<(Place, Set), Invalid> {
+        let Records {
+            name,
+            kind,
+            ttl,
+            data,
+        } = self;
+        let wrong = |field: &str, why: String| Invalid::new(field, why);
+        let is_word = |text: &str| !text.is_empty() && !text.contains(char::is_whitespace);
+        if !is_word(name) || name.starts_with('$') {
+            return Err(wrong("name", format!("`{name}` is no name")));
+        }
+        if !is_word(kind) {
+            return Err(wrong("type", format!("`{kind}` is no type of records")));
+        }
+        if data.is_empty() {
+            let kind = master::type_number(kind)
+                .ok_or_else(|| wrong("type", format!("there is no type `{kind}`")))?;
+            let name = master::owner(zone, name).map_err(|why| wrong("name", why))?;
+            let data = zones::Data::default();
+            return Ok(((name, kind), Set { ttl: *ttl, data }));
+        }
+        let lines: String = data
+            .iter()
+            .map(|data| format!("{name} {ttl} IN {kind} {data}\n"))
+            .collect();
+        let parsed = master::parse(zone, &lines).map_err(|error| wrong("data", error.why))?;
+        match <[_; 1]>::try_from(parsed.sets) {
+            Ok([set]) if parsed.soa.is_none() => Ok(set),
+            _ => Err(wrong(
+                "type",
+                "the start of authority changes with the whole zone".to_owned(),
+            )),
+        }
+    }
+}
+
+/// Changes records of a zone.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = ChangeZone)]
+pub struct Change {
+    /// The name of the zone.
+    pub zone: String,
+    /// All records of each name and type that there are to be.
+    pub records: Vec<Records>,
+}
+
+/// The same for a zone that the path names.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = ZoneChanges)]
+pub struct Changes {
+    /// All records of each name and type that there are to be.
+    pub records: Vec<Records>,
+}
+
+pub(super) fn name(text: &str) -> Result<Name, Invalid> {
+    text.parse()
+        .map_err(|error: zones::DomainError| Invalid::new("zone", error.to_string()))
+}
+
+impl TryFrom<Change> for zones::Command {
+    type Error = Invalid;
+    fn try_from(change: Change) -> Result<Self, Invalid> {
+        let zone = name(&change.zone)?;
+        let sets = change.records.iter().enumerate().map(|(place, records)| {
+            let at = |error: Invalid| Invalid::new(format!("records[{place}].{}", error.field), error.reason);
+            records.parsed(&zone).map_err(at)
+        });
+        let sets = sets.collect::<Result<_, _>>()?;
+        let expect = None;
+        Ok(zones::Command::Change {
+            zone,
+            sets,
+            expect,
+            soa: None,
+        })
+    }
+}
+
+/// Has a zone with these records and no others.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = ReplaceZone)]
+pub struct Replace {
+    /// The name of the zone.
+    pub zone: String,
+    /// A master file (RFC 1035), with the start of authority.
+    pub text: String,
+}
+
+impl TryFrom<Replace> for zones::Command {
+    type Error = Invalid;
+    fn try_from(replace: Replace) -> Result<Self, Invalid> {
+        let zone = name(&replace.zone)?;
+        let (soa, sets) = master::whole(&zone, &replace.text).map_err(|why| Invalid::new("text", why))?;
+        Ok(zones::Command::Replace {
+            zone,
+            soa,
+            sets,
+            expect: None,
+        })
+    }
+}
+
+/// What happened to a zone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "event", rename_all = "snake_case")]
+#[schema(as = ZoneEvent)]
+pub enum Event {
+    /// A zone came into being or changed.
+    Changed {
+        /// The name of the zone.
+        zone: String,
+        /// Its serial since then.
+        serial: u32,
+        /// The records that are new or others.
+        records: Vec<Records>,
+        /// The names and types that have no records any more.
+        removed: Vec<Gone>,
+    },
+    /// A zone is gone with all of its records.
+    Removed {
+        /// The name of the zone.
+        zone: String,
+    },
+    /// A zone is signed in another way, anew, or no more.
+    Signed {
+        /// The name of the zone.
+        zone: String,
+        /// Its serial since then.
+        serial: u32,
+        /// How it is signed since then, if it is.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        signing: Option<Signing>,
+    },
+    /// A zone is copied from other servers, or no more.
+    Followed {
+        /// The name of the zone.
+        zone: String,
+        /// These servers.
+        servers: Vec<String>,
+    },
+    /// Other servers did not vouch for a copied zone for so long that nobody is to go by it.
+    Expired {
+        /// The name of the zone.
+        zone: String,
+    },
+    /// Other servers have nothing new of a zone.
+    Checked {
+        /// The name of the zone.
+        zone: String,
+    },
+    /// There is a key for other servers and programs, or it may do something else.
+    KeySet {
+        /// The name of the key.
+        key: String,
+    },
+    /// There is no such key any more.
+    KeyRemoved {
+        /// The name of the key.
+        key: String,
+    },
+    /// A part of a large zone came; it counts once all are there.
+    PartCame {
+        /// The name of the zone.
+        zone: String,
+        /// How many names and types it has records of.
+        sets: usize,
+    },
+    /// A zone is what came in parts.
+    Loaded {
+        /// The name of the zone.
+        zone: String,
+        /// Its serial since then.
+        serial: u32,
+    },
+    /// Records that no zone has any more are gone.
+    Swept {
+        /// The name of the zone that had them.
+        zone: String,
+    },
+}
+
+/// A name and type without records.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ZoneRecordsGone)]
+pub struct Gone {
+    /// The name.
+    pub name: String,
+    /// As `A` or `TYPE1000`.
+    #[serde(rename = "type")]
+    pub kind: String,
+}
+
+impl From<zones::Event> for Event {
+    fn from(event: zones::Event) -> Self {
+        match event {
+            zones::Event::Changed {
+                zone,
+                soa,
+                sets,
+                removed,
+            } => Event::Changed {
+                zone: zone.to_string(),
+                serial: zones::serial_of(&soa),
+                records: sets.into_iter().map(Records::from).collect(),
+                removed: removed
+                    .into_iter()
+                    .map(|(name, kind)| Gone {
+                        name: name.to_string(),
+                        kind: master::type_name(kind),
+                    })
+                    .collect(),
+            },
+            zones::Event::Removed { zone } => Event::Removed {
+                zone: zone.to_string(),
+            },
+            zones::Event::Signed { zone, soa, signing } => Event::Signed {
+                serial: zones::serial_of(&soa),
+                signing: signing.map(|signing| Signing::of(&zone, &signing)),
+                zone: zone.to_string(),
+            },
+            zones::Event::Followed { zone, origin } => Event::Followed {
+                zone: zone.to_string(),
+                servers: origin.map_or(Vec::new(), |origin| Origin::from(origin).servers),
+            },
+            zones::Event::Expired { zone } => Event::Expired {
+                zone: zone.to_string(),
+            },
+            zones::Event::Checked { zone } => Event::Checked {
+                zone: zone.to_string(),
+            },
+            zones::Event::KeySet { name, .. } => Event::KeySet {
+                key: name.to_string(),
+            },
+            zones::Event::KeyRemoved { name } => Event::KeyRemoved {
+                key: name.to_string(),
+            },
+            zones::Event::Staged { content, sets } => Event::PartCame {
+                zone: content.zone.to_string(),
+                sets: sets.len(),
+            },
+            zones::Event::Loaded { content, soa } => Event::Loaded {
+                zone: content.zone.to_string(),
+                serial: zones::serial_of(&soa),
+            },
+            zones::Event::Swept { content } => Event::Swept {
+                zone: content.zone.to_string(),
+            },
+        }
+    }
+}
+
+/// A question of DNS.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = DnsQuestion)]
+pub struct Question {
+    /// The whole name.
+    pub name: String,
+    /// As `A`, `MX` or `TYPE1000`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The address of the client that would ask; this machine by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
+}
+
+/// What a question of DNS came to, and why.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = DnsExplained)]
+pub struct Explained {
+    /// The code of the answer: `NOERROR`, `NXDOMAIN`, `REFUSED` and others.
+    pub code: String,
+    /// Whether this node is the authority.
+    pub authoritative: bool,
+    /// The records that answer.
+    pub answers: Vec<Records>,
+    /// Those that say who is the authority.
+    pub authorities: Vec<Records>,
+    /// What led to it, for people, in order.
+    pub steps: Vec<String>,
+}
+
+/// A question of DNS that somebody asked.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = DnsQuery)]
+pub struct Query {
+    /// When, to the second.
+    pub at: Time,
+    /// The address of the client.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
+    /// `udp`, `tcp`, `tls` or `https`.
+    pub transport: String,
+    /// What was asked for.
+    pub name: String,
+    /// As `A`, `MX` or `TYPE1000`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The code of the answer.
+    pub code: String,
+}
+
+/// Some of the last questions of DNS.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = DnsQueries)]
+pub struct Recent {
+    /// The newest first; of a busy second, the first ones.
+    pub queries: Vec<Query>,
+}

@@ -1,0 +1,241 @@
+//! What requests to a store are signed with.
+
+use anyhow::{Context, Result, anyhow, ensure};
+use onward_node::{Secrets, Unsealed};
+use serde::Deserialize;
+use std::fmt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The most secrets that are remembered to be hidden: those of many renewals, since errors show the newest only.
+const HIDDEN_MAX: usize = 30;
+
+/// Keys, as the file or the environment has them.
+#[derive(Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Keys {
+    pub access_key_id: String,
+    /// The secret.
+    pub secret_access_key: String,
+    /// What goes with temporary keys.
+    pub session_token: Option<String>,
+}
+
+/// Where the keys come from.
+pub struct Credentials {
+    source: Source,
+    /// What was ever read lately, so that it can be hidden.
+    hidden: Mutex<Vec<String>>,
+}
+
+enum Source {
+    /// Read for each request: temporary keys are renewed by writing it anew.
+    File(PathBuf),
+    /// A secret of the cluster, which has what the file would have.
+    Secret {
+        name: String,
+        secrets: Arc<dyn Secrets>,
+        /// What it had, and when: a backup is many requests.
+        last: Mutex<Option<(Instant, Keys)>>,
+    },
+    /// What the environment had when the node started.
+    Environment(Keys),
+}
+
+/// For how long the keys of a secret are taken without reading it again.
+const SECRET_LIFE: Duration = Duration::from_secs(300);
+
+impl Credentials {
+    /// From the file, or without one from the environment. Says at once what is wrong with them.
+    pub fn load(file: Option<&Path>) -> Result<Credentials> {
+        let (source, keys) = match file {
+            Some(path) => (Source::File(path.to_owned()), Keys::read(path)?),
+            None => {
+                let keys = Keys::of_environment()?;
+                (Source::Environment(keys.clone()), keys)
+            }
+        };
+        let credentials = Credentials::new(source);
+        credentials.note(&keys);
+        Ok(credentials)
+    }
+
+    /// From a secret, which is read when it is needed.
+    pub fn sealed(name: String, secrets: Arc<dyn Secrets>) -> Credentials {
+        let last = Mutex::default();
+        Credentials::new(Source::Secret { name, secrets, last })
+    }
+
+    fn new(source: Source) -> Credentials {
+        Credentials {
+            source,
+            hidden: Mutex::default(),
+        }
+    }
+
+    /// Those that are good now.
+    pub async fn current(&self) -> Result<Keys> {
+        let keys = match &self.source {
+            Source::Environment(keys) => return Ok(keys.clone()),
+            Source::File(path) => {
+                let path = path.clone();
+                tokio::task::spawn_blocking(move || Keys::read(&path)).await??
+            }
+            Source::Secret { name, secrets, last } => {
+                let lock = || last.lock().unwrap_or_else(PoisonError::into_inner);
+                if let Some((read, keys)) = &*lock()
+                    && read.elapsed() < SECRET_LIFE
+                {
+                    return Ok(keys.clone());
+                }
+                let named = format!("backup.s3.credentials_secret `{name}`");
+                let read = secrets.read(vec![name.clone()], "backups".to_owned()).await;
+                let mut read = read.map_err(|error| anyhow!("{named}: {error}"))?;
+                let text = read.remove(name).and_then(Unsealed::into_text);
+                let keys = Keys::parse(&text.unwrap_or_default(), &named)?;
+                *lock() = Some((Instant::now(), keys.clone()));
+                keys
+            }
+        };
+        self.note(&keys);
+        Ok(keys)
+    }
+
+    fn note(&self, keys: &Keys) {
+        let mut hidden = self.hidden.lock().unwrap_or_else(PoisonError::into_inner);
+        // The longer ones first, should one be part of another.
+        let secrets = [
+            keys.session_token.as_ref(),
+            Some(&keys.secret_access_key),
+            Some(&keys.access_key_id),
+        ];
+        for secret in secrets.into_iter().flatten() {
+            if !hidden.contains(secret) {
+                hidden.push(secret.clone());
+            }
+        }
+        let surplus = hidden.len().saturating_sub(HIDDEN_MAX);
+        hidden.drain(..surplus);
+    }
+
+    /// The text without any of them.
+    pub fn hide(&self, mut text: String) -> String {
+        for hidden in &*self.hidden.lock().unwrap_or_else(PoisonError::into_inner) {
+            text = text.replace(hidden.as_str(), "(hidden)");
+        }
+        text
+    }
+}
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Credentials")
+    }
+}
+
+impl Keys {
+    fn of_environment() -> Result<Keys> {
+        let variable = |name: &str| {
+            std::env::var(name)
+                .with_context(|| format!("backup.s3: {name} is not set, and no credentials_file"))
+        };
+        let keys = Keys {
+            access_key_id: variable("AWS_ACCESS_KEY_ID")?,
+            secret_access_key: variable("AWS_SECRET_ACCESS_KEY")?,
+            session_token: std::env::var("AWS_SESSION_TOKEN").ok(),
+        };
+        keys.checked("backup.s3: of AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN")
+    }
+
+    fn read(path: &Path) -> Result<Keys> {
+        let named = || format!("backup.s3.credentials_file {}", path.display());
+        let mode = std::fs::metadata(path).with_context(named)?.mode();
+        ensure!(mode & 0o077 == 0, "{}: others may read it: chmod 600", named());
+        let text = std::fs::read_to_string(path).with_context(named)?;
+        Keys::parse(&text, &named())
+    }
+
+    fn parse(text: &str, named: &str) -> Result<Keys> {
+        // The words of the parser would quote the line, and so the secret.
+        let keys: Keys = toml::from_str(text).map_err(|_| {
+            anyhow!(
+                "{named}: it takes `access_key_id = \"...\"`, `secret_access_key = \"...\"` and, with temporary ones, \
+                 `session_token = \"...\"`"
+            )
+        })?;
+        keys.checked(named)
+    }
+
+    /// Without space around them; nothing else could go into a header.
+    fn checked(self, named: &str) -> Result<Keys> {
+        let trimmed = |text: String| text.trim().to_owned();
+        let keys = Keys {
+            access_key_id: trimmed(self.access_key_id),
+            secret_access_key: trimmed(self.secret_access_key),
+            session_token: self.session_token.map(trimmed).filter(|token| !token.is_empty()),
+        };
+        for text in [&keys.access_key_id, &keys.secret_access_key]
+            .into_iter()
+            .chain(&keys.session_token)
+        {
+            ensure!(
+                !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic()),
+                "{named}: one is empty, or has characters that no key has"
+            );
+        }
+        Ok(keys)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    /// A file with this text that only its owner may read.
+    fn write(path: &Path, text: &str) {
+        std::fs::write(path, text).expect("writable");
+        std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).expect("a mode");
+    }
+
+    #[test]
+    fn credentials_are_for_nobody_else_and_never_shown() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("s3.toml");
+        let refused = || Credentials::load(Some(&path)).expect_err("refused").to_string();
+        write(&path, "access_key_id = 'id'\nsecret_access_key = 'hush'\n");
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).expect("a mode");
+        assert!(refused().contains("chmod 600"), "{}", refused());
+        for text in [
+            "secret_access_key = hush\n",
+            "access_key_id = ''\nsecret_access_key = 'hush'",
+            "access_key_id = 'id'\nsecret_access_key = \"hush\\nhush\"",
+        ] {
+            write(&path, text);
+            assert!(!refused().contains("hush"), "{}", refused());
+        }
+    }
+
+    #[tokio::test]
+    async fn renewed_credentials_are_taken_and_the_old_ones_stay_hidden() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("s3.toml");
+        write(&path, "access_key_id = 'one'\nsecret_access_key = 'hush'\n");
+        let credentials = Credentials::load(Some(&path)).expect("good ones");
+        assert_eq!(
+            credentials.current().await.expect("good ones").session_token,
+            None
+        );
+        write(
+            &path,
+            "access_key_id = 'two'\nsecret_access_key = 'still'\nsession_token = ' token '\n",
+        );
+        let renewed = credentials.current().await.expect("good ones");
+        assert_eq!(renewed.access_key_id, "two");
+        assert_eq!(renewed.session_token.as_deref(), Some("token"));
+        let hidden = credentials.hide("one hush two still token".to_owned());
+        assert_eq!(hidden, ["(hidden)"; 5].join(" "));
+    }
+}

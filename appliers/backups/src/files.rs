@@ -1,0 +1,114 @@
+//! The content of files beside scheduled backups, in a folder for each cluster, by digest: what did not change is there once,
+//! however many backups have it.
+//!
+//! A list for each backup, `NAME.list` in the same folder, says what it has, so that content can be deleted with the last backup
+//! that has it.
+
+use crate::Scheduled;
+use crate::destination::{Name, Upload};
+use anyhow::{Result, ensure};
+use onward_statemachine::backup::files_folder;
+use onward_statemachine::files::Digest;
+use sha2::{Digest as _, Sha256};
+use std::collections::{BTreeMap, BTreeSet};
+use uuid::Uuid;
+
+const LIST: &str = ".list";
+
+/// Where the list of a backup is.
+fn list(name: &Name) -> String {
+    format!("{}/{name}{LIST}", files_folder(name.cluster))
+}
+
+impl Scheduled {
+    /// Stores the list of what the backup has, and the content that is not there yet. The list goes first, so that another
+    /// leader, which deletes old content meanwhile, keeps this.
+    pub(crate) async fn store_files(
+        &self,
+        name: &Name,
+        node: u64,
+        contents: &BTreeMap<Digest, u64>,
+    ) -> Result<()> {
+        if contents.is_empty() {
+            return Ok(());
+        }
+        let folder = files_folder(name.cluster);
+        let lines = contents.iter().map(|(digest, size)| format!("{digest} {size}\n"));
+        let lines: String = lines.collect();
+        let mut upload = self.asked(self.destination.begin_at(&list(name), node)).await?;
+        self.asked(upload.write(lines.into_bytes())).await?;
+        self.asked(upload.finish()).await?;
+        loop {
+            // Looked at once more after all is stored: what was there may have been deleted before the list was seen.
+            let there = self.asked(self.destination.names_in(&folder)).await?;
+            let there: BTreeSet<Digest> = there.iter().filter_map(|name| name.parse().ok()).collect();
+            let missing: Vec<_> = contents.keys().filter(|digest| !there.contains(digest)).collect();
+            if missing.is_empty() {
+                return Ok(());
+            }
+            for digest in missing {
+                let path = format!("{folder}/{digest}");
+                let mut upload = self.asked(self.destination.begin_at(&path, node)).await?;
+                match self.send(*digest, &mut upload).await {
+                    Ok(()) => self.asked(upload.finish()).await?,
+                    Err(error) => {
+                        self.asked(upload.abort()).await;
+                        return Err(error);
+                    }
+                }
+            }
+        }
+    }
+
+    async fn send(&self, digest: Digest, upload: &mut Upload) -> Result<()> {
+        let mut pieces = self.files.read(digest, 0).await?;
+        let mut hash = Sha256::new();
+        while let Some(piece) = pieces.next().await {
+            let piece = piece?;
+            hash.update(&piece);
+            self.asked(upload.write(piece.into())).await?;
+        }
+        let found = Digest(hash.finalize().into());
+        ensure!(
+            found == digest,
+            "the file with the digest {digest} is damaged on this node: it has {found} now"
+        );
+        Ok(())
+    }
+
+    /// Deletes the content that no list has but those of old backups, which are not among `names` of `cluster` any more. A list
+    /// that is newer than all of them is of a backup that is being taken.
+    pub(crate) async fn sweep_files(&self, cluster: Uuid, names: &[Name]) -> Result<()> {
+        let folder = files_folder(cluster);
+        let there = self.asked(self.destination.names_in(&folder)).await?;
+        let newest = names.iter().map(|name| name.revision).max();
+        let is_old = |file: &str| {
+            let name = file.strip_suffix(LIST).and_then(Name::parse);
+            name.is_some_and(|name| !names.contains(&name) && Some(name.revision) <= newest)
+        };
+        let (lists, others): (Vec<_>, Vec<_>) = there.iter().partition(|file| is_old(file));
+        if lists.is_empty() {
+            return Ok(());
+        }
+        let mut needed = BTreeSet::new();
+        for list in others.iter().filter(|file| file.ends_with(LIST)) {
+            let list = self
+                .asked(self.destination.read(&format!("{folder}/{list}")))
+                .await?;
+            let list = String::from_utf8(list.unwrap_or_default())?;
+            let digests = list.lines().filter_map(|line| line.split(' ').next());
+            needed.extend(digests.filter_map(|digest| digest.parse::<Digest>().ok()));
+        }
+        let is_unneeded = |file: &&String| match file.parse::<Digest>() {
+            Ok(digest) => !needed.contains(&digest),
+            // What broke off.
+            Err(_) => file.ends_with(".part"),
+        };
+        // The lists last: what stays behind after a break is found again by them.
+        for file in there.iter().filter(is_unneeded).chain(lists) {
+            self.asked(self.destination.delete(&format!("{folder}/{file}")))
+                .await?;
+        }
+        Ok(())
+    }
+}

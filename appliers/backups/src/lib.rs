@@ -1,0 +1,280 @@
+//! Scheduled backups: the leader takes one whenever the newest at the destination is as old as the interval, and then
+//! deletes those of this cluster that are more than are kept.
+//!
+//! The destination alone tells which backups there are, so a new leader goes on where the last one left off. Every node lists
+//! it from time to time, for its metrics; only the leader writes. A destination that fails is tried again, counted and
+//! reported, and never holds up the node.
+//!
+//! Clocks may be wrong. So the revision tells which backup is the newest and which ones are deleted first; times are those of
+//! the clock that the members agree on; and a node takes no backup sooner than an interval after its own last one, and does
+//! not delete the one that it has just taken.
+
+pub mod config;
+mod credentials;
+mod destination;
+mod directory;
+mod files;
+mod s3;
+mod schedule_state;
+
+use anyhow::Result;
+pub use destination::Destination;
+use destination::{Name, of_cluster, surplus};
+use onward_node::{
+    Backups, FileStore, Freshness, NodeContext, Role, Schedule, ScheduleStatus, ScheduledBackup, Task,
+};
+use onward_statemachine::backup::{Part, Reader, Summary};
+use onward_statemachine::{Millis, Revision};
+use schedule_state::{ScheduleState, horizon_ms};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+/// How often the leader asks itself whether a backup is due.
+const TICK: Duration = Duration::from_millis(500);
+/// How often the destination is looked at without a reason.
+const LOOK: Duration = Duration::from_secs(60);
+/// How long after a failure it is tried again, at the most; never longer than the interval.
+const RETRY_MAX: Duration = Duration::from_secs(60);
+/// How long the destination may take for one piece: longer than a store is tried again, which checks it.
+const PIECE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The schedule of one node.
+pub struct Scheduled {
+    context: NodeContext,
+    /// Takes them.
+    backups: Arc<dyn Backups>,
+    /// Has the content of the files in them.
+    files: Arc<dyn FileStore>,
+    task: Task,
+    destination: Destination,
+    interval: Duration,
+    keep: usize,
+    state: Mutex<ScheduleState>,
+}
+
+impl Scheduled {
+    pub fn new(
+        config: &config::Backup,
+        destination: Destination,
+        context: NodeContext,
+        (backups, files): (Arc<dyn Backups>, Arc<dyn FileStore>),
+    ) -> Arc<Scheduled> {
+        Arc::new(Scheduled {
+            backups,
+            files,
+            task: context.tasks.add("backups", Vec::new()),
+            context,
+            destination,
+            interval: Duration::from_secs(config.interval_s),
+            keep: config.keep,
+            state: Mutex::new(ScheduleState::new(Instant::now())),
+        })
+    }
+
+    fn state(&self) -> MutexGuard<'_, ScheduleState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps to the schedule until `stop`.
+    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
+        // Whether this node leads, and whether it has listed the destination since. A leader that has not takes no backup:
+        // the last leader may have taken one just before.
+        let (mut leads, mut seen) = (false, false);
+        let mut closed = false;
+        let mut look_at = Instant::now();
+        let mut due_at = Instant::now();
+        loop {
+            self.task.set(match leads {
+                true => "waits until one is due",
+                false => "stands by: the leader does this",
+            });
+            if stop.run_until_cancelled(tokio::time::sleep(TICK)).await.is_none() {
+                return;
+            }
+            let status = self.context.cluster.status();
+            let led = std::mem::replace(&mut leads, status.role == Role::Leader && status.healthy);
+            if leads && !led {
+                (seen, look_at) = (false, Instant::now());
+            }
+            if Instant::now() >= look_at {
+                let look = self.look(status.cluster_id, false);
+                let Some(looked) = stop.run_until_cancelled(look).await else {
+                    return;
+                };
+                seen = looked.is_ok();
+                if seen && !closed {
+                    closed = true;
+                    stop.run_until_cancelled(self.close(status.cluster_id)).await;
+                }
+                let pause = if seen {
+                    LOOK.min(self.interval)
+                } else {
+                    self.retry()
+                };
+                look_at = Instant::now() + pause;
+                match looked {
+                    Ok(_) if leads => {}
+                    // A follower has no backup to take.
+                    Ok(_) => self.state().untaken = None,
+                    Err(error) => {
+                        let text = self.failed(&error, leads);
+                        self.state().unseen = Some(text);
+                    }
+                }
+            }
+            if !leads || !seen || Instant::now() < due_at || !self.due() {
+                continue;
+            }
+            match stop.run_until_cancelled(self.take()).await {
+                None => return,
+                Some(Ok(summary)) => {
+                    let (revision, bytes) = (summary.header.revision, summary.bytes);
+                    tracing::info!(revision, bytes, destination = %self.destination, "a scheduled backup was taken");
+                }
+                Some(Err(error)) => {
+                    due_at = Instant::now() + self.retry();
+                    let text = self.failed(&error, true);
+                    self.state().untaken = Some(text);
+                }
+            }
+        }
+    }
+
+    /// Closes the backups that earlier releases let others read.
+    async fn close(&self, cluster: uuid::Uuid) {
+        if let Err(error) = self.asked(self.destination.close(cluster)).await {
+            tracing::warn!(
+                error = format!("{error:#}"),
+                "other accounts may be able to read backups: they have to belong to the user that the server runs as"
+            );
+        }
+    }
+
+    fn retry(&self) -> Duration {
+        self.interval.min(RETRY_MAX)
+    }
+
+    /// Logs and counts a failure, and returns what is to be said of it.
+    fn failed(&self, error: &anyhow::Error, counts: bool) -> String {
+        let text = format!("{error:#}");
+        tracing::warn!(destination = %self.destination, error = text, "scheduled backups fail");
+        self.task.failed(&text);
+        self.state().failures += u64::from(counts);
+        text
+    }
+
+    /// Waits for the destination, and has the status say so if that takes long. There is no time limit: a network directory
+    /// whose server is away answers once the server is back, and more requests would only wait as well.
+    async fn asked<T>(&self, answer: impl Future<Output = T>) -> T {
+        self.state().asked = Some(Instant::now());
+        let answered = answer.await;
+        self.state().asked = None;
+        answered
+    }
+
+    /// The backups of this cluster at the destination, the newest last; `needed` by a backup under way.
+    async fn look(&self, cluster: uuid::Uuid, needed: bool) -> Result<Vec<Name>> {
+        let found = self.asked(self.destination.list(cluster, needed)).await?;
+        let names = of_cluster(found, cluster, horizon_ms(self.now(), self.interval));
+        self.state().see(&names, Instant::now());
+        Ok(names)
+    }
+
+    fn now(&self) -> Millis {
+        self.context.proposer.now()
+    }
+
+    /// Whether one is to be taken now.
+    fn due(&self) -> bool {
+        self.state().due(self.interval, self.now(), Instant::now())
+    }
+
+    /// Takes one, stores it, and deletes what is more than is kept.
+    async fn take(&self) -> Result<Summary> {
+        let begun = Instant::now();
+        self.task.set("takes a backup");
+        self.state().running = true;
+        let stored = self.store().await;
+        self.state().running = false;
+        let (name, summary) = stored?;
+        self.state().took(name.clone(), begun);
+        let names = self.look(name.cluster, true).await?;
+        let old: Vec<_> = surplus(&names, self.keep, &name).cloned().collect();
+        for old in &old {
+            self.asked(self.destination.delete(&old.to_string())).await?;
+            self.state().kept -= 1;
+        }
+        let kept: Vec<_> = names.into_iter().filter(|name| !old.contains(name)).collect();
+        self.sweep_files(name.cluster, &kept).await?;
+        self.state().untaken = None;
+        Ok(summary)
+    }
+
+    async fn store(&self) -> Result<(Name, Summary)> {
+        let timeout_ms = PIECE_TIMEOUT.as_millis() as u64;
+        let mut backup = self.backups.take(Freshness::Linearizable, timeout_ms).await?;
+        let name = Name {
+            taken_at_ms: backup.header.taken_at_ms,
+            revision: backup.header.revision,
+            cluster: backup.header.cluster_id,
+        };
+        let begun = self.destination.begin(&name, backup.header.node);
+        let mut upload = self.asked(begun).await?;
+        let mut reader = Reader::new();
+        let mut contents = BTreeMap::new();
+        let sent = async {
+            while let Some(piece) = backup.pieces.next().await {
+                let piece = piece.map_err(anyhow::Error::msg)?;
+                reader.feed(&piece);
+                while let Some(part) = reader.next_part()? {
+                    if let Part::Rows(rows) = part {
+                        contents.extend(rows.iter().filter_map(onward_statemachine::files::content_in));
+                    }
+                }
+                self.asked(upload.write(piece)).await?;
+            }
+            // A backup that has its name has its files.
+            self.store_files(&name, backup.header.node, &contents).await
+        };
+        let sent = sent.await;
+        let whole = sent.and_then(|()| Ok(reader.finish()?));
+        match whole {
+            Ok(summary) => {
+                self.asked(upload.finish()).await?;
+                Ok((name, summary))
+            }
+            Err(error) => {
+                self.asked(upload.abort()).await;
+                Err(error)
+            }
+        }
+    }
+}
+
+impl Schedule for Scheduled {
+    fn status(&self) -> ScheduleStatus {
+        let now = self.now();
+        let state = self.state();
+        let age_ms = state.age(now, Instant::now()).as_millis() as u64;
+        ScheduleStatus {
+            destination: self.destination.to_string(),
+            interval_ms: self.interval.as_millis() as u64,
+            keep: self.keep,
+            kept: state.kept,
+            newest: state.newest().map(|name| ScheduledBackup {
+                name: name.to_string(),
+                revision: Revision(name.revision),
+                taken_at: Millis(name.taken_at_ms),
+                age_ms,
+            }),
+            running: state.running,
+            taken: state.taken,
+            failures: state.failures,
+            error: state.error(Instant::now()),
+            last_success_age_ms: age_ms,
+        }
+    }
+}

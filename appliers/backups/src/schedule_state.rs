@@ -1,0 +1,219 @@
+//! What a node knows of scheduled backups, and when the next one is due.
+//!
+//! The times in the names of backups come from clocks that may have been wrong. A node times its own backups by its monotonic
+//! clock, and the next one is due only if both say so. So no name at the destination, whatever its time, makes a leader take
+//! one backup after the other, or keeps it from taking the next.
+
+use crate::PIECE_TIMEOUT;
+use crate::destination::Name;
+use onward_statemachine::Millis;
+use std::time::Duration;
+use tokio::time::Instant;
+
+pub struct ScheduleState {
+    /// The newest backup of this cluster at the destination.
+    newest: Option<Seen>,
+    /// When this node began the last one that it took.
+    own: Option<Instant>,
+    /// When it began to keep to the schedule.
+    since: Instant,
+    /// How many are at the destination.
+    pub kept: usize,
+    /// Whether this node is taking one.
+    pub running: bool,
+    pub taken: u64,
+    /// How often it failed while it led.
+    pub failures: u64,
+    /// Since when it waits for the destination.
+    pub asked: Option<Instant>,
+    /// Why the destination could not be looked at, the last time.
+    pub unseen: Option<String>,
+    /// Why none could be taken, the last time.
+    pub untaken: Option<String>,
+}
+
+/// A backup, and since when this node knows of it.
+struct Seen {
+    name: Name,
+    at: Instant,
+}
+
+impl ScheduleState {
+    /// Of a node that begins at `since`.
+    pub fn new(since: Instant) -> ScheduleState {
+        ScheduleState {
+            newest: None,
+            own: None,
+            since,
+            kept: 0,
+            running: false,
+            taken: 0,
+            failures: 0,
+            asked: None,
+            unseen: None,
+            untaken: None,
+        }
+    }
+
+    /// Notes what is at the destination, the newest last.
+    pub fn see(&mut self, names: &[Name], at: Instant) {
+        self.kept = names.len();
+        self.unseen = None;
+        let known = self.newest.take();
+        self.newest = names.last().map(|name| {
+            let known = known.filter(|known| known.name == *name);
+            known.unwrap_or_else(|| Seen {
+                name: name.clone(),
+                at,
+            })
+        });
+    }
+
+    /// Notes a backup that this node began at `begun` and that is whole.
+    pub fn took(&mut self, name: Name, begun: Instant) {
+        self.taken += 1;
+        self.own = Some(begun);
+        self.newest = Some(Seen { name, at: begun });
+    }
+
+    /// The newest.
+    pub fn newest(&self) -> Option<&Name> {
+        self.newest.as_ref().map(|newest| &newest.name)
+    }
+
+    /// The age of the newest backup: by its name and the clock that shows `now`, or for how long this node has known of it,
+    /// whichever is longer, so that a name with a time in the future grows old as well. Where there is no backup, how long
+    /// this node has kept to the schedule, so that an alert on the age also fires if no backup ever succeeds.
+    pub fn age(&self, now: Millis, at: Instant) -> Duration {
+        match &self.newest {
+            None => at.saturating_duration_since(self.since),
+            Some(newest) => {
+                let told = Duration::from_millis(now.0.saturating_sub(newest.name.taken_at_ms));
+                told.max(at.saturating_duration_since(newest.at))
+            }
+        }
+    }
+
+    /// Whether the newest is as old as `interval`, or from a future that a wrong clock wrote, and this node's own last one
+    /// as old.
+    pub fn due(&self, interval: Duration, now: Millis, at: Instant) -> bool {
+        let since = |own| at.saturating_duration_since(own) >= interval;
+        let horizon_ms = horizon_ms(now, interval);
+        self.own.is_none_or(since)
+            && self
+                .newest
+                .as_ref()
+                .is_none_or(|newest| self.age(now, at) >= interval || newest.name.taken_at_ms > horizon_ms)
+    }
+
+    pub fn error(&self, at: Instant) -> Option<String> {
+        let waited = self.asked.map(|asked| at.saturating_duration_since(asked));
+        match waited {
+            Some(waited) if waited > PIECE_TIMEOUT => Some(format!(
+                "the destination has not answered for {} s, and is waited for",
+                waited.as_secs()
+            )),
+            _ => self.untaken.as_ref().or(self.unseen.as_ref()).cloned(),
+        }
+    }
+}
+
+/// What bears a later time than this was written by a wrong clock.
+pub fn horizon_ms(now: Millis, interval: Duration) -> u64 {
+    now.0.saturating_add(interval.as_millis() as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use uuid::Uuid;
+
+    const HOUR: Duration = Duration::from_secs(3600);
+    const NOW: Millis = Millis(1_700_000_000_000);
+
+    fn name(revision: u64, taken_at_ms: u64) -> Name {
+        Name {
+            revision,
+            taken_at_ms,
+            cluster: Uuid::from_u128(7),
+        }
+    }
+
+    fn hours(count: u64) -> u64 {
+        count * 3_600_000
+    }
+
+    #[test]
+    fn the_next_leader_goes_on_where_the_last_one_left_off() {
+        let at = Instant::now();
+        let mut state = ScheduleState::new(at);
+        assert!(state.due(HOUR, NOW, at), "there is none");
+        state.see(&[name(5, NOW.0 - hours(1) + 1)], at);
+        assert!(!state.due(HOUR, NOW, at));
+        assert!(state.due(HOUR, Millis(NOW.0 + 1), at));
+    }
+
+    #[test]
+    fn a_name_from_the_future_or_the_past_makes_no_leader_take_one_after_the_other() {
+        for planted in [NOW.0 + hours(1000), 0] {
+            let begun = Instant::now();
+            let mut state = ScheduleState::new(begun);
+            state.see(&[name(5, planted)], begun);
+            assert!(
+                state.due(HOUR, NOW, begun),
+                "{planted}: what is there tells nothing"
+            );
+            state.took(name(5, NOW.0), begun);
+            // As on a cluster in which nothing is written: the planted one may still count as the newest.
+            state.see(&[name(5, NOW.0), name(5, planted)], begun);
+            for minutes in 0..60 {
+                let later = Duration::from_secs(60 * minutes);
+                let now = Millis(NOW.0 + later.as_millis() as u64);
+                assert!(!state.due(HOUR, now, begun + later), "{planted}, {minutes} min");
+            }
+            assert!(
+                state.due(HOUR, Millis(NOW.0 + hours(1)), begun + HOUR),
+                "{planted}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_backup_that_vanishes_is_not_taken_again_at_once() {
+        let begun = Instant::now();
+        let mut state = ScheduleState::new(begun);
+        state.took(name(5, NOW.0), begun);
+        state.see(&[], begun);
+        assert!(!state.due(HOUR, NOW, begun + HOUR / 2));
+        assert!(state.due(HOUR, NOW, begun + HOUR), "whatever the clock shows");
+    }
+
+    #[test]
+    fn the_age_counts_from_the_start_until_there_is_one() {
+        let start = Instant::now();
+        let mut state = ScheduleState::new(start);
+        assert_eq!(state.age(NOW, start + HOUR), HOUR);
+        state.see(&[name(5, NOW.0 - hours(3))], start + HOUR);
+        assert_eq!(state.age(NOW, start + HOUR), 3 * HOUR);
+        // One from the future grows old from when it was seen, and does not begin anew at each look.
+        let future = [name(6, NOW.0 + hours(1000))];
+        state.see(&future, start + HOUR);
+        state.see(&future, start + 2 * HOUR);
+        assert_eq!(state.age(NOW, start + 3 * HOUR), 2 * HOUR);
+    }
+
+    #[test]
+    fn what_is_wrong_is_said_until_it_went_well() {
+        let at = Instant::now();
+        let mut state = ScheduleState::new(at);
+        state.unseen = Some("away".to_owned());
+        assert_eq!(state.error(at).as_deref(), Some("away"));
+        state.untaken = Some("full".to_owned());
+        state.see(&[], at);
+        assert_eq!(state.error(at).as_deref(), Some("full"));
+        state.asked = Some(at);
+        assert_eq!(state.error(at).as_deref(), Some("full"));
+        let later = state.error(at + PIECE_TIMEOUT + HOUR).expect("it waits");
+        assert!(later.contains("has not answered for 3900 s"), "{later}");
+    }
+}

@@ -1,0 +1,432 @@
+//! `onward dns`: zones and their records.
+
+mod keys;
+
+use crate::documents;
+use crate::shell::{Cell, Failure, Result, Session, Table, commands, exact, examples, printable};
+use clap::Args;
+use keys::{Follow, KeyCommand, SignZone, run_key};
+use onward_api::wire::zones::{Changes, Difference, Question, Records, Text, Zone};
+use std::path::PathBuf;
+
+commands! {
+    /// Commands on DNS.
+    Command by run {
+        /// Ask a node for a name, as its clients do
+        #[command(after_help = examples![
+            "dns query www.example.org",
+            "dns query web.svc.onward.internal SRV --trace",
+        ])]
+        Query(Query) => query,
+        /// List some of the last questions that one node was asked, the first in `--server`
+        #[command(after_help = examples!["dns recent", "dns recent --server http://10.0.0.2:7400"])]
+        Recent(()) => recent,
+        /// Manage zones
+        #[command(subcommand, visible_alias = "zones", after_help = examples![
+            "dns zone import example.org example.org.zone",
+            "dns zone list",
+        ])]
+        Zone(ZoneCommand) => run_zone,
+        /// Manage the records of a zone
+        #[command(subcommand, visible_alias = "records", after_help = examples![
+            "dns record set example.org www A 10.0.0.7",
+            "dns record list example.org",
+        ])]
+        Record(RecordCommand) => run_record,
+        /// Manage the keys of other servers and programs
+        #[command(subcommand, visible_alias = "keys", after_help = examples![
+            "dns key set certbot --zone example.org --update --name _acme-challenge --type TXT",
+            "dns key export certbot > certbot.key",
+        ])]
+        Key(KeyCommand) => run_key,
+    }
+}
+
+commands! {
+    /// Commands on zones.
+    ZoneCommand by run_zone {
+        /// Have a zone with the records of a master file and no others
+        #[command(after_help = examples![
+            "dns zone import example.org /etc/bind/db.example.org",
+            "dns zone import example.org - < example.org.zone",
+        ])]
+        Import(Import) => import,
+        /// Print a zone as a master file
+        #[command(after_help = examples!["dns zone export example.org > example.org.zone"])]
+        Export(Name) => export,
+        /// Show what importing a file would change
+        #[command(after_help = examples!["dns zone diff example.org example.org.zone"])]
+        Diff(Compare) => diff,
+        /// List zones
+        #[command(visible_alias = "ls", after_help = examples!["dns zone list"])]
+        List(()) => list,
+        /// Show a zone: its serial, its keys, and what the zone above is to have of them
+        #[command(visible_alias = "show", after_help = examples!["dns zone get example.org"])]
+        Get(Name) => keys::get,
+        /// Have a zone signed (DNSSEC)
+        #[command(after_help = examples!["dns zone sign example.org", "dns zone sign example.org --algorithm ed25519 --nsec3"])]
+        Sign(SignZone) => keys::sign,
+        /// Have a zone not signed: once to begin, and once more when the zone above has let go of its DS
+        #[command(after_help = examples!["dns zone unsign example.org"])]
+        Unsign(Name) => keys::unsign,
+        /// Replace the key of a zone: once to begin, and once more when the zone above has the new one
+        #[command(after_help = examples!["dns zone roll example.org"])]
+        Roll(Name) => keys::roll,
+        /// Have a zone be a copy of what other servers have
+        #[command(after_help = examples!["dns zone follow example.org 10.0.0.53 10.0.1.53 --key onward"])]
+        Follow(Follow) => keys::follow,
+        /// Have a copied zone be one of this cluster's own, with the records that it has
+        #[command(after_help = examples!["dns zone unfollow example.org"])]
+        Unfollow(Name) => keys::unfollow,
+        /// Remove a zone with all of its records
+        #[command(visible_alias = "rm", alias = "delete", after_help = examples!["dns zone remove example.org"])]
+        Remove(Remove) => remove,
+    }
+}
+
+commands! {
+    /// Commands on records.
+    RecordCommand by run_record {
+        /// Have these records of a name and type, in place of those that are there
+        #[command(after_help = examples![
+            "dns record set example.org www A 10.0.0.7 10.0.0.8",
+            "dns record set example.org @ MX '10 mail' --ttl 300",
+        ])]
+        Set(Set) => set,
+        /// List the records of a zone
+        #[command(visible_alias = "ls", after_help = examples!["dns record list example.org"])]
+        List(Name) => list_records,
+        /// Remove all records of a name and type
+        #[command(visible_alias = "rm", alias = "delete", after_help = examples!["dns record remove example.org www A"])]
+        Remove(Gone) => remove_records,
+    }
+}
+
+/// Arguments of `dns query`.
+#[derive(Debug, Args)]
+pub struct Query {
+    /// The whole name
+    name: String,
+    /// The type: A, AAAA, CNAME, MX, TXT, SRV and others
+    #[arg(value_name = "TYPE", default_value = "A")]
+    kind: String,
+    /// Say which records, health checks and settings made the answer
+    #[arg(long)]
+    trace: bool,
+    /// Answer as to a client with this address
+    #[arg(long, value_name = "ADDRESS")]
+    client: Option<String>,
+}
+
+async fn query(session: &mut Session<'_>, arguments: Query) -> Result {
+    let Query {
+        name,
+        kind,
+        trace,
+        client,
+    } = arguments;
+    let question = Question { name, kind, client };
+    let explained = session.client.dns_query(&question).await?;
+    session.say_whose();
+    session.output.show(&explained, |explained| {
+        let found = &explained.value;
+        let mut text = String::new();
+        for Records {
+            name,
+            kind,
+            ttl,
+            data,
+        } in found.answers.iter().chain(&found.authorities)
+        {
+            for data in data {
+                text += &format!("{name} {ttl} IN {kind} {}\n", printable(data));
+            }
+        }
+        let whose = if found.authoritative {
+            "of the authority"
+        } else {
+            "of others"
+        };
+        text += &format!("; {}, {whose}\n", found.code);
+        if trace {
+            for step in &found.steps {
+                text += &format!("; {}\n", printable(step));
+            }
+        }
+        text
+    })
+}
+
+async fn recent(session: &mut Session<'_>, (): ()) -> Result {
+    let recent = session.client.dns_recent().await?;
+    session.say_whose();
+    session.output.show(&recent, |recent| {
+        let mut table = Table::new(&["AT", "CLIENT", "NAME", "TYPE", "ANSWER"], &["TRANSPORT"]);
+        for query in &recent.value.queries {
+            table.push(vec![
+                Cell::from(exact(query.at)),
+                Cell::from(query.client.as_deref().unwrap_or_default()),
+                Cell::from(&query.name),
+                Cell::from(&query.kind),
+                Cell::from(&query.code),
+                Cell::from(&query.transport),
+            ]);
+        }
+        table
+    })
+}
+
+/// The name of a zone.
+#[derive(Debug, Args)]
+pub struct Name {
+    /// The name of the zone
+    pub(super) zone: String,
+}
+
+/// Arguments of `dns zone import`.
+#[derive(Debug, Args)]
+pub struct Import {
+    /// The name of the zone
+    zone: String,
+    /// The master file; `-` reads standard input
+    file: PathBuf,
+    /// Only if the zone was last modified at this revision; 0 for "does not exist"
+    #[arg(long, value_name = "REVISION")]
+    expect: Option<u64>,
+}
+
+/// Arguments of `dns zone diff`.
+#[derive(Debug, Args)]
+pub struct Compare {
+    /// The name of the zone
+    zone: String,
+    /// The master file; `-` reads standard input
+    file: PathBuf,
+}
+
+/// Arguments of `dns zone remove`.
+#[derive(Debug, Args)]
+pub struct Remove {
+    /// The name of the zone
+    zone: String,
+    /// Skip the confirmation
+    #[arg(short, long)]
+    yes: bool,
+}
+
+/// Arguments of `dns record set`.
+#[derive(Debug, Args)]
+pub struct Set {
+    /// The name of the zone
+    zone: String,
+    /// The name in the zone; `@` is the zone itself
+    name: String,
+    /// The type: A, AAAA, CNAME, MX, TXT, SRV and others
+    #[arg(value_name = "TYPE")]
+    kind: String,
+    /// The data of each record, as a master file has it
+    #[arg(required = true)]
+    data: Vec<String>,
+    /// How long others may keep them, in seconds
+    #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
+    ttl: u32,
+}
+
+/// Arguments of `dns record remove`.
+#[derive(Debug, Args)]
+pub struct Gone {
+    /// The name of the zone
+    zone: String,
+    /// The name in the zone; `@` is the zone itself
+    name: String,
+    /// The type
+    #[arg(value_name = "TYPE")]
+    kind: String,
+}
+
+async fn import(session: &mut Session<'_>, Import { zone, file, expect }: Import) -> Result {
+    let text = documents::read_text(session.output, &file)?;
+    let done = session.client.zone_replace(&zone, &Text { text }, expect).await?;
+    let found = session.client.zone_get(&zone).await?.value;
+    session.output.done(&done, |done| {
+        format!(
+            "zone {zone} has {} records and the serial {} at revision {}",
+            found.records, found.serial, done.revision
+        )
+    })
+}
+
+async fn export(session: &mut Session<'_>, Name { zone }: Name) -> Result {
+    let found = session.client.zone_get(&zone).await?;
+    let records = records(session, &zone).await?;
+    session.output.show(&records, |records| {
+        let zone = &found.value;
+        let name = zone.name.trim_end_matches('.');
+        let mut text = format!("{name}. {} IN SOA {}\n", zone.soa_ttl, zone.soa);
+        for Records {
+            name,
+            kind,
+            ttl,
+            data,
+        } in records
+        {
+            for data in data {
+                text += &format!("{name} {ttl} IN {kind} {data}\n");
+            }
+        }
+        text
+    })
+}
+
+async fn records(session: &mut Session<'_>, zone: &str) -> Result<Vec<Records>> {
+    let listed = session
+        .list(None, async |client, page| client.zone_records(zone, page).await)
+        .await?;
+    Ok(listed.items)
+}
+
+async fn diff(session: &mut Session<'_>, Compare { zone, file }: Compare) -> Result {
+    let text = documents::read_text(session.output, &file)?;
+    let difference = session.client.zone_diff(&zone, &Text { text }).await?;
+    session.output.show(&difference, |difference| {
+        let Difference { added, removed } = &difference.value;
+        let lines = |sign: &str, lines: &[String]| -> String {
+            lines
+                .iter()
+                .map(|line| format!("{sign} {}\n", printable(line)))
+                .collect()
+        };
+        lines("-", removed) + &lines("+", added)
+    })
+}
+
+async fn list(session: &mut Session<'_>, (): ()) -> Result {
+    let zones = session
+        .list(None, async |client, page| client.zone_list(page).await)
+        .await?;
+    session.output.show(&zones, |zones| {
+        let mut table = Table::new(&["ZONE", "SERIAL", "RECORDS", "MODIFIED"], &["SOA", "CREATED"]);
+        for Zone {
+            name,
+            serial,
+            soa,
+            records,
+            created,
+            modified,
+            ..
+        } in &zones.items
+        {
+            table.push(vec![
+                Cell::from(name),
+                Cell::from(u64::from(*serial)),
+                Cell::from(*records),
+                Cell::from(*modified),
+                Cell::from(soa),
+                Cell::from(*created),
+            ]);
+        }
+        table
+    })
+}
+
+async fn remove(session: &mut Session<'_>, Remove { zone, yes }: Remove) -> Result {
+    session
+        .output
+        .confirm(&format!("remove zone {zone} with all of its records"), yes)?;
+    let done = session.client.zone_remove(&zone, None).await?;
+    session.output.done(&done, |done| {
+        format!("zone {zone} is removed at revision {}", done.revision)
+    })
+}
+
+async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
+    let Set {
+        zone,
+        name,
+        kind,
+        data,
+        ttl,
+    } = arguments;
+    change(
+        session,
+        &zone,
+        Records {
+            name,
+            kind,
+            ttl,
+            data,
+        },
+    )
+    .await
+}
+
+async fn remove_records(session: &mut Session<'_>, Gone { zone, name, kind }: Gone) -> Result {
+    let absolute = format!("{name}.{zone}.");
+    let is_it = |records: &Records| {
+        let whole = if name == "@" {
+            format!("{zone}.")
+        } else {
+            absolute.clone()
+        };
+        records.kind.eq_ignore_ascii_case(&kind)
+            && [&whole, &name]
+                .iter()
+                .any(|name| records.name.eq_ignore_ascii_case(name))
+    };
+    if !records(session, &zone).await?.iter().any(is_it) {
+        return Err(Failure::Refused(format!(
+            "zone {zone} has no {kind} records at {name}"
+        )));
+    }
+    let (ttl, data) = (0, Vec::new());
+    change(
+        session,
+        &zone,
+        Records {
+            name,
+            kind,
+            ttl,
+            data,
+        },
+    )
+    .await
+}
+
+async fn change(session: &mut Session<'_>, zone: &str, records: Records) -> Result {
+    let records = vec![records];
+    let done = session
+        .client
+        .zone_change(zone, &Changes { records }, None)
+        .await?;
+    let serial = session.client.zone_get(zone).await?.value.serial;
+    session.output.done(&done, |done| {
+        format!(
+            "zone {zone} has the serial {serial} at revision {}",
+            done.revision
+        )
+    })
+}
+
+async fn list_records(session: &mut Session<'_>, Name { zone }: Name) -> Result {
+    let records = records(session, &zone).await?;
+    session.output.show(&records, |records| {
+        let mut table = Table::new(&["NAME", "TTL", "TYPE", "DATA"], &[]);
+        for Records {
+            name,
+            kind,
+            ttl,
+            data,
+        } in records
+        {
+            for data in data {
+                table.push(vec![
+                    Cell::from(name),
+                    Cell::from(u64::from(*ttl)),
+                    Cell::from(kind),
+                    Cell::from(data),
+                ]);
+            }
+        }
+        table
+    })
+}

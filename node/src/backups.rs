@@ -1,0 +1,78 @@
+use crate::{BoxFuture, Freshness, ReadError};
+use onward_statemachine::backup::Header;
+use onward_statemachine::{Millis, Revision};
+
+/// Why a backup does not begin.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BackupError {
+    /// This node takes as many backups as it may at a time.
+    #[error("{max} backups of this node are under way, which is the limit; try again when one has ended")]
+    Busy { max: usize },
+    /// The replica could not be copied.
+    #[error("the state of this node could not be copied: {0}")]
+    Failed(String),
+    /// The replica is not as fresh as asked, or no majority confirmed its state.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+}
+
+/// A backup under way, in the format of [`onward_statemachine::backup`]. Dropping it ends it.
+pub trait BackupPieces: Send + 'static {
+    /// The next bytes; `None` after the last, or when the reader was too slow; an error where the backup broke off.
+    fn next(&mut self) -> BoxFuture<'_, Option<Result<Vec<u8>, String>>>;
+}
+
+/// A backup that has begun.
+pub struct Backup {
+    pub header: Header,
+    pub pieces: Box<dyn BackupPieces>,
+}
+
+/// Takes backups of this node's replica, while it serves.
+pub trait Backups: Send + Sync + 'static {
+    /// Begins a backup of this node's state, as fresh as asked; for a linearizable one, a majority confirms the state first.
+    /// A reader that takes no piece for `patience_ms` is dropped: until then the backup occupies one of the few places, and
+    /// keeps files on the disk that the state no longer needs.
+    fn take(&self, freshness: Freshness, patience_ms: u64) -> BoxFuture<'_, Result<Backup, BackupError>>;
+}
+
+/// A backup that was stored on schedule.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ScheduledBackup {
+    /// What it is called at the destination.
+    pub name: String,
+    pub revision: Revision,
+    /// The clock of the cluster when it was taken.
+    pub taken_at: Millis,
+    /// How long ago that was, in ms; at least as long as this node has known of it.
+    pub age_ms: u64,
+}
+
+/// The state of scheduled backups, as this node knows it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ScheduleStatus {
+    /// Where they go, without any secret.
+    pub destination: String,
+    /// How long after one the next is taken, in ms.
+    pub interval_ms: u64,
+    pub keep: usize,
+    /// How many were there when this node last looked.
+    pub kept: usize,
+    /// The newest of them.
+    pub newest: Option<ScheduledBackup>,
+    /// Whether this node is taking one.
+    pub running: bool,
+    /// How many this node took since it started.
+    pub taken: u64,
+    /// How many it could not take.
+    pub failures: u64,
+    /// Why it could not, the last time, unless it could since.
+    pub error: Option<String>,
+    /// The age of the newest, in ms; where there is none, how long this node has kept to the schedule.
+    pub last_success_age_ms: u64,
+}
+
+/// Looks at the scheduled backups.
+pub trait Schedule: Send + Sync + 'static {
+    fn status(&self) -> ScheduleStatus;
+}

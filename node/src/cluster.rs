@@ -1,0 +1,101 @@
+use crate::{BoxFuture, Change, ChangeError, Changed, Metric, UnderWay};
+use onward_statemachine::{Millis, NodeId, Revision};
+
+/// How this node takes part.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// Orders the log.
+    Leader,
+    /// Votes and follows.
+    Follower,
+    /// Asks for votes.
+    Candidate,
+    /// Follows without a vote.
+    Learner,
+}
+
+/// A member, as the node that is asked sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Member {
+    pub id: NodeId,
+    /// Where its peers reach it, `host:port`.
+    pub peer_address: String,
+    /// Where its HTTP API is, `http://host:port`.
+    pub http_url: String,
+    /// Whether it votes.
+    pub voter: bool,
+    /// The last log entry that the member is known to have. Only the leader knows it of other members, once they have
+    /// answered.
+    pub matched: Option<Revision>,
+    /// How long ago the member last answered the leader, in ms; of a member that has not answered this leader yet, how long
+    /// the leader has waited. Only the leader knows it. `None` for a member that was added and never started.
+    pub last_contact_ms: Option<u64>,
+    /// As the member last reported it.
+    pub disk: Option<Disk>,
+    /// The highest feature level that the member's release knows, as it last reported it.
+    pub feature_level_max: Option<u32>,
+}
+
+/// The disk that a member keeps its data on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Disk {
+    pub free_bytes: u64,
+    pub total_bytes: u64,
+    pub reserve_bytes: u64,
+    /// Whether less than the reserve is free.
+    pub nearly_full: bool,
+}
+
+/// The cluster, as the node that is asked sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterStatus {
+    /// The identity of the cluster.
+    pub cluster_id: uuid::Uuid,
+    /// The node that was asked.
+    pub node: NodeId,
+    pub role: Role,
+    /// As far as the node knows.
+    pub leader: Option<NodeId>,
+    pub term: u64,
+    /// The last entry of its log.
+    pub last_log: Revision,
+    /// The last entry known to be on a majority.
+    pub committed: Revision,
+    /// The last entry applied.
+    pub applied: Revision,
+    /// The last entry of its newest snapshot.
+    pub snapshot: Revision,
+    /// The first entry that is still in its log.
+    pub first_log: Revision,
+    /// Log time as of the last applied entry.
+    pub log_time: Millis,
+    /// All members.
+    pub members: Vec<Member>,
+    /// Whether a majority answered lately (on the leader) or a leader is known (elsewhere).
+    pub healthy: bool,
+    /// The membership change that is not finished.
+    pub under_way: Option<UnderWay>,
+    /// The last revision at which this node was found to have the state of the majority; 0 before the first.
+    pub agreed: Revision,
+    /// The oldest revision whose state can be read, and after which the events are kept.
+    pub oldest: Revision,
+    /// The size of the events that are kept; `None` below the feature level that counts it.
+    pub journal_bytes: Option<u64>,
+    /// What is wrong and an operator has to see to, for people, the worst first.
+    pub alarms: Vec<String>,
+    /// What an operator may want to know, though nothing is wrong.
+    pub notes: Vec<String>,
+    /// The feature level that is in force, as of the last applied entry.
+    pub feature_level: u32,
+    /// The highest feature level that this node's release knows.
+    pub feature_level_max: u32,
+}
+
+/// Shows the cluster as this node sees it, and changes its membership.
+pub trait Cluster: Send + Sync + 'static {
+    fn status(&self) -> ClusterStatus;
+    /// Numbers of the engine.
+    fn metrics(&self) -> Vec<Metric>;
+    /// Asks the leader for a membership change, from any node.
+    fn change(&self, change: Change, deadline_ms: u64) -> BoxFuture<'_, Result<Changed, ChangeError>>;
+}

@@ -1,0 +1,78 @@
+//! Commands that people and jobs run in apps: beside an instance, or in the place of one.
+
+use crate::BoxFuture;
+use onward_statemachine::Revision;
+use onward_statemachine::deployments::{apps, instances, releases};
+
+/// The size of a terminal, in characters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Terminal {
+    pub columns: u16,
+    pub rows: u16,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Within {
+    /// What this instance has: its folder, its environment, its container.
+    Instance {
+        release: releases::Number,
+        ordinal: instances::Ordinal,
+        /// The revision that placed it.
+        created: Revision,
+    },
+    /// What a new instance of this release would have, and nobody else sees.
+    Release(releases::Number),
+}
+
+#[derive(Debug, Clone)]
+pub struct AppCommand {
+    pub app: apps::Name,
+    pub within: Within,
+    /// The program, and what it is given.
+    pub words: Vec<String>,
+    /// Whether it runs in a terminal, which has one output.
+    pub terminal: Option<Terminal>,
+}
+
+/// What goes to a command.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Input {
+    Bytes(Vec<u8>),
+    /// Its terminal has another size.
+    Resize(Terminal),
+    /// Its standard input is over.
+    End,
+}
+
+/// What comes from a command.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Said {
+    Output(Vec<u8>),
+    Errors(Vec<u8>),
+    /// It ended, with this status: 128 and the number of the signal, if one ended it. Nothing comes after that.
+    Ended(i32),
+}
+
+/// The way to a command.
+pub trait CommandInput: Send {
+    /// Hands on input, as soon as the command takes it. What comes after its end is lost.
+    fn send(&mut self, input: Input) -> BoxFuture<'_, ()>;
+}
+
+/// The way from a command, which is ended if this is dropped before.
+pub trait CommandOutput: Send {
+    /// What comes next; `None` after the end.
+    fn next(&mut self) -> BoxFuture<'_, Option<Said>>;
+}
+
+/// A command that was started.
+pub struct RunningCommand {
+    pub input: Box<dyn CommandInput>,
+    pub output: Box<dyn CommandOutput>,
+}
+
+/// Runs commands in the apps of this node.
+pub trait Commands: Send + Sync + 'static {
+    /// Starts a command, or says why it cannot.
+    fn start(&self, command: AppCommand) -> BoxFuture<'_, Result<RunningCommand, String>>;
+}

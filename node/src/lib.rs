@@ -1,0 +1,60 @@
+//! The interfaces of a running node: how to propose, how to read, what the cluster looks like. `raft/`, servers and appliers
+//! implement them, and use each other through them.
+
+mod backups;
+mod cluster;
+mod commands;
+mod controllers;
+mod files;
+mod listen;
+mod logs;
+mod members;
+pub mod membership;
+mod metric;
+mod names;
+pub mod permissions;
+mod programs;
+mod propose;
+mod read;
+mod secrets;
+mod tasks;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+
+pub use backups::{Backup, BackupError, BackupPieces, Backups, Schedule, ScheduleStatus, ScheduledBackup};
+pub use cluster::{Cluster, ClusterStatus, Disk, Member, Role};
+pub use commands::{
+    AppCommand, CommandInput, CommandOutput, Commands, Input, RunningCommand, Said, Terminal, Within,
+};
+pub use controllers::{Controllers, Hardware, Sensor};
+pub use files::{Announced, FilePieces, FileStore, Files, FilesError, Upload};
+pub use listen::is_default_taken;
+pub use logs::{Logs, Output, Piece, Place, Start};
+pub use members::{Connection, Members, Serve, Stream};
+pub use membership::{Change, ChangeError, ChangeRefusal, Changed, JoinStep, UnderWay};
+pub use metric::{BOUNDS_US, Histogram, Metric, Reading, Times};
+pub use names::{Explained, Names, SeenQuery};
+pub use programs::{Program, Programs};
+pub use propose::{Proposal, ProposeError, Proposer};
+pub use read::{Freshness, Past, PastError, ReadError, Reader, Stamp};
+pub use secrets::{Secrets, Unsealed};
+pub use tasks::{Task, TaskError, TaskStatus, Tasks};
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+
+/// A boxed future, so that the traits stay usable as objects.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// The handles that every server and applier of a node is given.
+#[derive(Clone)]
+pub struct NodeContext {
+    pub proposer: Arc<dyn Proposer>,
+    pub reader: Arc<dyn Reader>,
+    pub cluster: Arc<dyn Cluster>,
+    /// Where each of them reports its state.
+    pub tasks: Arc<Tasks>,
+    /// `None` on a node without keys.
+    pub secrets: Option<Arc<dyn Secrets>>,
+}

@@ -1,0 +1,59 @@
+//! Reading the output of apps and builds, which stays on the nodes that ran them and out of the log.
+
+use crate::BoxFuture;
+use onward_statemachine::Revision;
+use onward_statemachine::deployments::{apps, builds, instances, jobs, releases};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Output {
+    /// That of an instance.
+    Instance {
+        app: apps::Name,
+        release: releases::Number,
+        ordinal: instances::Ordinal,
+        /// The revision that placed it.
+        created: Revision,
+    },
+    /// That of the last build of these inputs.
+    Build(builds::Inputs),
+    /// That of a run of a job.
+    Run {
+        app: apps::Name,
+        number: jobs::Number,
+        /// The revision that began it.
+        created: Revision,
+    },
+}
+
+/// A place in an output. The output grows, and its file may be rotated meanwhile.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Place {
+    /// Which rotated file was the older part.
+    pub aside: u64,
+    /// How far into the newer part, in bytes.
+    pub offset: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    /// So many lines before the end.
+    Last(u64),
+    /// At a place that an earlier piece named; the default is the beginning.
+    At(Place),
+}
+
+/// Some bytes of an output.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Piece {
+    /// Whole lines, as far as there are any; none at the present end.
+    pub bytes: Vec<u8>,
+    pub next: Place,
+    /// Whether nothing more was written yet.
+    pub end: bool,
+}
+
+/// Reads what was written on this node.
+pub trait Logs: Send + Sync + 'static {
+    /// The next bytes, of bounded length; `None` where this node has nothing of this output.
+    fn read(&self, output: Output, start: Start) -> BoxFuture<'_, Option<Piece>>;
+}

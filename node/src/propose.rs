@@ -1,0 +1,85 @@
+use crate::BoxFuture;
+use onward_statemachine::{Actor, Command, CommandId, Millis, NodeId, Outcome};
+
+/// A command on its way to the log. The leader adds the time.
+#[derive(Debug, Clone)]
+pub struct Proposal {
+    /// The identity of the command across retries; `None` lets the proposer make one.
+    pub command_id: Option<CommandId>,
+    pub actor: Actor,
+    pub command: Command,
+}
+
+impl Proposal {
+    /// A command under a fresh id.
+    pub fn new(actor: Actor, command: Command) -> Self {
+        Proposal {
+            command_id: None,
+            actor,
+            command,
+        }
+    }
+}
+
+/// Why a proposal has no outcome.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ProposeError {
+    /// Nothing was sent: no leader is known or reachable. Trying again is safe.
+    #[error("no leader is known: a majority of the members must be up and reach each other")]
+    NoLeader,
+    /// Nothing was done: too many proposals are under way. Trying again is safe.
+    #[error("{in_flight} proposals are under way, which is the limit; try again in {retry_after_ms} ms")]
+    Overloaded {
+        /// Proposals under way.
+        in_flight: usize,
+        retry_after_ms: u64,
+    },
+    /// Nothing was done: the disk of the leader is nearly full, or so many are that the others are no majority, and the
+    /// command adds to them.
+    #[error(
+        "the disk of node {node} is nearly full: {} MiB are free, and {} MiB are kept in reserve. Deletes are taken, and \
+         so is everything again once there is room: delete what is not needed, or enlarge the disk",
+        free_bytes >> 20, reserve_bytes >> 20
+    )]
+    DiskNearlyFull {
+        node: NodeId,
+        /// What is free on it.
+        free_bytes: u64,
+        /// What is kept in reserve.
+        reserve_bytes: u64,
+        retry_after_ms: u64,
+    },
+    /// Nothing was done: the encoded command is larger than the log takes.
+    #[error("the command encodes to {bytes} bytes; the most is {max}")]
+    TooLarge { bytes: usize, max: usize },
+    /// Nothing was done: a member that runs an earlier release could not read the command.
+    #[error(
+        "this needs feature level {needed}, and level {current} is in force: it rises by itself once every member runs a \
+         release that knows it"
+    )]
+    TooNew {
+        /// The level that it needs.
+        needed: u32,
+        /// In force.
+        current: u32,
+    },
+    /// Nothing was done: the command would break every node.
+    #[error("the command was rejected before it reached the log: {0}")]
+    Poisonous(String),
+    /// It may have been done, or may yet be. Only proposing again under the same id tells.
+    #[error("the outcome of command {0} is unknown; propose it again under the same id to learn it")]
+    Unknown(CommandId),
+    /// This node is going down. Nothing was done.
+    #[error("this node is shutting down")]
+    ShuttingDown,
+}
+
+/// Puts commands into the log, from any node.
+pub trait Proposer: Send + Sync + 'static {
+    /// Proposes and waits for the outcome. Retries under the same id across leader changes until `deadline_ms`.
+    fn propose(&self, proposal: Proposal, deadline_ms: u64) -> BoxFuture<'_, Result<Outcome, ProposeError>>;
+
+    /// The clock that proposals are stamped with, which log time follows. Callers that wait for a deadline of the log
+    /// use it instead of the machine's own clock, which may be wrong.
+    fn now(&self) -> Millis;
+}

@@ -1,0 +1,111 @@
+use crate::BoxFuture;
+pub use onward_statemachine::history::PastError;
+use onward_statemachine::{Fault, Revision, View};
+use std::sync::Arc;
+
+/// How fresh a read must be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Freshness {
+    /// Sees every write that was acknowledged anywhere before the read began.
+    Linearizable,
+    /// Sees at least this revision.
+    AtLeast(Revision),
+    /// Whatever this node has applied.
+    Local,
+}
+
+/// Why a read cannot be as fresh as was asked.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ReadError {
+    /// No leader could confirm the read index.
+    #[error("no leader confirmed the read; `local` reads are still answered")]
+    NoLeader,
+    /// The revision did not arrive in time.
+    #[error("revision {wanted} was not applied here in time; this node is at {applied}")]
+    NotApplied { wanted: Revision, applied: Revision },
+    /// As many reads as a node takes wait to be fresh enough.
+    #[error(
+        "{waiting} reads wait on this node to be fresh enough, which is the limit; ask again in {retry_after_ms} ms, or \
+         ask another node"
+    )]
+    Overloaded { waiting: usize, retry_after_ms: u64 },
+    /// No majority confirmed the state that was read.
+    #[error(
+        "no majority of the voters was found to have had the state of this node at revision {at}; ask again, or ask \
+         another node. `local` reads are still answered"
+    )]
+    NotVouched {
+        /// The revision that was read.
+        at: Revision,
+    },
+    /// This node is going down.
+    #[error("this node is shutting down")]
+    ShuttingDown,
+}
+
+/// An earlier state. The node keeps it until the last holder drops it.
+pub trait Past: Send + Sync + 'static {
+    /// Calls `read` with a view of the state as of that revision. A fault stops the node and does not return.
+    fn with_view(&self, read: &mut dyn FnMut(&dyn View) -> Result<(), Fault>);
+}
+
+impl dyn Past {
+    pub fn read<T>(&self, read: impl FnOnce(&dyn View) -> Result<T, Fault>) -> T {
+        once(read, |read| self.with_view(read))
+    }
+}
+
+/// Calls `read` through `with_view`, which calls its argument once.
+fn once<T>(
+    read: impl FnOnce(&dyn View) -> Result<T, Fault>,
+    with_view: impl FnOnce(&mut dyn FnMut(&dyn View) -> Result<(), Fault>),
+) -> T {
+    let mut read = Some(read);
+    let mut value = None;
+    with_view(&mut |view| {
+        if let Some(read) = read.take() {
+            value = Some(read(view)?);
+        }
+        Ok(())
+    });
+    value.expect("with_view calls its closure once, and stops the node on a fault")
+}
+
+/// How current the state is that a read saw.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stamp {
+    /// The last entry that this node applied.
+    pub applied: Revision,
+    /// How long ago this node last heard from a leader, in ms; 0 on the leader itself.
+    pub age_ms: u64,
+}
+
+/// Reads this node's replica.
+pub trait Reader: Send + Sync + 'static {
+    /// Waits until the local state is as fresh as asked.
+    fn barrier(&self, freshness: Freshness) -> BoxFuture<'_, Result<Stamp, ReadError>>;
+
+    /// Calls `read` with a consistent view of what this node has applied. A fault stops the node and does not return.
+    fn with_view(&self, read: &mut dyn FnMut(&dyn View) -> Result<(), Fault>);
+
+    /// Waits until a majority of the voters is known to have had the same state as this node at `seen`, the revision of a
+    /// view that was read. A linearizable read is answered only after that; reads that are `local` or `at_least` do not wait.
+    /// A node whose state differed stops, and this never returns.
+    fn vouched(&self, seen: Revision) -> BoxFuture<'_, Result<(), ReadError>>;
+
+    /// The last applied revision and its age.
+    fn stamp(&self) -> Stamp;
+
+    /// The state as of the revision `at`, which this node must have applied.
+    fn past(&self, at: Revision) -> BoxFuture<'_, Result<Arc<dyn Past>, PastError>>;
+
+    /// Resolves once this node has applied something after `after`.
+    fn changed(&self, after: Revision) -> BoxFuture<'_, Revision>;
+}
+
+impl dyn Reader {
+    /// Reads one value out of a consistent view.
+    pub fn read<T>(&self, read: impl FnOnce(&dyn View) -> Result<T, Fault>) -> T {
+        once(read, |read| self.with_view(read))
+    }
+}

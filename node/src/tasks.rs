@@ -1,0 +1,169 @@
+//! The servers and loops of a node: each says what it does or waits for, and an operator can ask.
+
+use std::fmt::Display;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+/// The longest description of an error that is kept, in characters.
+const ERROR_CHARS_MAX: usize = 500;
+
+/// All servers and loops of a node.
+#[derive(Debug)]
+pub struct Tasks {
+    clock: fn() -> Instant,
+    all: Mutex<Vec<Arc<Shared>>>,
+}
+
+/// A server or loop, which has ended once this is dropped.
+#[derive(Debug)]
+pub struct Task(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    name: &'static str,
+    listens: Vec<SocketAddr>,
+    clock: fn() -> Instant,
+    now: Mutex<Now>,
+}
+
+#[derive(Debug)]
+struct Now {
+    state: String,
+    since: Instant,
+    error: Option<(String, Instant)>,
+}
+
+/// How a server or loop is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TaskStatus {
+    pub name: &'static str,
+    pub listens: Vec<SocketAddr>,
+    /// What it does or waits for.
+    pub state: String,
+    /// For how long, in ms.
+    pub state_ms: u64,
+    pub error: Option<TaskError>,
+}
+
+/// What last went wrong with a server or loop.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TaskError {
+    pub text: String,
+    pub age_ms: u64,
+}
+
+impl Tasks {
+    /// An empty list. `clock` is `Instant::now` outside tests.
+    pub fn new(clock: fn() -> Instant) -> Arc<Self> {
+        Arc::new(Tasks {
+            clock,
+            all: Mutex::default(),
+        })
+    }
+
+    /// Adds one that is about to begin.
+    pub fn add(&self, name: &'static str, listens: Vec<SocketAddr>) -> Task {
+        let now = Now {
+            state: "starts".to_owned(),
+            since: (self.clock)(),
+            error: None,
+        };
+        let task = Arc::new(Shared {
+            name,
+            listens,
+            clock: self.clock,
+            now: Mutex::new(now),
+        });
+        self.all().push(Arc::clone(&task));
+        Task(task)
+    }
+
+    /// How each of them is, in the order in which they were added.
+    pub fn status(&self) -> Vec<TaskStatus> {
+        self.all().iter().map(|task| task.status()).collect()
+    }
+
+    fn all(&self) -> MutexGuard<'_, Vec<Arc<Shared>>> {
+        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Task {
+    /// Says what it does or waits for from now on.
+    pub fn set(&self, state: impl AsRef<str>) {
+        self.0.set(state.as_ref());
+    }
+
+    /// Says what went wrong. Its state stays.
+    pub fn failed(&self, error: impl Display) {
+        let text = error.to_string().chars().take(ERROR_CHARS_MAX).collect();
+        self.0.now().error = Some((text, (self.0.clock)()));
+    }
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.set("has ended");
+    }
+}
+
+impl Shared {
+    fn now(&self) -> MutexGuard<'_, Now> {
+        self.now.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set(&self, state: &str) {
+        let mut now = self.now();
+        if now.state != state {
+            now.state = state.to_owned();
+            now.since = (self.clock)();
+        }
+    }
+
+    fn status(&self) -> TaskStatus {
+        let now = self.now();
+        let at = (self.clock)();
+        let age_ms = |since: Instant| at.saturating_duration_since(since).as_millis() as u64;
+        TaskStatus {
+            name: self.name,
+            listens: self.listens.clone(),
+            state: now.state.clone(),
+            state_ms: age_ms(now.since),
+            error: now.error.as_ref().map(|(text, since)| TaskError {
+                text: text.clone(),
+                age_ms: age_ms(*since),
+            }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    /// A clock that goes on by a second with each look.
+    fn clock() -> Instant {
+        static NEXT: Mutex<Option<Instant>> = Mutex::new(None);
+        let mut next = NEXT.lock().expect("nobody panics with it");
+        let now = next.unwrap_or_else(Instant::now);
+        *next = Some(now + Duration::from_secs(1));
+        now
+    }
+
+    #[test]
+    fn a_state_lasts_until_it_changes_and_an_error_stays() {
+        let tasks = Tasks::new(clock);
+        let task = tasks.add("loop", Vec::new());
+        task.set("waits");
+        task.failed("no\u{e9}");
+        task.set("waits");
+        let status = &tasks.status()[0];
+        assert_eq!((status.state.as_str(), status.state_ms), ("waits", 2000));
+        let error = status.error.as_ref().expect("it failed");
+        assert_eq!((error.text.as_str(), error.age_ms), ("no\u{e9}", 1000));
+        drop(task);
+        assert_eq!(tasks.status()[0].state, "has ended");
+    }
+}

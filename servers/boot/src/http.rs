@@ -1,0 +1,498 @@
+//! The routes that firmware and first-boot agents ask.
+
+use crate::allowance::{Allowance, Of};
+use crate::preview::{ONCE, template};
+use crate::progress::note;
+use crate::refusal::{Refusal, for_consoles, text};
+use crate::render::{Source, With, render};
+use crate::report::report;
+use crate::request::{Asked, Wanted};
+use axum::Router;
+use axum::extract::{FromRequestParts, Path, RawQuery, Request, State};
+use axum::http::request::Parts;
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
+use axum::middleware::{self, Next};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use onward_node::{Freshness, NodeContext, Proposal, Unsealed};
+use onward_statemachine::machines::boots::Denial;
+use onward_statemachine::machines::netboot::Kind;
+use onward_statemachine::machines::progress::Stage;
+use onward_statemachine::machines::registry::{Machine, Serial, State as Life};
+use onward_statemachine::machines::{assets, boots};
+use onward_statemachine::{Actor, Command, Fault, Outcome, Reply, Revision, View, history, system};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::ops::Deref;
+use std::sync::Arc;
+
+/// How long it may take to note in the log that a document with secrets is given.
+const GIVE_DEADLINE_MS: u64 = 5_000;
+
+/// The header that carries the revision of the state that an answer was made from.
+pub const REVISION_HEADER: HeaderName = HeaderName::from_static("onward-revision");
+
+/// Who asks: an extension of the request.
+#[derive(Debug, Clone, Copy)]
+pub struct Client(pub IpAddr);
+
+/// Somebody looks at what a machine would get, and gets nothing himself: an extension of the request.
+#[derive(Debug, Clone, Copy)]
+pub struct Looks;
+
+/// The node that is asked.
+#[derive(Clone)]
+pub(crate) struct Node {
+    context: NodeContext,
+    pub(crate) allowance: Arc<Allowance>,
+}
+
+impl Deref for Node {
+    type Target = NodeContext;
+    fn deref(&self) -> &NodeContext {
+        &self.context
+    }
+}
+
+/// What is known of the request beside what it asks for.
+pub(crate) struct Caller {
+    /// Where the machine reached this node, as it said itself.
+    base_url: String,
+    pub(crate) address: Option<IpAddr>,
+    /// Whether nobody boots with the answer: only its head is wanted, or somebody looks at it.
+    only_looks: bool,
+}
+
+impl<S: Sync> FromRequestParts<S> for Caller {
+    type Rejection = Refusal;
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Refusal> {
+        Ok(Caller {
+            base_url: base_url(&parts.uri, &parts.headers)?,
+            address: parts
+                .extensions
+                .get::<Client>()
+                .map(|client| client.0.to_canonical()),
+            only_looks: parts.method == Method::HEAD || parts.extensions.get::<Looks>().is_some(),
+        })
+    }
+}
+
+/// The boot routes, answered from this node's replica:
+///
+/// | `GET` (and `HEAD`) | answers |
+/// |---|---|
+/// | `/boot/v1/ipxe` | an iPXE script that comes back with the machine's serial and hardware addresses |
+/// | `/boot/v1/ipxe?serial=S`, `?mac=M`, both, or `/boot/v1/ipxe/S` | the machine's iPXE script |
+/// | `/boot/v1/ignition/S` | its Ignition configuration |
+/// | `/boot/v1/cloud-init/S/user-data`, `meta-data`, `vendor-data`, `network-config` | its NoCloud documents: `ds=nocloud;s=URL/boot/v1/cloud-init/S/` |
+///
+/// `POST /boot/v1/report/S` is for the machine itself, from its own address, once it is up; with `?failed=WHY` it is not well.
+///
+/// With both parameters the serial is looked for first, as it is registered or as firmware may give it: in other letters,
+/// padded. Of several hardware addresses the first that is known counts.
+///
+/// cloud-init asks for each of its documents ten times, a second apart, before it goes on without. So `vendor-data` is
+/// always there and empty; without a template, `network-config` is empty, and `meta-data` has the serial as `instance-id`.
+///
+/// Machines boot without a majority, so nothing is waited for. Who looks at what they would get may ask for more, as of any
+/// other read: `?consistency=linearizable`, `?at_least=REVISION`, and `?at=REVISION` for what a machine would have got then.
+///
+/// Refusals are plain text, which iPXE gets as a script that shows it and fails: 400 for a parameter that means nothing, 403
+/// for a machine that leaves service, 404 for a machine or template that is not there, 410 for a revision that is not kept,
+/// 422 for a template that fails for the machine, 429 and 503 for what may be there when asked again.
+pub fn router(context: NodeContext) -> Router {
+    Router::new()
+        .route("/boot/v1/ipxe", get(ipxe))
+        .route("/boot/v1/ipxe/{*serial}", get(ipxe_of))
+        .layer(middleware::from_fn(for_consoles))
+        // A serial may have a `/`, which `urlencode` leaves as it is.
+        .route("/boot/v1/ignition/{*serial}", get(ignition_of))
+        .route("/boot/v1/cloud-init/{*path}", get(cloud_init_of))
+        .route("/boot/v1/report/{*serial}", post(report))
+        .layer(middleware::from_fn(uncached))
+        .with_state(Node {
+            context,
+            allowance: Arc::default(),
+        })
+}
+
+/// A document that changes with the state must not be kept by a proxy on the way.
+async fn uncached(request: Request, next: Next) -> Response {
+    let mut response = next.run(request).await;
+    let headers = response.headers_mut();
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+}
+
+async fn ipxe(
+    State(node): State<Node>,
+    RawQuery(query): RawQuery,
+    caller: Caller,
+) -> Result<Response, Refusal> {
+    match Asked::parse(query.as_deref().unwrap_or_default(), None)? {
+        Some(asked) => answer(&node, &asked, Document::Made(Kind::Ipxe), &caller).await,
+        None => Ok(text(StatusCode::OK, chain_script(&caller.base_url))),
+    }
+}
+
+async fn ipxe_of(
+    State(node): State<Node>,
+    Path(serial): Path<String>,
+    RawQuery(query): RawQuery,
+    caller: Caller,
+) -> Result<Response, Refusal> {
+    of_machine(&node, serial, Document::Made(Kind::Ipxe), query, &caller).await
+}
+
+async fn ignition_of(
+    State(node): State<Node>,
+    Path(serial): Path<String>,
+    RawQuery(query): RawQuery,
+    caller: Caller,
+) -> Result<Response, Refusal> {
+    of_machine(&node, serial, Document::Made(Kind::Ignition), query, &caller).await
+}
+
+async fn cloud_init_of(
+    State(node): State<Node>,
+    Path(path): Path<String>,
+    RawQuery(query): RawQuery,
+    caller: Caller,
+) -> Result<Response, Refusal> {
+    let (serial, name) = path.rsplit_once('/').unwrap_or((&path, ""));
+    let document = match (name, name.parse()) {
+        ("vendor-data", _) => Document::Empty,
+        (_, Ok(kind @ (Kind::UserData | Kind::MetaData | Kind::NetworkConfig))) => Document::Made(kind),
+        _ => {
+            let document = name.to_owned();
+            return Err(Refusal::UnknownDocument { document });
+        }
+    };
+    of_machine(&node, serial.to_owned(), document, query, &caller).await
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Document {
+    /// What a template of this kind makes.
+    Made(Kind),
+    /// One that a machine asks for, and that nobody can write here.
+    Empty,
+}
+
+/// The document of the machine that the path names.
+async fn of_machine(
+    node: &Node,
+    serial: String,
+    wanted: Document,
+    query: Option<String>,
+    caller: &Caller,
+) -> Result<Response, Refusal> {
+    let asked = Asked::parse(query.as_deref().unwrap_or_default(), Some(serial))?.ok_or(Refusal::Nobody)?;
+    answer(node, &asked, wanted, caller).await
+}
+
+/// What a document is made from, read in one consistent view.
+struct Material {
+    revision: Revision,
+    machine: Option<Machine>,
+    /// Its name and text.
+    template: Option<(String, String)>,
+    /// The version of each asset that the machine gets.
+    assets: BTreeMap<String, String>,
+}
+
+impl Material {
+    /// The machine, where a template waits for it that is for one time.
+    fn waits(&self) -> Option<Serial> {
+        let template = self.template.as_ref().filter(|(name, _)| name == ONCE);
+        let machine = template.and(self.machine.as_ref());
+        let machine = machine.filter(|machine| is_in_service(machine));
+        machine.map(|machine| machine.serial.clone())
+    }
+}
+
+/// Whether a machine is to boot at all.
+fn is_in_service(machine: &Machine) -> bool {
+    !matches!(machine.status.state, Life::Retiring | Life::Retired)
+}
+
+fn gather(view: &dyn View, wanted: &Wanted, document: Document) -> Result<Material, Fault> {
+    let machine = wanted.find(view)?;
+    let (template, assets) = match (&machine, document) {
+        (Some(machine), Document::Made(kind)) => {
+            (template(view, kind, machine)?, assets::chosen(view, machine)?)
+        }
+        _ => (None, BTreeMap::new()),
+    };
+    Ok(Material {
+        revision: system::clock(view)?.revision,
+        machine,
+        template,
+        assets,
+    })
+}
+
+/// Reads what a document is made from, as fresh and as of when it is asked for.
+async fn read(node: &NodeContext, asked: &Asked, document: Document) -> Result<Material, Refusal> {
+    node.reader
+        .barrier(asked.freshness)
+        .await
+        .map_err(Refusal::Read)?;
+    let material = read_here(node, asked, document).await?;
+    if asked.freshness == Freshness::Linearizable {
+        let seen = match asked.at {
+            None => material.revision,
+            // The past is put together from what the present has.
+            Some(_) => node.reader.read(|view| Ok(system::clock(view)?.revision)),
+        };
+        node.reader.vouched(seen).await.map_err(Refusal::Read)?;
+    }
+    Ok(material)
+}
+
+/// The same from what this node has.
+async fn read_here(node: &NodeContext, asked: &Asked, document: Document) -> Result<Material, Refusal> {
+    let gather = |view: &dyn View| gather(view, &asked.wanted, document);
+    let Some(at) = asked.at else {
+        return Ok(node.reader.read(gather));
+    };
+    let head = node.reader.stamp().applied;
+    // Where nothing happened since, nothing has to be put together.
+    let present = node.reader.read(|view| {
+        let is_present = history::check(view, at, head)?.is_ok() && history::is_present(view, at)?;
+        is_present.then(|| gather(view)).transpose()
+    });
+    let material = match present {
+        Some(material) => material,
+        None => node.reader.past(at).await.map_err(Refusal::Past)?.read(gather),
+    };
+    let revision = at;
+    Ok(Material { revision, ..material })
+}
+
+async fn answer(
+    node: &Node,
+    asked: &Asked,
+    document: Document,
+    caller: &Caller,
+) -> Result<Response, Refusal> {
+    let wants_it = !asked.is_preview && !caller.only_looks;
+    let mut material = read(node, asked, document).await;
+    if let (Document::Made(kind), Ok(found), true) = (document, &material, wants_it)
+        && let Some(serial) = found.waits()
+    {
+        material = match take(node, serial, kind).await {
+            Ok(true) => material,
+            // This node did not know yet that it was given.
+            Ok(false) => read(node, asked, document).await,
+            Err(refusal) => Err(refusal),
+        };
+    }
+    let template = material
+        .as_ref()
+        .ok()
+        .and_then(|material| material.template.as_ref());
+    let template = template.map(|(name, _)| name.clone());
+    let (revision, made) = match material {
+        Ok(material) => (
+            material.revision,
+            make(node, asked, material, document, caller).await,
+        ),
+        Err(refusal) => (node.reader.stamp().applied, Err(refusal)),
+    };
+    if let (Document::Made(kind), true) = (document, wants_it) {
+        let stage = match kind {
+            Kind::Ipxe => Stage::Script,
+            _ => Stage::Document,
+        };
+        let text = match &made {
+            Ok(_) => match template {
+                Some(template) => format!("{kind} by {template}"),
+                None => kind.to_string(),
+            },
+            Err(refusal) => format!("{kind}: {refusal}"),
+        };
+        let seen = asked.wanted.seen(text, caller.address);
+        note(node, &node.allowance, stage, seen);
+    }
+    let mut response = match made {
+        Ok(body) => {
+            let mut response = text(StatusCode::OK, body);
+            if document == Document::Made(Kind::Ignition) {
+                let json = HeaderValue::from_static("application/json");
+                response.headers_mut().insert(header::CONTENT_TYPE, json);
+            }
+            response
+        }
+        Err(refusal) => refusal.into_response(),
+    };
+    response
+        .headers_mut()
+        .insert(REVISION_HEADER, HeaderValue::from(revision.0));
+    Ok(response)
+}
+
+async fn make(
+    node: &Node,
+    asked: &Asked,
+    material: Material,
+    document: Document,
+    caller: &Caller,
+) -> Result<String, Refusal> {
+    let machine = material.machine.ok_or_else(|| asked.wanted.unknown())?;
+    let serial = machine.serial.clone();
+    if !is_in_service(&machine) {
+        let state = machine.status.state;
+        let reason = machine.status.reason;
+        return Err(Refusal::OutOfService {
+            serial,
+            state,
+            reason,
+        });
+    }
+    let Document::Made(kind) = document else {
+        return Ok(String::new());
+    };
+    let Some((name, body)) = material.template else {
+        return match kind {
+            Kind::NetworkConfig => Ok(String::new()),
+            // What every machine needs at least; text in JSON is text in YAML.
+            Kind::MetaData => Ok(format!("instance-id: {}\n", serde_json::Value::from(serial.0))),
+            _ => Err(Refusal::NoTemplate { serial, kind }),
+        };
+    };
+    let source = Source {
+        name: &name,
+        kind,
+        body: &body,
+    };
+    let render = |secrets| {
+        let assets = material.assets.clone();
+        let with = With { secrets, assets };
+        render(source, &machine, &caller.base_url, with).map_err(Refusal::Template)
+    };
+    let (mut made, secrets) = render(BTreeMap::new())?;
+    if !secrets.is_empty() && !asked.is_preview && !caller.only_looks {
+        let values = give(node, &machine, kind, caller.address, secrets).await?;
+        made = render(values)?.0;
+    }
+    let revision = material.revision.0;
+    tracing::info!(%serial, %kind, template = name, revision, "boot document served");
+    Ok(made)
+}
+
+/// Has the log say that a machine gets the template which waits for it; `false` where it got that already.
+async fn take(node: &NodeContext, serial: Serial, document: Kind) -> Result<bool, Refusal> {
+    let give = boots::Command::GiveOnce {
+        serial: serial.clone(),
+        document,
+    };
+    let proposal = Proposal::new(Actor::new("applier:machines"), Command::Boots(give));
+    match node.proposer.propose(proposal, GIVE_DEADLINE_MS).await {
+        Ok(Outcome::Accepted { .. }) => Ok(true),
+        Ok(Outcome::Refused { revision, .. }) => {
+            let seen = node.reader.barrier(Freshness::AtLeast(revision)).await;
+            seen.map(|_| false).map_err(Refusal::Read)
+        }
+        // Without a majority nobody knows whether it was given: once is once.
+        Err(error) => Err(Refusal::Once {
+            serial,
+            kind: document,
+            reason: error.to_string(),
+        }),
+    }
+}
+
+/// The values of the secrets in a document, for a machine that boots: once for each boot that was announced.
+async fn give(
+    node: &Node,
+    machine: &Machine,
+    kind: Kind,
+    address: Option<IpAddr>,
+    names: Vec<String>,
+) -> Result<BTreeMap<String, String>, Refusal> {
+    let serial = machine.serial.clone();
+    let failed = |reason: String| Refusal::Secrets {
+        serial: serial.clone(),
+        kind,
+        reason,
+    };
+    let to = address.ok_or_else(|| failed("who asks is not known".to_owned()))?;
+    let secrets = node
+        .secrets
+        .as_ref()
+        .ok_or_else(|| failed("it has no keys".to_owned()))?;
+    let now = node.proposer.now();
+    let denial = node
+        .reader
+        .read(|view| boots::denial(view, machine, kind, to, now));
+    let reader = format!("machine/{serial}");
+    // Another node may know of a boot that was announced just now; but strangers have nothing to ask for.
+    let is_allowed = match denial {
+        Some(Denial::Address) => node
+            .allowance
+            .take_as_stranger(Of::Unknown(address, Stage::Document), now),
+        _ => node.allowance.take(Of::Machine(to), now),
+    };
+    match denial {
+        _ if is_allowed => {}
+        Some(why) => return Err(Refusal::Denied { serial, kind, why }),
+        None => return Err(failed("the machine asks too often".to_owned())),
+    }
+    // Read first: a machine that gets nothing may ask again.
+    let mut values = None;
+    if denial.is_none() {
+        values = Some(
+            secrets
+                .read(names.clone(), reader.clone())
+                .await
+                .map_err(failed)?,
+        );
+    }
+    let give = boots::Command::Give {
+        serial: serial.clone(),
+        document: kind,
+        to,
+    };
+    let proposal = Proposal::new(Actor::new("applier:machines"), Command::Boots(give));
+    match node.proposer.propose(proposal, GIVE_DEADLINE_MS).await {
+        Ok(Outcome::Accepted {
+            reply: Reply::Boots(boots::Reply::Denied(why)),
+            ..
+        }) => return Err(Refusal::Denied { serial, kind, why }),
+        Ok(Outcome::Accepted { .. }) => {}
+        Ok(Outcome::Refused { refusal, .. }) => return Err(failed(refusal.to_string())),
+        Err(error) => return Err(failed(error.to_string())),
+    }
+    let values = match values {
+        Some(values) => values,
+        // This node did not know yet that the boot was announced.
+        None => secrets.read(names, reader).await.map_err(failed)?,
+    };
+    let text = |(name, value): (String, Unsealed)| match value.into_text() {
+        Some(text) => Ok((name, text)),
+        None => Err(failed(format!("secret `{name}` is no text"))),
+    };
+    values.into_iter().map(text).collect()
+}
+
+/// The script for a machine that has not said who it is yet: it loads this address again with what iPXE knows. `netX` is
+/// the port that it boots from, which may not be the one that is registered.
+fn chain_script(base_url: &str) -> String {
+    format!(
+        "#!ipxe\nchain --replace {base_url}/boot/v1/ipxe?serial=${{serial:uristring}}&mac=${{netX/mac}}&mac=${{net0/mac}}&uuid=${{uuid}}\n"
+    )
+}
+
+/// Where the machine reached this node, as it said itself: over HTTP/2 in the request (RFC 9113, section 8.3.1), else in `Host`.
+fn base_url(uri: &Uri, headers: &HeaderMap) -> Result<String, Refusal> {
+    let asked = uri.authority().map(Authority::as_str);
+    let named = || headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    let sound =
+        |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b':' | b'[' | b']' | b'_');
+    match asked.or_else(named) {
+        Some(host) if !host.is_empty() && host.bytes().all(sound) => Ok(format!("http://{host}")),
+        _ => Err(Refusal::Host),
+    }
+}

@@ -1,0 +1,93 @@
+//! Has the log know of machines: how far they have come, and in which state they are.
+
+use crate::allowance::{Allowance, Of};
+use onward_node::{NodeContext, Proposal, ProposeError};
+use onward_statemachine::apply::rehearse;
+use onward_statemachine::machines::progress::{self, Command, FEATURE_LEVEL, Stage};
+use onward_statemachine::machines::registry::{self, MacAddress, Machine, Serial, State};
+use onward_statemachine::{Actor, Event, Revision, system};
+use std::net::IpAddr;
+use std::sync::{Arc, LazyLock};
+use tokio::sync::Semaphore;
+
+/// The most notes on their way at once; further ones are lost.
+static SLOTS: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(256)));
+const DEADLINE_MS: u64 = 5_000;
+
+/// What a node saw of a machine.
+#[derive(Debug, Clone, Default)]
+pub struct Seen {
+    pub serial: Option<String>,
+    pub mac: Option<MacAddress>,
+    pub text: String,
+    pub address: Option<IpAddr>,
+}
+
+/// Whether the address plan has the machine at this address.
+pub fn is_own(machine: &Machine, address: IpAddr) -> bool {
+    machine.addresses.iter().any(|own| address == own.ip)
+}
+
+/// Has a step noted, some time. No machine waits for that: what finds no way into the log is lost, and so is what is no news, or more
+/// than whoever was seen may have noted.
+pub fn note(context: &NodeContext, allowance: &Allowance, stage: Stage, seen: Seen) {
+    let address = seen.address;
+    let command = Command::See {
+        serial: seen.serial,
+        mac: seen.mac,
+        stage,
+        text: seen.text,
+        address,
+    };
+    let command = onward_statemachine::Command::Progress(command);
+    let (actor, now) = (Actor::new("applier:machines"), context.proposer.now());
+    let whose = context.reader.read(|view| {
+        if system::gate(view)?.feature_level < FEATURE_LEVEL {
+            return Ok(None);
+        }
+        let events = rehearse(view, now, &actor, &command).unwrap_or_default();
+        let Some(event) = events.first() else {
+            return Ok(None);
+        };
+        let Event::Progress(progress::Event::Progressed { serial, .. }) = event else {
+            return Ok(Some(Of::Unknown(address, stage)));
+        };
+        let machine = registry::by_serial(view, serial)?;
+        let own = address.filter(|address| machine.is_some_and(|machine| is_own(&machine, *address)));
+        Ok(Some(own.map_or(Of::Other(address), Of::Machine)))
+    });
+    let is_allowed = match whose {
+        None => false,
+        Some(own @ Of::Machine(_)) => allowance.take(own, now),
+        Some(stranger) => allowance.take_as_stranger(stranger, now),
+    };
+    let (true, Ok(slot)) = (is_allowed, Arc::clone(&SLOTS).try_acquire_owned()) else {
+        return;
+    };
+    let proposer = Arc::clone(&context.proposer);
+    tokio::spawn(async move {
+        if let Err(error) = proposer.propose(Proposal::new(actor, command), DEADLINE_MS).await {
+            tracing::debug!(%error, %stage, "a step of a machine is not noted");
+        }
+        drop(slot);
+    });
+}
+
+/// Takes a machine to a state; where that may not follow the one it is in, it stays there.
+pub async fn set_state(
+    context: &NodeContext,
+    serial: &Serial,
+    state: State,
+    reason: &str,
+    expect: Option<Revision>,
+) -> Result<(), ProposeError> {
+    let command = registry::Command::SetState {
+        serial: serial.clone(),
+        state,
+        reason: reason.to_owned(),
+        expect,
+    };
+    let command = onward_statemachine::Command::Registry(command);
+    let proposal = Proposal::new(Actor::new("applier:machines"), command);
+    context.proposer.propose(proposal, DEADLINE_MS).await.map(|_| ())
+}

@@ -1,0 +1,182 @@
+//! Why there is no document, for programs and for who stands before the console of a machine.
+
+use crate::render::TemplateError;
+use axum::extract::Request;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use onward_node::{PastError, ReadError};
+use onward_statemachine::machines::boots::Denial;
+use onward_statemachine::machines::netboot::Kind;
+use onward_statemachine::machines::registry::{MacAddressError, Serial, State as Life};
+
+/// How long a console shows why a machine does not boot, in seconds.
+const SHOWN_S: u32 = 10;
+
+/// Why there is no document.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error("the request has no usable Host header, so links back to this node cannot be made")]
+    Host,
+    #[error("parameter `{parameter}` is not percent-encoded UTF-8")]
+    Encoding { parameter: String },
+    #[error("there is no parameter `{parameter}`: say who boots by serial=SERIAL or mac=ADDRESS")]
+    UnknownParameter { parameter: String },
+    #[error(
+        "there is no parameter `{parameter}` where the path names the machine: there are at, at_least and consistency"
+    )]
+    UnknownParameterOfPath { parameter: String },
+    #[error("serial and mac are both empty: say who boots by serial=SERIAL or mac=ADDRESS")]
+    Nobody,
+    #[error("parameter {parameter}: `{value}` is not a revision, which is a whole number")]
+    Revision { parameter: String, value: String },
+    #[error("parameter consistency: `{value}` is neither `linearizable` nor `local`")]
+    Consistency { value: String },
+    #[error("at_least and consistency exclude each other, and each is taken once")]
+    Freshness,
+    #[error(transparent)]
+    Read(ReadError),
+    #[error(transparent)]
+    Past(PastError),
+    #[error("parameter mac: {0}")]
+    Mac(MacAddressError),
+    #[error(
+        "there is no document `{document}`: there are user-data, meta-data, vendor-data and network-config"
+    )]
+    UnknownDocument { document: String },
+    #[error("no machine is registered under {wanted}")]
+    UnknownMachine { wanted: String },
+    #[error("machine `{serial}` is {state} and is not booted: {reason}")]
+    OutOfService {
+        serial: Serial,
+        state: Life,
+        reason: String,
+    },
+    #[error("no boot template of kind {kind} chooses machine `{serial}`")]
+    NoTemplate { serial: Serial, kind: Kind },
+    #[error(transparent)]
+    Template(TemplateError),
+    #[error("the {kind} that machine `{serial}` is to get once cannot be given now: {reason}")]
+    Once {
+        serial: Serial,
+        kind: Kind,
+        reason: String,
+    },
+    #[error("the report is not in the log: {reason}")]
+    Report { reason: String },
+    #[error("machine `{serial}` reports from its own address by the plan, and this is none of it")]
+    Stranger { serial: Serial },
+    #[error("machine `{serial}` reports too often: ask again in ten seconds, and then as seldom")]
+    Often { serial: Serial },
+    #[error("the {kind} document of machine `{serial}` has secrets in it: {why}")]
+    Denied { serial: Serial, kind: Kind, why: Denial },
+    #[error(
+        "the {kind} document of machine `{serial}` has secrets in it, which this server cannot give: {reason}"
+    )]
+    Secrets {
+        serial: Serial,
+        kind: Kind,
+        reason: String,
+    },
+}
+
+impl Refusal {
+    fn status(&self) -> StatusCode {
+        match self {
+            Refusal::Host
+            | Refusal::Encoding { .. }
+            | Refusal::UnknownParameter { .. }
+            | Refusal::UnknownParameterOfPath { .. }
+            | Refusal::Nobody
+            | Refusal::Revision { .. }
+            | Refusal::Consistency { .. }
+            | Refusal::Freshness
+            | Refusal::Mac(_) => StatusCode::BAD_REQUEST,
+            Refusal::OutOfService { .. } | Refusal::Denied { .. } | Refusal::Stranger { .. } => {
+                StatusCode::FORBIDDEN
+            }
+            Refusal::UnknownDocument { .. }
+            | Refusal::UnknownMachine { .. }
+            | Refusal::NoTemplate { .. }
+            | Refusal::Past(PastError::Future { .. }) => StatusCode::NOT_FOUND,
+            Refusal::Past(PastError::Compacted { .. }) => StatusCode::GONE,
+            Refusal::Read(ReadError::Overloaded { .. }) | Refusal::Often { .. } => {
+                StatusCode::TOO_MANY_REQUESTS
+            }
+            Refusal::Read(_)
+            | Refusal::Past(_)
+            | Refusal::Secrets { .. }
+            | Refusal::Once { .. }
+            | Refusal::Report { .. } => StatusCode::SERVICE_UNAVAILABLE,
+            Refusal::Template(_) => StatusCode::UNPROCESSABLE_ENTITY,
+        }
+    }
+}
+
+/// Goes with a response for [`for_consoles`]: why there is no document, where asking again would not help.
+#[derive(Clone)]
+struct Final(String);
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        let status = self.status();
+        let reason = self.to_string();
+        tracing::warn!(status = status.as_u16(), reason, "boot document refused");
+        let mut response = text(status, format!("{reason}\n"));
+        if matches!(
+            status,
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
+        ) {
+            // iPXE keeps to it, too.
+            let headers = response.headers_mut();
+            headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+        } else {
+            response.extensions_mut().insert(Final(reason));
+        }
+        response
+    }
+}
+
+/// Gives refusals to iPXE as a script that shows them: of an answer that is no success it shows the status alone.
+///
+/// The script fails, as loading it would have: `chain ... || ...` goes on after the bars, and firmware with the next boot
+/// device. After one that succeeds some firmware would stay where it is.
+pub(crate) async fn for_consoles(request: Request, next: Next) -> Response {
+    let asks = is_ipxe(request.headers());
+    let response = next.run(request).await;
+    let Some(Final(reason)) = response.extensions().get::<Final>().filter(|_| asks) else {
+        return response;
+    };
+    let script = format!(
+        "#!ipxe\necho\necho Onward boots nothing here: {}\necho Going on in {SHOWN_S} s.\nsleep {SHOWN_S}\nexit 1\n",
+        shown(reason)
+    );
+    let mut shown = text(StatusCode::OK, script);
+    for (name, value) in response.headers() {
+        shown.headers_mut().entry(name).or_insert_with(|| value.clone());
+    }
+    shown.headers_mut().remove(header::CONTENT_LENGTH);
+    shown
+}
+
+fn is_ipxe(headers: &HeaderMap) -> bool {
+    let agent = headers.get(header::USER_AGENT);
+    agent.is_some_and(|agent| agent.as_bytes().starts_with(b"iPXE/"))
+}
+
+/// The text as words of a command of iPXE: in one line, and without what would begin another command, a comment or a
+/// setting.
+fn shown(text: &str) -> String {
+    let plain = |letter: char| match letter {
+        '$' | '#' | '|' | '&' | ';' | '\\' => '?',
+        letter if letter.is_ascii_graphic() => letter,
+        letter if letter.is_whitespace() => ' ',
+        _ => '?',
+    };
+    text.chars().map(plain).collect()
+}
+
+pub(crate) fn text(status: StatusCode, body: String) -> Response {
+    let plain = [(header::CONTENT_TYPE, "text/plain; charset=utf-8")];
+    (status, plain, body).into_response()
+}

@@ -1,0 +1,71 @@
+//! What machines say of themselves once they are up.
+
+use crate::allowance::Of;
+use crate::http::{Caller, Node};
+use crate::progress::{Seen, is_own, note, set_state};
+use crate::refusal::{Refusal, text};
+use axum::extract::{Path, RawQuery, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use onward_statemachine::machines::progress::Stage;
+use onward_statemachine::machines::registry::{self, Machine, Serial, State as Life};
+
+/// Takes a report: the machine is ready, or, with `?failed=WHY`, it is not well. cloud-init's `phone_home` and `curl -X POST` do it.
+pub(crate) async fn report(
+    State(node): State<Node>,
+    Path(serial): Path<String>,
+    RawQuery(query): RawQuery,
+    caller: Caller,
+) -> Result<Response, Refusal> {
+    let wanted = Serial::new(&serial);
+    let machine = node.reader.read(|view| registry::by_serial(view, &wanted));
+    let machine = machine.ok_or_else(|| Refusal::UnknownMachine {
+        wanted: format!("serial `{serial}`"),
+    })?;
+    let own = caller.address.filter(|address| is_own(&machine, *address));
+    let Some(address) = own else {
+        let serial = machine.serial;
+        return Err(Refusal::Stranger { serial });
+    };
+    if !node.allowance.take(Of::Reports(address), node.proposer.now()) {
+        let serial = machine.serial;
+        return Err(Refusal::Often { serial });
+    }
+    let query = query.unwrap_or_default();
+    let failed = query.split('&').find_map(|pair| pair.strip_prefix("failed="));
+    let failed = failed.map(|why| crate::request::percent_decoded(why).unwrap_or_else(|| why.to_owned()));
+    let stage = if failed.is_some() {
+        Stage::Failed
+    } else {
+        Stage::Ready
+    };
+    let seen = Seen {
+        serial: Some(machine.serial.0.clone()),
+        text: failed.clone().unwrap_or_default(),
+        address: caller.address,
+        ..Seen::default()
+    };
+    note(&node, &node.allowance, stage, seen);
+    let reason = match failed {
+        Some(why) => format!("it reported: {why}"),
+        None => "it reported that it is ready".to_owned(),
+    };
+    for state in states(&machine, stage) {
+        if let Err(error) = set_state(&node, &machine.serial, *state, &reason, None).await {
+            return Err(Refusal::Report {
+                reason: error.to_string(),
+            });
+        }
+    }
+    Ok(text(StatusCode::OK, String::new()))
+}
+
+/// The states that a report takes a machine through; one that leaves service stays where it is.
+fn states(machine: &Machine, stage: Stage) -> &'static [Life] {
+    match (machine.status.state, stage) {
+        (Life::Uninitialized | Life::Unhealthy | Life::Unreachable, Stage::Ready) => &[Life::Healthy],
+        (Life::Updating, Stage::Ready) => &[Life::Uninitialized, Life::Healthy],
+        (Life::Healthy | Life::Unreachable, Stage::Failed) => &[Life::Unhealthy],
+        _ => &[],
+    }
+}

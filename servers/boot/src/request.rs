@@ -1,0 +1,169 @@
+//! What a request asks for: which machine it names, and how fresh the answer has to be.
+
+use crate::progress::Seen;
+use crate::refusal::Refusal;
+use crate::uuids::Uuids;
+use onward_node::Freshness;
+use onward_statemachine::machines::registry::{self, MacAddress, MacAddressError, Machine, Serial};
+use onward_statemachine::{Fault, Revision, View};
+use std::fmt;
+use std::net::IpAddr;
+use uuid::Uuid;
+
+/// Which machine asks: by its serial, or else by the first of its hardware addresses that is known.
+#[derive(Default)]
+pub(crate) struct Wanted {
+    serial: Option<Serial>,
+    macs: Vec<MacAddress>,
+    uuid: Option<Uuid>,
+    /// An address that could not be read. It matters only where nothing else tells who it is: a card may have none of six
+    /// bytes.
+    unread: Option<MacAddressError>,
+}
+
+/// What a request asks for: of which machine, how fresh and as of when.
+pub(crate) struct Asked {
+    pub(crate) wanted: Wanted,
+    pub(crate) freshness: Freshness,
+    /// As of when, if not now.
+    pub(crate) at: Option<Revision>,
+    /// Whether somebody wants to see what a machine would get. Machines do not say how fresh it has to be.
+    pub(crate) is_preview: bool,
+}
+
+impl Asked {
+    /// Of the machine that the path names, or that the parameters name; `None` where nothing says which. A blank
+    /// parameter is one that the firmware did not know.
+    pub(crate) fn parse(query: &str, path: Option<String>) -> Result<Option<Self>, Refusal> {
+        let by_path = path.is_some();
+        let mut wanted = Wanted {
+            serial: path.map(Serial),
+            ..Wanted::default()
+        };
+        let (mut given, mut freshness, mut at) = (by_path, None, None);
+        for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+            let parameter = name.to_owned();
+            let Some(value) = percent_decoded(value) else {
+                return Err(Refusal::Encoding { parameter });
+            };
+            given = true;
+            match name {
+                "at" => at = Some(revision(name, &value)?),
+                "at_least" | "consistency" if freshness.is_some() => return Err(Refusal::Freshness),
+                "at_least" => freshness = Some(Freshness::AtLeast(revision(name, &value)?)),
+                "consistency" => freshness = Some(consistency(value)?),
+                _ if by_path => return Err(Refusal::UnknownParameterOfPath { parameter }),
+                "serial" | "mac" | "uuid" if value.trim().is_empty() => {}
+                "serial" => wanted.serial = Some(Serial(value)),
+                "mac" => match value.parse() {
+                    Ok(mac) => wanted.macs.push(mac),
+                    Err(error) => wanted.unread = Some(error),
+                },
+                // Of what is none, nobody is found by it.
+                "uuid" => wanted.uuid = Uuid::try_parse(value.trim()).ok(),
+                _ => return Err(Refusal::UnknownParameter { parameter }),
+            }
+        }
+        if given && wanted.serial.is_none() && wanted.macs.is_empty() && wanted.uuid.is_none() {
+            return Err(wanted.unread.map_or(Refusal::Nobody, Refusal::Mac));
+        }
+        let is_preview = freshness.is_some() || at.is_some();
+        // Whoever boots gets what there is: a machine must not wait for a majority.
+        let freshness = freshness.unwrap_or(Freshness::Local);
+        Ok(given.then_some(Asked {
+            wanted,
+            freshness,
+            at,
+            is_preview,
+        }))
+    }
+}
+
+fn revision(parameter: &str, value: &str) -> Result<Revision, Refusal> {
+    let number = value.parse().map(Revision);
+    number.map_err(|_| Refusal::Revision {
+        parameter: parameter.to_owned(),
+        value: value.to_owned(),
+    })
+}
+
+fn consistency(value: String) -> Result<Freshness, Refusal> {
+    match value.as_str() {
+        "linearizable" => Ok(Freshness::Linearizable),
+        "local" => Ok(Freshness::Local),
+        _ => Err(Refusal::Consistency { value }),
+    }
+}
+
+impl Wanted {
+    pub(crate) fn find(&self, view: &dyn View) -> Result<Option<Machine>, Fault> {
+        if let Some(serial) = &self.serial
+            && let Some(machine) = registry::by_serial(view, serial)?
+        {
+            return Ok(Some(machine));
+        }
+        for mac in &self.macs {
+            if let Some(machine) = registry::by_mac(view, *mac)? {
+                return Ok(Some(machine));
+            }
+        }
+        match self.uuid {
+            // Few ask here that nothing else tells of.
+            Some(uuid) => Uuids::default().find(view, uuid),
+            None => Ok(None),
+        }
+    }
+
+    /// The same for the log.
+    pub(crate) fn seen(&self, text: String, address: Option<IpAddr>) -> Seen {
+        Seen {
+            serial: self.serial.as_ref().map(|serial| serial.0.clone()),
+            mac: self.macs.first().copied(),
+            text,
+            address,
+        }
+    }
+
+    /// What to say where it is not found.
+    pub(crate) fn unknown(&self) -> Refusal {
+        match &self.unread {
+            Some(error) if self.macs.is_empty() => Refusal::Mac(error.clone()),
+            _ => Refusal::UnknownMachine {
+                wanted: self.to_string(),
+            },
+        }
+    }
+}
+
+impl fmt::Display for Wanted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let macs: Vec<_> = self.macs.iter().map(ToString::to_string).collect();
+        let macs = macs.join(" or ");
+        match &self.serial {
+            Some(serial) if macs.is_empty() => write!(f, "serial `{serial}`"),
+            Some(serial) => write!(f, "serial `{serial}` or hardware address {macs}"),
+            None => write!(f, "hardware address {macs}"),
+        }
+    }
+}
+
+/// `%41` and `+` undone; `None` where that leaves no UTF-8 text.
+pub(crate) fn percent_decoded(text: &str) -> Option<String> {
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut rest = text.as_bytes();
+    while let Some((&first, tail)) = rest.split_first() {
+        rest = tail;
+        bytes.push(match first {
+            b'+' => b' ',
+            b'%' => {
+                let (digits, tail) = tail.split_at_checked(2)?;
+                rest = tail;
+                let [high, low] = [digits[0], digits[1]].map(|digit| char::from(digit).to_digit(16));
+                (high? << 4 | low?) as u8
+            }
+            byte => byte,
+        });
+    }
+    String::from_utf8(bytes).ok()
+}

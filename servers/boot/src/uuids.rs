@@ -1,0 +1,57 @@
+//! Machines by the UUID of their firmware, for those whose hardware addresses nobody registered: their label `uuid` has it.
+
+use onward_statemachine::machines::registry::{self, Machine, Selector, Serial};
+use onward_statemachine::{Fault, Revision, View, every, system};
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use uuid::Uuid;
+
+/// The label.
+const LABEL: &str = "uuid";
+/// How many machines are read at once.
+const PAGE: usize = 10_000;
+/// How long what was found is taken for right while machines change.
+const KEPT: Duration = Duration::from_secs(1);
+
+/// Who has which UUID, as of a while ago at most.
+#[derive(Debug, Default)]
+pub struct Uuids(Mutex<Known>);
+
+#[derive(Debug, Default)]
+struct Known {
+    serials: HashMap<Uuid, Serial>,
+    at: Option<(Revision, Instant)>,
+}
+
+impl Uuids {
+    /// The machine with a UUID. Its first three parts are in either order of bytes: SMBIOS 2.6 has turned them round (7.2.1),
+    /// and firmware does as it likes.
+    pub fn find(&self, view: &dyn View, uuid: Uuid) -> Result<Option<Machine>, Fault> {
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = system::clock(view)?.revision;
+        let is_kept = |(revision, at): (Revision, Instant)| revision == now || at.elapsed() < KEPT;
+        if !known.at.is_some_and(is_kept) {
+            known.serials = all(view)?;
+            known.at = Some((now, Instant::now()));
+        }
+        let turned = Uuid::from_bytes_le(*uuid.as_bytes());
+        let serial = known.serials.get(&uuid).or_else(|| known.serials.get(&turned));
+        match serial {
+            Some(serial) => registry::get(view, serial),
+            None => Ok(None),
+        }
+    }
+}
+
+fn all(view: &dyn View) -> Result<HashMap<Uuid, Serial>, Fault> {
+    let labelled = Selector::parse(LABEL).expect("it is sound");
+    let mut found = HashMap::new();
+    for machine in every(|after| registry::list(view, &labelled, after, PAGE)) {
+        let machine = machine?;
+        if let Some(Ok(uuid)) = machine.labels.get(LABEL).map(|text| Uuid::try_parse(text)) {
+            found.insert(uuid, machine.serial);
+        }
+    }
+    Ok(found)
+}

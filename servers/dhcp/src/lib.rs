@@ -1,0 +1,493 @@
+//! DHCPv4 (RFC 2131): addresses for machines, and what firmware loads first.
+//!
+//! A registered machine has its address by the plan, on whichever of its interfaces it asks. Every node answers it alike, from its
+//! own replica, with or without a leader. Others get leases out of pools. A lease is acknowledged once it is in the log, so
+//! that no two clients are ever given one address, whichever nodes they ask and whoever leads.
+//!
+//! Relays are answered by their own address, and may choose the subnet (RFC 3527, RFC 3011) and stand between (RFC 5107). Clients
+//! without an address are answered by broadcast. Beside another server ([`Mode::Proxy`]), only firmware is answered, with what
+//! to load and no address.
+//!
+//! Limit: [`REQUESTS_MAX`] under way; more are dropped, and come again.
+
+mod answer;
+mod boot;
+mod link;
+mod offers;
+mod pools;
+mod request;
+mod socket;
+
+use answer::{Answer, Given, Terms, answer};
+use boot::Firmware;
+pub use boot::Loaders;
+use dhcproto::Encodable;
+use dhcproto::v4::relay::RelayCode;
+use dhcproto::v4::{DhcpOption, Flags, Message, MessageType, Opcode, OptionCode};
+use link::{Interfaces, Link};
+use offers::Offers;
+use onward_node::{NodeContext, Proposal, Task, is_default_taken};
+use onward_servers_boot::allowance::{Allowance, Of};
+use onward_servers_boot::progress::{Seen, note};
+use onward_servers_boot::uuids::Uuids;
+use onward_statemachine::apply::rehearse;
+use onward_statemachine::machines::leases::{self, Command};
+use onward_statemachine::machines::progress::Stage;
+use onward_statemachine::{Actor, Outcome, Stop};
+use pools::Pool;
+use request::Request;
+use serde::{Deserialize, Serialize};
+use socket::{Socket, Way};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+/// The most requests under way.
+const REQUESTS_MAX: usize = 4096;
+/// The longest request, in bytes.
+const REQUEST_BYTES_MAX: usize = 4096;
+/// How long a lease may look for its way into the log: clients ask again after 4 s.
+const PROPOSE_MS: u64 = 3_000;
+/// How long an address rests that somebody uses without a lease.
+const DECLINED_MS: u64 = 24 * 3_600_000;
+/// Where clients and relays listen.
+const CLIENT_PORT: u16 = 68;
+const RELAY_PORT: u16 = 67;
+/// What a relay says in option 82 if it is to be answered at the port that it asks from.
+const SOURCE_PORT: u8 = 19;
+/// Where firmware asks a proxy again.
+const PROXY_PORT: u16 = 4011;
+
+/// Addresses for machines, by DHCP.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Config {
+    /// Where it is served: `0.0.0.0:67` for clients of all interfaces.
+    pub listen: SocketAddr,
+    /// The interfaces that are served; all by default.
+    pub interfaces: Vec<String>,
+    pub mode: Mode,
+    /// Addresses for machines that nobody registered: `10.0.0.100-10.0.0.200`, with `/24 via 10.0.0.1` where the address plan does
+    /// not say that.
+    pub pools: Vec<String>,
+    /// How long an address is given, in seconds.
+    pub lease_s: u32,
+    /// The DNS servers that clients are told.
+    pub dns: Vec<Ipv4Addr>,
+}
+
+/// What DHCP is served for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Mode {
+    /// Addresses, and what to load.
+    #[default]
+    Server,
+    /// Only what to load, beside another server that has the addresses.
+    Proxy,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Config {
+            listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 7467)),
+            interfaces: Vec::new(),
+            mode: Mode::default(),
+            pools: Vec::new(),
+            lease_s: 3600,
+            dns: Vec::new(),
+        }
+    }
+}
+
+/// Why DHCP is not served.
+#[derive(Debug, thiserror::Error)]
+pub enum DhcpError {
+    #[error("dhcp.pools: {0}")]
+    Pool(String),
+    #[error("dhcp.lease_s: takes 60 to 2592000")]
+    Lease,
+    #[error("dhcp.listen: takes an IPv4 address and a port, such as 0.0.0.0:67")]
+    Family,
+    #[error("dhcp.listen: cannot listen on {listen}: {source}")]
+    Bind { listen: SocketAddrV4, source: io::Error },
+}
+
+/// A server that has its ports and answers nobody yet.
+pub struct Bound {
+    config: Config,
+    pools: Vec<Pool>,
+    sockets: Vec<(SocketAddrV4, Socket)>,
+}
+
+/// Takes the ports; `None` where another server of this machine has the default one. To be called within a tokio runtime.
+pub fn bind(config: &Config) -> Result<Option<Bound>, DhcpError> {
+    let pools = config.pools.iter().map(|pool| pool.parse());
+    let pools = pools
+        .collect::<Result<Vec<Pool>, String>>()
+        .map_err(DhcpError::Pool)?;
+    if !(60..=2_592_000).contains(&config.lease_s) {
+        return Err(DhcpError::Lease);
+    }
+    let SocketAddr::V4(listen) = config.listen else {
+        return Err(DhcpError::Family);
+    };
+    let proxy = SocketAddrV4::new(*listen.ip(), PROXY_PORT);
+    let all = [Some(listen), (config.mode == Mode::Proxy).then_some(proxy)];
+    let bind = |listen| match Socket::bind(listen) {
+        Ok(socket) => Ok((listen, socket)),
+        Err(source) => Err(DhcpError::Bind { listen, source }),
+    };
+    let sockets = match all.into_iter().flatten().map(bind).collect::<Result<_, _>>() {
+        Ok(sockets) => sockets,
+        Err(DhcpError::Bind { source, .. })
+            if is_default_taken(&source, config.listen, Config::default().listen) =>
+        {
+            return Ok(None);
+        }
+        Err(error) => return Err(error),
+    };
+    Ok(Some(Bound {
+        config: config.clone(),
+        pools,
+        sockets,
+    }))
+}
+
+impl Bound {
+    /// Answers until `stop`. `http_port` is where this node serves what firmware loads over HTTP.
+    pub async fn run(self, context: NodeContext, http_port: u16, loaders: Loaders, stop: CancellationToken) {
+        let listens = self
+            .sockets
+            .iter()
+            .map(|(listen, _)| SocketAddr::V4(*listen))
+            .collect();
+        let task = context.tasks.add("dhcp", listens);
+        task.set("answers");
+        let server = Arc::new(Server {
+            actor: Actor::new("applier:dhcp"),
+            config: self.config,
+            pools: self.pools,
+            context,
+            http_port,
+            loaders,
+            interfaces: Interfaces::default(),
+            offers: Offers::default(),
+            uuids: Uuids::default(),
+            slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            allowance: Allowance::default(),
+            task,
+        });
+        let serve = self
+            .sockets
+            .into_iter()
+            .map(|(_, socket)| Arc::clone(&server).serve(Arc::new(socket)));
+        stop.run_until_cancelled(futures::future::join_all(serve)).await;
+    }
+}
+
+struct Server {
+    actor: Actor,
+    config: Config,
+    pools: Vec<Pool>,
+    context: NodeContext,
+    http_port: u16,
+    loaders: Loaders,
+    interfaces: Interfaces,
+    offers: Offers,
+    uuids: Uuids,
+    slots: Arc<Semaphore>,
+    allowance: Allowance,
+    task: Task,
+}
+
+impl Server {
+    async fn serve(self: Arc<Self>, socket: Arc<Socket>) {
+        let mut bytes = [0; REQUEST_BYTES_MAX];
+        loop {
+            let (length, way) = match socket.receive(&mut bytes).await {
+                Ok(received) => received,
+                Err(error) => {
+                    self.task.failed(format_args!("receiving: {error}"));
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                    continue;
+                }
+            };
+            let Some(request) = Request::read(&mut bytes[..length]) else {
+                continue;
+            };
+            let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
+                continue;
+            };
+            let (server, socket) = (Arc::clone(&self), Arc::clone(&socket));
+            tokio::spawn(async move {
+                server.handle(&socket, &request, way).await;
+                drop(slot);
+            });
+        }
+    }
+
+    async fn handle(&self, socket: &Socket, request: &Request, way: Way) {
+        let interfaces = self.interfaces.all();
+        let Some(interface) = interfaces.get(&way.interface) else {
+            return;
+        };
+        let served = &self.config.interfaces;
+        if !served.is_empty() && !served.contains(&interface.name) {
+            return;
+        }
+        let (client, kind) = (request.client, request.kind);
+        let Some(link) = Link::of(&request.message, &interface.addresses, way.to) else {
+            tracing::warn!(%client, interface = interface.name, "DHCP: the interface has no IPv4 address to answer from");
+            return;
+        };
+        let reply = match self.config.mode {
+            Mode::Server => self.reply(request, &link).await,
+            Mode::Proxy => self.proxy(request, &link),
+        };
+        let reply = match reply {
+            Ok(reply) => reply,
+            Err(why) => {
+                tracing::debug!(%client, ?kind, place = %link.place, why, "DHCP: no answer");
+                return;
+            }
+        };
+        // Behind a relay that stands between, the client is told the address of that.
+        let is_own = |address: &Ipv4Addr| interface.addresses.iter().any(|(own, _)| own == address);
+        let own = [link.server, way.to].into_iter().find(is_own);
+        let from = own.unwrap_or(interface.addresses[0].0);
+        let (to, through) = destination(&reply, &way);
+        let answer = reply.opts().msg_type();
+        let sent = match reply.to_vec() {
+            Ok(bytes) => socket.send(&bytes, to, from, through).await,
+            Err(error) => Err(io::Error::other(error)),
+        };
+        match sent {
+            Ok(()) => {
+                tracing::info!(%client, ?kind, ?answer, address = %reply.yiaddr(), %to, "DHCP");
+                self.note(request, &reply);
+            }
+            Err(error) => self
+                .task
+                .failed(format_args!("answering {client} at {to}: {error}")),
+        }
+    }
+
+    /// What the log has for a request.
+    fn decide(&self, request: &Request, link: &Link) -> Answer {
+        let own = self.interfaces.all();
+        let own = own.values().flat_map(|interface| &interface.addresses);
+        let own: Vec<Ipv4Addr> = own.map(|(address, _)| *address).collect();
+        let terms = Terms {
+            pools: &self.pools,
+            own: &own,
+            offered: &|address, client| self.offers.has_other(address, client),
+            now: self.context.proposer.now(),
+            uuids: &self.uuids,
+        };
+        self.context
+            .reader
+            .read(|view| answer(view, &terms, request, link))
+    }
+
+    /// The answer to a request; `Err` says why there is none.
+    async fn reply(&self, request: &Request, link: &Link) -> Result<Message, String> {
+        let client = request.client;
+        match self.decide(request, link) {
+            Answer::Silence(why) => Err(why.to_owned()),
+            Answer::Nothing(why) => {
+                self.task
+                    .failed(format_args!("no address for {client} at {}: {why}", link.place));
+                Err(why.to_owned())
+            }
+            Answer::Offer(given) => {
+                self.offers.add(given.address, client);
+                Ok(self.give(request, link, MessageType::Offer, &given))
+            }
+            Answer::Acknowledge(given) => Ok(self.give(request, link, MessageType::Ack, &given)),
+            Answer::Lease(given) => {
+                let take = Command::Take {
+                    address: given.address.into(),
+                    client,
+                    host: request.host(),
+                    // Beyond what the client is told, so that the clocks of both need not agree.
+                    duration_ms: u64::from(self.config.lease_s) * 1000 + 60_000,
+                };
+                match self.propose(take).await? {
+                    Ok(()) => Ok(self.give(request, link, MessageType::Ack, &given)),
+                    Err(refusal) => Ok(refused(request, link, &refusal)),
+                }
+            }
+            Answer::Refuse(why) => Ok(refused(request, link, why)),
+            Answer::Inform => {
+                let mut reply = begun(request, link, MessageType::Ack);
+                reply.set_ciaddr(request.message.ciaddr());
+                self.tell(request, link, &mut reply);
+                Ok(reply)
+            }
+            Answer::Release(address) => {
+                let address = address.into();
+                let _ = self.propose(Command::Release { address, client }).await?;
+                Err("it gave its address back".to_owned())
+            }
+            Answer::Decline(address) => {
+                tracing::warn!(%client, %address, "DHCP: the client found that somebody else uses its address");
+                let decline = Command::Decline {
+                    address: address.into(),
+                    client,
+                    duration_ms: DECLINED_MS,
+                };
+                let _ = self.propose(decline).await?;
+                Err("it declined its address".to_owned())
+            }
+        }
+    }
+
+    /// What firmware is to load, and no address.
+    fn proxy(&self, request: &Request, link: &Link) -> Result<Message, String> {
+        let kind = match request.kind {
+            MessageType::Discover => MessageType::Offer,
+            MessageType::Request if request.server().is_none_or(|server| server == link.server) => {
+                MessageType::Ack
+            }
+            _ => return Err("it is for the server that has the addresses".to_owned()),
+        };
+        let firmware = Firmware::of(request.message.opts()).ok_or("it does not boot")?;
+        let mut reply = begun(request, link, kind);
+        reply.set_ciaddr(request.message.ciaddr());
+        // Boot server discovery is off (RFC 4578 and PXE 2.1, 2.4.4): the file is all that there is to know.
+        let options = reply.opts_mut();
+        options.insert(DhcpOption::VendorExtensions(vec![6, 1, 8, 255]));
+        options.insert(DhcpOption::ClassIdentifier(b"PXEClient".to_vec()));
+        firmware.lead(&mut reply, link.server, self.http_port, &self.loaders);
+        Ok(reply)
+    }
+
+    fn give(&self, request: &Request, link: &Link, kind: MessageType, given: &Given) -> Message {
+        let mut reply = begun(request, link, kind);
+        reply.set_yiaddr(given.address);
+        if kind == MessageType::Ack {
+            reply.set_ciaddr(request.message.ciaddr());
+        }
+        let options = reply.opts_mut();
+        options.insert(DhcpOption::SubnetMask(given.subnet.net.netmask()));
+        if let Some(router) = given.subnet.router {
+            options.insert(DhcpOption::Router(vec![router]));
+        }
+        options.insert(DhcpOption::AddressLeaseTime(self.config.lease_s));
+        self.tell(request, link, &mut reply);
+        reply
+    }
+
+    /// Adds what does not depend on the address.
+    fn tell(&self, request: &Request, link: &Link, reply: &mut Message) {
+        if !self.config.dns.is_empty() {
+            let servers = DhcpOption::DomainNameServer(self.config.dns.clone());
+            reply.opts_mut().insert(servers);
+        }
+        if let Some(firmware) = Firmware::of(request.message.opts()) {
+            firmware.lead(reply, link.server, self.http_port, &self.loaders);
+        }
+    }
+
+    /// Has the log know of a machine that boots.
+    fn note(&self, request: &Request, reply: &Message) {
+        let boots = Firmware::of(request.message.opts()).is_some();
+        if boots && reply.opts().has_msg_type(MessageType::Ack) {
+            let seen = Seen {
+                mac: Some(request.client),
+                text: request.host().unwrap_or_default(),
+                address: Some(reply.yiaddr().into()),
+                ..Seen::default()
+            };
+            note(&self.context, &self.allowance, Stage::Address, seen);
+        }
+    }
+
+    /// Has the log note something; a refusal is an answer, too. What nothing comes of is not asked of the log.
+    async fn propose(&self, command: leases::Command) -> Result<Result<(), String>, String> {
+        let (Command::Take { address, .. }
+        | Command::Release { address, .. }
+        | Command::Decline { address, .. }) = command;
+        let command = onward_statemachine::Command::Leases(command);
+        let now = self.context.proposer.now();
+        let outcome = self
+            .context
+            .reader
+            .read(|view| Ok(rehearse(view, now, &self.actor, &command)));
+        match outcome {
+            Ok(events) if events.is_empty() => return Ok(Ok(())),
+            Err(Stop::Refuse(refusal)) => return Ok(Err(refusal.to_string())),
+            _ => {}
+        }
+        if !self.allowance.take(Of::Lease(address), now) {
+            return Err(format!("{address} was taken and given back too often lately"));
+        }
+        let proposal = Proposal::new(self.actor.clone(), command);
+        match self.context.proposer.propose(proposal, PROPOSE_MS).await {
+            Ok(Outcome::Accepted { .. }) => Ok(Ok(())),
+            Ok(Outcome::Refused { refusal, .. }) => Ok(Err(refusal.to_string())),
+            Err(error) => {
+                self.task
+                    .failed(format_args!("a lease is not in the log: {error}"));
+                Err(error.to_string())
+            }
+        }
+    }
+}
+
+/// An answer with what every answer has.
+fn begun(request: &Request, link: &Link, kind: MessageType) -> Message {
+    let (asked, none) = (&request.message, Ipv4Addr::UNSPECIFIED);
+    let mut reply = Message::new_with_id(asked.xid(), none, none, none, asked.giaddr(), asked.chaddr());
+    reply.set_opcode(Opcode::BootReply).set_flags(asked.flags());
+    let options = reply.opts_mut();
+    options.insert(DhcpOption::MessageType(kind));
+    options.insert(DhcpOption::ServerIdentifier(link.server));
+    // RFC 3046, RFC 6842, and PXE 2.1 for the identity of the machine.
+    for code in [
+        OptionCode::RelayAgentInformation,
+        OptionCode::ClientIdentifier,
+        OptionCode::ClientMachineIdentifier,
+        OptionCode::SubnetSelection,
+    ] {
+        if let Some(option) = asked.opts().get(code) {
+            options.insert(option.clone());
+        }
+    }
+    reply
+}
+
+fn refused(request: &Request, link: &Link, why: &str) -> Message {
+    let mut reply = begun(request, link, MessageType::Nak);
+    reply.opts_mut().insert(DhcpOption::Message(why.to_owned()));
+    if !request.message.giaddr().is_unspecified() {
+        // The client may have an address that is wrong: the relay has to broadcast (RFC 2131, 4.3.2).
+        reply.set_flags(Flags::default().set_broadcast());
+    }
+    reply
+}
+
+/// Where an answer goes, and through which interface where no route says that.
+fn destination(reply: &Message, way: &Way) -> (SocketAddrV4, u32) {
+    let (refuses, interface) = (reply.opts().has_msg_type(MessageType::Nak), way.interface);
+    if !reply.giaddr().is_unspecified() {
+        let port = match reply.opts().get(OptionCode::RelayAgentInformation) {
+            // RFC 8357: the relay does not listen where relays do.
+            Some(DhcpOption::RelayAgentInformation(relay))
+                if relay.get(RelayCode::from(SOURCE_PORT)).is_some() =>
+            {
+                way.from
+            }
+            _ => RELAY_PORT,
+        };
+        return (SocketAddrV4::new(reply.giaddr(), port), 0);
+    }
+    match !refuses && !reply.ciaddr().is_unspecified() {
+        true => (SocketAddrV4::new(reply.ciaddr(), CLIENT_PORT), 0),
+        false => (SocketAddrV4::new(Ipv4Addr::BROADCAST, CLIENT_PORT), interface),
+    }
+}

@@ -1,0 +1,117 @@
+//! Where a client is: in which subnet, and by which address it is to know this server.
+
+use dhcproto::v4::relay::{RelayCode, RelayInfo};
+use dhcproto::v4::{DhcpOption, Message, OptionCode};
+use ipnet::Ipv4Net;
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// How long the addresses of the machine are remembered.
+const REMEMBERED: Duration = Duration::from_secs(2);
+
+/// Where a request came from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Link {
+    /// The address that the client is to use for this server.
+    pub(crate) server: Ipv4Addr,
+    /// An address in the subnet of the client.
+    pub(crate) place: Ipv4Addr,
+    /// The subnet, where the client is on one of this machine's own.
+    pub(crate) net: Option<Ipv4Net>,
+}
+
+/// The IPv4 addresses of one interface, with their subnets.
+type Addresses = Vec<(Ipv4Addr, Ipv4Net)>;
+
+type ByIndex = BTreeMap<u32, Interface>;
+
+/// The interfaces of this machine.
+#[derive(Debug, Default)]
+pub(crate) struct Interfaces {
+    seen: Mutex<Option<(Instant, Arc<ByIndex>)>>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Interface {
+    pub(crate) name: String,
+    pub(crate) addresses: Addresses,
+}
+
+impl Interfaces {
+    /// All of them, by index.
+    pub(crate) fn all(&self) -> Arc<ByIndex> {
+        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((at, found)) = &*seen
+            && at.elapsed() < REMEMBERED
+        {
+            return Arc::clone(found);
+        }
+        let found = Arc::new(look());
+        *seen = Some((Instant::now(), Arc::clone(&found)));
+        found
+    }
+}
+
+fn look() -> ByIndex {
+    let mut found = ByIndex::new();
+    for entry in nix::ifaddrs::getifaddrs().into_iter().flatten() {
+        let Ok(index) = nix::net::if_::if_nametoindex(entry.interface_name.as_str()) else {
+            continue;
+        };
+        let interface = found.entry(index).or_default();
+        interface.name.clone_from(&entry.interface_name);
+        let v4 = |address: Option<nix::sys::socket::SockaddrStorage>| Some(address?.as_sockaddr_in()?.ip());
+        if let (Some(address), Some(mask)) = (v4(entry.address), v4(entry.netmask))
+            && let Ok(net) = Ipv4Net::with_netmask(address, mask)
+        {
+            interface.addresses.push((address, net.trunc()));
+        }
+    }
+    found
+}
+
+impl Link {
+    /// Where a request came from that an interface has received, at one of its addresses or as a broadcast. `None` where the
+    /// interface has no address, so that nobody could answer.
+    pub(crate) fn of(request: &Message, addresses: &Addresses, to: Ipv4Addr) -> Option<Link> {
+        let relay = match request.opts().get(OptionCode::RelayAgentInformation) {
+            Some(DhcpOption::RelayAgentInformation(relay)) => Some(relay),
+            _ => None,
+        };
+        // RFC 3527, and RFC 3011 for clients that ask for others.
+        let selected = match relay.and_then(|relay| relay.get(RelayCode::LinkSelection)) {
+            Some(RelayInfo::LinkSelection(place)) => Some(*place),
+            _ => match request.opts().get(OptionCode::SubnetSelection) {
+                Some(DhcpOption::SubnetSelection(place)) => Some(*place),
+                _ => None,
+            },
+        };
+        let asked = addresses.iter().find(|(address, _)| *address == to);
+        let own = |(address, _): &(Ipv4Addr, Ipv4Net)| *address;
+        if !request.giaddr().is_unspecified() {
+            // RFC 5107: the client renews with the relay, which asks this server.
+            let server = match relay.and_then(|relay| relay.get(RelayCode::ServerIdentifierOverride)) {
+                Some(RelayInfo::ServerIdentifierOverride(server)) => *server,
+                _ => asked.or(addresses.first()).map(own)?,
+            };
+            return Some(Link {
+                server,
+                place: selected.unwrap_or(request.giaddr()),
+                net: None,
+            });
+        }
+        // Who renews has an address already, in whichever subnet.
+        let renews = Some(request.ciaddr()).filter(|address| !address.is_unspecified());
+        let place = selected.or(renews);
+        let at_place = |(_, net): &&(Ipv4Addr, Ipv4Net)| place.is_some_and(|place| net.contains(&place));
+        let near = addresses.iter().find(at_place).or(asked).or(addresses.first())?;
+        let place = place.unwrap_or(near.0);
+        Some(Link {
+            server: asked.map_or(near.0, own),
+            place,
+            net: Some(near.1).filter(|net| net.contains(&place)),
+        })
+    }
+}

@@ -1,0 +1,44 @@
+//! What was offered lately, and to whom: nobody else is offered the same until then.
+
+use onward_statemachine::machines::registry::MacAddress;
+use std::collections::HashMap;
+use std::net::Ipv4Addr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// How long an offer holds.
+const HOLDS: Duration = Duration::from_secs(10);
+/// Fewer are not worth a look at which are over.
+const FEW: usize = 4096;
+
+#[derive(Debug, Default)]
+pub(crate) struct Offers(Mutex<Kept>);
+
+#[derive(Debug, Default)]
+struct Kept {
+    to: HashMap<Ipv4Addr, (MacAddress, Instant)>,
+    /// With how many to look next which are over.
+    look_at: usize,
+}
+
+impl Offers {
+    fn kept(&self) -> MutexGuard<'_, Kept> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn add(&self, address: Ipv4Addr, client: MacAddress) {
+        let (mut kept, now) = (self.kept(), Instant::now());
+        if kept.to.len() >= kept.look_at.max(FEW) {
+            kept.to.retain(|_, (_, until)| *until > now);
+            kept.look_at = kept.to.len() * 2;
+        }
+        kept.to.insert(address, (client, now + HOLDS));
+    }
+
+    /// Whether an address was offered to another client.
+    pub(crate) fn has_other(&self, address: Ipv4Addr, client: MacAddress) -> bool {
+        let kept = self.kept();
+        let offer = kept.to.get(&address);
+        offer.is_some_and(|(to, until)| *to != client && *until > Instant::now())
+    }
+}

@@ -1,0 +1,135 @@
+//! The addresses for machines that nobody registered.
+
+use ipnet::Ipv4Net;
+use onward_statemachine::machines::ipam::AddressPlan;
+use std::net::Ipv4Addr;
+use std::str::FromStr;
+
+/// The most addresses of a pool.
+const ADDRESSES_MAX: u32 = 1 << 16;
+/// The size of a subnet of which nothing is known.
+const BITS_DEFAULT: u8 = 24;
+
+/// `FIRST-LAST`, with `/BITS` where neither the address plan nor an interface says how large the subnet is, and `via ROUTER`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Pool {
+    pub(crate) first: Ipv4Addr,
+    pub(crate) last: Ipv4Addr,
+    bits: Option<u8>,
+    router: Option<Ipv4Addr>,
+}
+
+/// What a client has to know of its subnet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Subnet {
+    pub(crate) net: Ipv4Net,
+    pub(crate) router: Option<Ipv4Addr>,
+}
+
+impl Pool {
+    /// Its subnet, by what is set, the plan, or the interface that a request came by.
+    pub(crate) fn subnet(&self, plan: Option<&AddressPlan>, interface: Option<Ipv4Net>) -> Subnet {
+        let of_plan = plan
+            .map(|plan| &plan.machines)
+            .filter(|pool| pool.cidr.contains(&self.first));
+        let of_interface = interface.filter(|net| net.contains(&self.first));
+        let bits = self
+            .bits
+            .or(of_plan.map(|pool| pool.mask_bits))
+            .or(of_interface.map(|net| net.prefix_len()))
+            .unwrap_or(BITS_DEFAULT);
+        let net = Ipv4Net::new(self.first, bits).unwrap_or_default().trunc();
+        let gateway = of_plan.map(|pool| Ipv4Addr::from(u32::from(net.network()) + pool.gateway_offset));
+        Subnet {
+            net,
+            router: self.router.or(gateway),
+        }
+    }
+
+    pub(crate) fn contains(&self, address: Ipv4Addr) -> bool {
+        (self.first..=self.last).contains(&address)
+    }
+
+    /// Its addresses, from the `start`th on and around.
+    pub(crate) fn from(&self, start: u64) -> impl Iterator<Item = Ipv4Addr> + use<> {
+        let (first, count) = (u32::from(self.first), self.count());
+        let start = (start % u64::from(count)) as u32;
+        (0..count).map(move |place| Ipv4Addr::from(first + (start + place) % count))
+    }
+
+    fn count(&self) -> u32 {
+        u32::from(self.last) - u32::from(self.first) + 1
+    }
+}
+
+impl FromStr for Pool {
+    type Err = String;
+    fn from_str(text: &str) -> Result<Self, String> {
+        let wrong = || {
+            format!(
+                "`{text}` is no pool: write `10.0.0.100-10.0.0.200`, and `/24 via 10.0.0.1` behind it if need be"
+            )
+        };
+        let (range, router) = match text.split_once(" via ") {
+            Some((range, router)) => (range, Some(router.trim().parse().map_err(|_| wrong())?)),
+            None => (text, None),
+        };
+        let (range, bits) = match range.split_once('/') {
+            Some((range, bits)) => (range, Some(bits.trim().parse().map_err(|_| wrong())?)),
+            None => (range, None),
+        };
+        let (first, last) = range.split_once('-').ok_or_else(wrong)?;
+        let address = |text: &str| text.trim().parse::<Ipv4Addr>().map_err(|_| wrong());
+        let pool = Pool {
+            first: address(first)?,
+            last: address(last)?,
+            bits,
+            router,
+        };
+        if pool.first > pool.last || bits.is_some_and(|bits| !(8..=30).contains(&bits)) {
+            return Err(wrong());
+        }
+        if u32::from(pool.last) - u32::from(pool.first) >= ADDRESSES_MAX {
+            return Err(format!("`{text}` has more than {ADDRESSES_MAX} addresses"));
+        }
+        let net = pool.subnet(None, None).net;
+        match pool.bits.is_none() || net.contains(&pool.last) {
+            true => Ok(pool),
+            false => Err(format!("`{text}` does not lie in one subnet")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pools_are_read_with_what_they_say() {
+        let pool: Pool = "10.0.0.100 - 10.0.0.103/25 via 10.0.0.1".parse().unwrap();
+        let subnet = pool.subnet(None, None);
+        assert_eq!(subnet.net.to_string(), "10.0.0.0/25");
+        assert_eq!(subnet.router, Some(Ipv4Addr::new(10, 0, 0, 1)));
+        let from: Vec<String> = pool.from(6).map(|address| address.to_string()).collect();
+        assert_eq!(from, ["10.0.0.102", "10.0.0.103", "10.0.0.100", "10.0.0.101"]);
+        for text in [
+            "",
+            "10.0.0.1",
+            "10.0.0.9-10.0.0.1",
+            "10.0.0.1-10.0.1.1/24",
+            "10.0.0.0-10.9.0.0",
+            "10.0.0.1-10.0.0.9/40",
+            "10.0.0.1-10.0.0.9 via me",
+        ] {
+            assert!(text.parse::<Pool>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_interface_says_what_nothing_else_does() {
+        let pool: Pool = "10.0.0.100-10.0.0.103".parse().unwrap();
+        let interface = "10.0.0.1/20".parse::<Ipv4Net>().unwrap().trunc();
+        assert_eq!(pool.subnet(None, Some(interface)).net, interface);
+        assert_eq!(pool.subnet(None, None).net.prefix_len(), 24);
+    }
+}

@@ -1,0 +1,242 @@
+//! Answers, and how they become messages.
+
+use crate::cache::Source;
+use domain::base::iana::{Class, OptRcode, Rtype};
+use domain::base::message_builder::{AdditionalBuilder, MessageBuilder, PushError, StaticCompressor};
+use domain::base::rdata::{ComposeRecordData, RecordData};
+use domain::base::wire::Composer;
+use domain::base::{Message, Name as Domain, Ttl};
+use onward_statemachine::dns::zones::{Data, Name, Set, kind, names_in};
+use std::cell::RefCell;
+
+/// An OPT record without options (RFC 6891, 6.1.2).
+pub(crate) const OPT_BYTES: usize = 11;
+
+/// Records of one name and type.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Rrset {
+    pub(crate) name: Name,
+    pub(crate) kind: u16,
+    pub(crate) set: Set,
+}
+
+impl Rrset {
+    pub(crate) fn new(name: &Name, kind: u16, set: &Set) -> Self {
+        Rrset {
+            name: name.clone(),
+            kind,
+            set: set.clone(),
+        }
+    }
+}
+
+/// What is answered.
+#[derive(Debug, Clone)]
+pub(crate) struct Found {
+    /// Of which state it is, where that can be told.
+    pub(crate) source: Option<Source>,
+    pub(crate) code: OptRcode,
+    pub(crate) is_authoritative: bool,
+    /// Whether it comes from others, whom this server asked.
+    pub(crate) is_resolved: bool,
+    /// Whether they checked its signatures.
+    pub(crate) is_authentic: bool,
+    pub(crate) answers: Vec<Rrset>,
+    pub(crate) authorities: Vec<Rrset>,
+    pub(crate) additionals: Vec<Rrset>,
+    /// Whether the client gets nowhere without the additional records (RFC 9471).
+    pub(crate) needs_additionals: bool,
+}
+
+impl Found {
+    pub(crate) fn new(code: OptRcode) -> Self {
+        Found {
+            source: None,
+            code,
+            is_authoritative: false,
+            is_resolved: false,
+            is_authentic: false,
+            answers: Vec::new(),
+            authorities: Vec::new(),
+            additionals: Vec::new(),
+            needs_additionals: false,
+        }
+    }
+
+    /// An answer of others.
+    pub(crate) fn resolved(code: OptRcode) -> Self {
+        Found {
+            is_resolved: true,
+            ..Found::new(code)
+        }
+    }
+}
+
+/// Notes of what led to an answer, where somebody wants to know.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Notes<'a>(pub(crate) Option<&'a RefCell<Vec<String>>>);
+
+impl Notes<'_> {
+    pub(crate) fn add(self, note: impl FnOnce() -> String) {
+        if let Some(notes) = self.0 {
+            notes.borrow_mut().push(note());
+        }
+    }
+}
+
+/// How large an answer may be, and what else goes into it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Form {
+    pub(crate) limit: usize,
+    /// Whether what does not fit can be asked for in another way.
+    pub(crate) is_udp: bool,
+    /// Whether the client speaks EDNS, and then whether it wants signatures.
+    pub(crate) edns: Option<bool>,
+    /// What is kept free for what others add.
+    pub(crate) reserve: usize,
+}
+
+/// A message that takes additional records yet.
+pub(crate) type Builder = AdditionalBuilder<StaticCompressor<Vec<u8>>>;
+
+/// The message that answers `request` with what was found. Of what does not fit, as much is sent as does: of additional records,
+/// which nobody asked for, without a word (RFC 2181, 9); and of answers, over UDP, with the bit that has clients ask again over
+/// TCP. Who cannot do that has some of the instances of a service, and each time others.
+pub(crate) fn message(request: &Message<[u8]>, found: &Found, form: Form) -> Result<Builder, PushError> {
+    let target = StaticCompressor::new(Vec::with_capacity(512));
+    let mut builder = MessageBuilder::from_target(target).map_err(|_| PushError::ShortBuf)?;
+    let opt = if form.edns.is_some() { OPT_BYTES } else { 0 };
+    builder.set_push_limit(form.limit - opt - form.reserve);
+    let asked = request.header();
+    let header = builder.header_mut();
+    header.set_id(asked.id());
+    header.set_qr(true);
+    header.set_opcode(asked.opcode());
+    header.set_rd(asked.rd());
+    header.set_aa(found.is_authoritative);
+    header.set_ra(found.is_resolved);
+    header.set_ad(found.is_authentic);
+    header.set_rcode(found.code.rcode());
+    let mut section = builder.question();
+    if let Ok(question) = request.sole_question() {
+        section.push(question)?;
+    }
+    let mut is_whole = true;
+    let mut section = section.answer();
+    is_whole &= push(&found.answers, |record| section.push(record)) == found.answers.len();
+    let mut section = section.authority();
+    if is_whole {
+        is_whole &= push(&found.authorities, |record| section.push(record)) == found.authorities.len();
+    }
+    let mut section = section.additional();
+    if is_whole {
+        let count = push(&found.additionals, |record| section.push(record));
+        if count < found.additionals.len() {
+            // Without the set that did not fit as a whole.
+            section.rewind();
+            push(&found.additionals[..count], |record| section.push(record));
+            is_whole = !found.needs_additionals;
+        }
+    }
+    if !is_whole && form.is_udp {
+        section.header_mut().set_tc(true);
+    }
+    section.clear_push_limit();
+    if let Some(wants_signatures) = form.edns {
+        section.opt(|opt| {
+            opt.set_udp_payload_size(super::UDP_BYTES_MAX);
+            opt.set_rcode(found.code);
+            opt.set_dnssec_ok(wants_signatures);
+            Ok(())
+        })?;
+    }
+    Ok(section)
+}
+
+/// The bytes of a message.
+pub(crate) fn finish(builder: Builder) -> Vec<u8> {
+    builder.finish().into_target()
+}
+
+type Record<'a> = (&'a Domain<Vec<u8>>, Class, Ttl, Raw<'a>);
+
+/// Pushes sets, and says how many went in whole.
+pub(crate) fn push(sets: &[Rrset], mut push: impl FnMut(Record<'_>) -> Result<(), PushError>) -> usize {
+    for (count, Rrset { name, kind, set }) in sets.iter().enumerate() {
+        let name = domain(name);
+        for data in set.data.iter() {
+            let ttl = Ttl::from_secs(set.ttl);
+            if push((&name, Class::IN, ttl, Raw { kind: *kind, data })).is_err() {
+                return count;
+            }
+        }
+    }
+    sets.len()
+}
+
+/// The TTL of a signature, which is that of what it covers: those of one name have several (RFC 4034, 3).
+pub(crate) fn ttl_of_signature(data: &[u8]) -> Option<u32> {
+    let original = data.get(4..8)?;
+    Some(u32::from_be_bytes(original.try_into().ok()?))
+}
+
+pub(crate) fn domain(name: &Name) -> Domain<Vec<u8>> {
+    Domain::from_octets(name.wire()).expect("names in the log are as long as names may be")
+}
+
+/// The data of a record as the state has it.
+pub(crate) struct Raw<'a> {
+    pub(crate) kind: u16,
+    pub(crate) data: &'a [u8],
+}
+
+impl Raw<'_> {
+    /// Whether others know how to read compressed names in it (RFC 3597, 4).
+    fn is_well_known(&self) -> bool {
+        matches!(self.kind, 2..=9 | kind::PTR | 14 | kind::MX)
+    }
+}
+
+impl RecordData for Raw<'_> {
+    fn rtype(&self) -> Rtype {
+        Rtype::from_int(self.kind)
+    }
+}
+
+impl ComposeRecordData for Raw<'_> {
+    fn rdlen(&self, compress: bool) -> Option<u16> {
+        (!compress || !self.is_well_known()).then_some(self.data.len() as u16)
+    }
+
+    fn compose_rdata<Target: Composer + ?Sized>(
+        &self,
+        target: &mut Target,
+    ) -> Result<(), Target::AppendError> {
+        let mut at = 0;
+        if self.is_well_known() && target.can_compress() {
+            for name in names_in(self.kind, self.data) {
+                if let Ok(domain) = Domain::from_octets(&self.data[name.clone()]) {
+                    target.append_slice(&self.data[at..name.start])?;
+                    target.append_compressed_name(&domain)?;
+                    at = name.end;
+                }
+            }
+        }
+        target.append_slice(&self.data[at..])
+    }
+
+    fn compose_canonical_rdata<Target: Composer + ?Sized>(
+        &self,
+        target: &mut Target,
+    ) -> Result<(), Target::AppendError> {
+        target.append_slice(self.data)
+    }
+}
+
+/// One record's data.
+pub(crate) fn one(ttl: u32, data: Vec<u8>) -> Set {
+    Set {
+        ttl,
+        data: Data::new(vec![data]),
+    }
+}

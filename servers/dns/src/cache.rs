@@ -1,0 +1,218 @@
+//! Answers that were given before, for as long as the zone that they are from has not changed since.
+//!
+//! What a question asks for is told by its first bytes, so a known one costs no decoding and encoding. Who asks, and the options of
+//! EDNS, which change with each client, make no difference to the answer.
+
+use crate::responder::Transport;
+use foldhash::fast::RandomState;
+use onward_statemachine::dns::zones::{self, Name};
+use onward_statemachine::{Fault, Revision, View};
+use std::collections::HashMap;
+use std::hash::BuildHasher;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, PoisonError};
+
+const HEADER_BYTES: usize = 12;
+/// An OPT record without options (RFC 6891, 6.1.2).
+const OPT_BYTES: usize = 11;
+/// The longest question: a name, a type and a class.
+const QUESTION_BYTES_MAX: usize = 255 + 4;
+const SHARDS: usize = 16;
+/// The most answers of a shard; one that is full begins anew.
+const ANSWERS_MAX: usize = 8192;
+
+/// Of which state of which zone an answer is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Source {
+    pub(crate) zone: Name,
+    pub(crate) modified: Revision,
+    /// When a zone last came or went: it may be one in the place of this.
+    pub(crate) zones: Revision,
+}
+
+impl Source {
+    /// Whether it is what a view has, too.
+    pub(crate) fn is_present(&self, view: &dyn View) -> Result<bool, Fault> {
+        Ok(zones::changed(view)? == self.zones && zones::modified(view, &self.zone)? == Some(self.modified))
+    }
+}
+
+/// What a question asks for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Question {
+    bytes: [u8; KEY_BYTES_MAX],
+    length: usize,
+}
+
+/// What is asked for besides a question: the flags, the transport, and four bytes of EDNS.
+const ABOUT_BYTES: usize = 3 + 4;
+const KEY_BYTES_MAX: usize = ABOUT_BYTES + QUESTION_BYTES_MAX;
+
+impl Question {
+    fn as_slice(&self) -> &[u8] {
+        &self.bytes[..self.length]
+    }
+}
+
+impl Question {
+    /// Reads the usual kind of query, and the options of its EDNS; `None` for any other, which is no fault.
+    pub(crate) fn read(query: &[u8], transport: Transport) -> Option<(Question, &[u8])> {
+        let (header, rest) = query.split_first_chunk::<HEADER_BYTES>()?;
+        let [_, _, first, second, counts @ ..] = header;
+        // A standard query with one question, and at most one record behind it.
+        let ([0, 1, 0, 0, 0, 0, 0, extra @ (0 | 1)], 0) = (counts, first & 0b1111_1000) else {
+            return None;
+        };
+        let mut end = 0;
+        loop {
+            match *rest.get(end)? {
+                0 => break,
+                length @ 1..=63 => end += 1 + usize::from(length),
+                _ => return None,
+            }
+        }
+        end += 5;
+        let (question, behind) = rest.split_at_checked(end)?;
+        if question.len() > QUESTION_BYTES_MAX {
+            return None;
+        }
+        let (edns, options) = match (extra, behind) {
+            (0, []) => ([0; 4], &[][..]),
+            // Type OPT at the root: the size that fits, the version, which is 0, and whether signatures are wanted.
+            (1, [0, 0, 41, high, low, 0, 0, flags, 0, length @ ..]) if behind.len() >= OPT_BYTES => {
+                let length = usize::from(u16::from_be_bytes([length[0], length[1]]));
+                if behind.len() != OPT_BYTES + length {
+                    return None;
+                }
+                ([1, *high, *low, *flags], &behind[OPT_BYTES..])
+            }
+            _ => return None,
+        };
+        let mut bytes = [0; KEY_BYTES_MAX];
+        bytes[..3].copy_from_slice(&[*first, *second, u8::from(transport == Transport::Udp)]);
+        bytes[3..ABOUT_BYTES].copy_from_slice(&edns);
+        let length = ABOUT_BYTES + question.len();
+        bytes[ABOUT_BYTES..length].copy_from_slice(question);
+        Some((Question { bytes, length }, options))
+    }
+}
+
+struct Given {
+    source: Source,
+    /// Counts the queries of this zone and type.
+    count: Arc<AtomicU64>,
+    answer: Vec<u8>,
+    /// The last revision at which it was known to be right.
+    checked: AtomicU64,
+}
+
+type Answers = HashMap<Box<[u8]>, Arc<Given>, RandomState>;
+
+#[derive(Default)]
+pub(crate) struct Cache {
+    hasher: RandomState,
+    shards: [Mutex<Answers>; SHARDS],
+}
+
+impl Cache {
+    fn shard(&self, question: &Question) -> &Mutex<Answers> {
+        &self.shards[self.hasher.hash_one(question.as_slice()) as usize % SHARDS]
+    }
+
+    /// The answer to a query, if its source `is_present`, which is asked once for each revision that is `applied`.
+    pub(crate) fn get(
+        &self,
+        question: &Question,
+        query: &[u8],
+        applied: impl FnOnce() -> Revision,
+        is_present: impl FnOnce(&Source) -> bool,
+    ) -> Option<Vec<u8>> {
+        let shard = self
+            .shard(question)
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let given = Arc::clone(shard.get(question.as_slice())?);
+        drop(shard);
+        let applied = applied();
+        if given.checked.load(Relaxed) != applied.0 {
+            if !is_present(&given.source) {
+                return None;
+            }
+            given.checked.store(applied.0, Relaxed);
+        }
+        given.count.fetch_add(1, Relaxed);
+        let mut answer = given.answer.clone();
+        answer.get_mut(..2)?.copy_from_slice(query.get(..2)?);
+        Some(answer)
+    }
+
+    pub(crate) fn put(&self, question: &Question, source: Source, count: Arc<AtomicU64>, answer: &[u8]) {
+        let answer = answer.to_vec();
+        let mut shard = self
+            .shard(question)
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if shard.len() >= ANSWERS_MAX {
+            shard.clear();
+        }
+        let checked = AtomicU64::default();
+        let given = Given {
+            source,
+            count,
+            answer,
+            checked,
+        };
+        shard.insert(question.as_slice().into(), Arc::new(given));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `www.x A`, with what stands in the header before the counts.
+    fn query(flags: [u8; 2], counts: [u8; 8], behind: &[u8]) -> Vec<u8> {
+        let name = b"\x03www\x01x\0\0\x01\0\x01";
+        [&[7, 7][..], &flags, &counts, name, behind].concat()
+    }
+
+    #[test]
+    fn only_what_the_answer_depends_on_tells_questions_apart() {
+        let read = |query: &[u8]| Question::read(query, Transport::Udp).map(|(question, _)| question);
+        let one = [0, 1, 0, 0, 0, 0, 0, 0];
+        let more = [0, 1, 0, 0, 0, 0, 0, 1];
+        let plain = read(&query([1, 0], one, &[]));
+        assert!(plain.is_some());
+        assert_ne!(plain, read(&query([0, 0], one, &[])));
+        let stream = query([1, 0], one, &[]);
+        assert_ne!(
+            plain,
+            Question::read(&stream, Transport::Tcp).map(|(question, _)| question)
+        );
+        let edns = |behind: &[u8]| {
+            read(&query(
+                [1, 0],
+                more,
+                &[&[0, 0, 41, 4, 208, 0, 0, 0, 0][..], behind].concat(),
+            ))
+        };
+        assert_eq!(edns(&[0, 0]), edns(&[0, 5, 0, 10, 0, 1, 9]));
+        assert!(edns(&[0, 0]).is_some() && edns(&[0, 0]) != plain);
+        // These are somebody else's business.
+        for other in [
+            query([0x80, 0], one, &[]),
+            query([0x28, 0], one, &[]),
+            query([1, 0], [0, 2, 0, 0, 0, 0, 0, 0], &[]),
+            query([1, 0], one, &[0]),
+            query([1, 0], more, &[0, 0, 41, 4, 208, 0, 1, 0, 0, 0, 0]),
+            query([1, 0], more, &[0, 0, 41, 4, 208, 0, 0, 0, 0, 0, 1]),
+        ] {
+            assert_eq!(read(&other), None, "{other:?}");
+        }
+        let whole = query([1, 0], one, &[]);
+        for length in 0..whole.len() {
+            assert_eq!(read(&whole[..length]), None);
+        }
+    }
+}

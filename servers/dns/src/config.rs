@@ -1,0 +1,136 @@
+//! The section `[dns]` of a node's settings, and its flags.
+
+use onward_access::Networks;
+use onward_statemachine::dns::zones::Name;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::str::FromStr;
+
+/// The DNS server.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Config {
+    /// Where it listens, UDP and TCP.
+    pub listen: SocketAddr,
+    /// Where it listens for queries over TLS.
+    pub listen_tls: SocketAddr,
+    /// The zone that it is the authority of.
+    pub zone: String,
+    /// The addresses of `ns.ZONE`, the zone's name server; by default the one that the query was sent to.
+    pub addresses: Vec<IpAddr>,
+    /// Who is answered: addresses or networks; everybody by default.
+    pub networks: Networks,
+    /// Who may have whole zones (AXFR, IXFR): addresses or networks; nobody by default.
+    pub transfers: Networks,
+    /// The servers that are told when a zone changes.
+    pub notify: Vec<Server>,
+    /// How many answers of one kind a network may have over UDP in a second, unless it is private; 0 for any number.
+    pub rate_limit: u32,
+    /// Who may ask for names of others: addresses or networks; nobody by default.
+    pub resolve: Networks,
+    /// Whether names that have no suffix in `forward` are asked for from the root on.
+    pub recursion: bool,
+    /// The root servers; by default those of the internet.
+    pub roots: Vec<IpAddr>,
+    /// Where names of others are asked for, by suffix; `.` has all.
+    pub forward: BTreeMap<String, Vec<Server>>,
+}
+
+/// Another name server, at port 53 unless it is told.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Server(pub SocketAddr);
+
+impl FromStr for Server {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let address = text.parse::<IpAddr>().map(|ip| SocketAddr::from((ip, 53)));
+        let address = address.or_else(|_| text.parse());
+        let address =
+            address.map_err(|_| format!("`{text}` is no address, as 10.0.0.53 or 10.0.0.53:5353"))?;
+        Ok(Server(address))
+    }
+}
+
+impl Serialize for Server {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&self.0)
+    }
+}
+
+impl<'de> Deserialize<'de> for Server {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?
+            .parse()
+            .map_err(D::Error::custom)
+    }
+}
+
+/// Flags of `onward serve`, which stand above the settings.
+#[derive(Debug, Default, clap::Args)]
+#[group(skip)]
+pub struct Flags {
+    /// Where the DNS server listens, UDP and TCP
+    #[arg(long, value_name = "ADDR")]
+    dns_listen: Option<SocketAddr>,
+    /// The zone that the DNS server is the authority of
+    #[arg(long, value_name = "ZONE")]
+    dns_zone: Option<String>,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Config {
+            listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 7453)),
+            listen_tls: SocketAddr::from((Ipv4Addr::LOCALHOST, 7454)),
+            zone: "onward.internal".to_owned(),
+            addresses: Vec::new(),
+            networks: Networks::default(),
+            transfers: Networks::default(),
+            notify: Vec::new(),
+            rate_limit: 200,
+            resolve: Networks::default(),
+            recursion: false,
+            roots: Vec::new(),
+            forward: BTreeMap::new(),
+        }
+    }
+}
+
+impl Config {
+    /// Takes over what the flags say.
+    pub fn set(&mut self, flags: &Flags) {
+        self.listen = flags.dns_listen.unwrap_or(self.listen);
+        if let Some(zone) = &flags.dns_zone {
+            self.zone.clone_from(zone);
+        }
+    }
+
+    /// The rule that a setting breaks, if one does.
+    pub fn check(&self) -> Result<(), String> {
+        if self.addresses.iter().any(IpAddr::is_unspecified) {
+            return Err("dns.addresses: takes addresses that others reach, as 10.0.0.1".to_owned());
+        }
+        for (suffix, servers) in &self.forward {
+            let wrong = |why: String| Err(format!("dns.forward: {why}"));
+            if let Err(error) = suffix.parse::<Name>() {
+                return wrong(error.to_string());
+            }
+            if servers.is_empty() {
+                return wrong(format!("`{suffix}` takes a server at least"));
+            }
+            if servers.iter().any(|server| server.0 == self.listen) {
+                return wrong(format!("`{suffix}` would be asked of this server itself"));
+            }
+        }
+        let asks = self.recursion || !self.forward.is_empty();
+        match self.resolve.is_empty() != asks {
+            true => Ok(()),
+            false => Err("dns.resolve: says who may ask for names of others, and takes `dns.forward` or `dns.recursion` with it, \
+                          which say of whom; neither goes without the other"
+                .to_owned()),
+        }
+    }
+}

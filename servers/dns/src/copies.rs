@@ -1,0 +1,355 @@
+//! Zones that other servers have: looked at as often as their start of authority says, and at once when those servers say that
+//! something changed. The leader looks; a server that is told does so, too.
+
+use crate::answer::ttl_of_signature;
+use crate::client::Conversation;
+use crate::tsig::Keys;
+use crate::updates::{data_of, name_of};
+use domain::base::Rtype;
+use onward_node::{NodeContext, Proposal, Role, Task};
+use onward_statemachine::dns::zones::{self, Command, Data, Name, Node, Origin, Place, Set, Zone, kind};
+use onward_statemachine::{Actor, Command as AnyCommand, Outcome, Revision};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
+
+/// How often the leader looks which zones are due.
+const LOOK: Duration = Duration::from_secs(1);
+/// The shortest time between two looks at a zone, whatever its start of authority says, and before there is one.
+const REFRESH_MIN: Duration = Duration::from_secs(5);
+/// How long a whole zone may take.
+const PATIENCE: Duration = Duration::from_secs(3600);
+/// The most bytes of the data of a zone.
+const BYTES_MAX: usize = 1 << 30;
+/// What a command takes, in bytes of data.
+const COMMAND_BYTES: usize = 3 << 20;
+const DEADLINE_MS: u64 = 60_000;
+
+pub(crate) struct Copies {
+    context: NodeContext,
+    keys: Keys,
+    /// The zones that are to be looked at now.
+    asked: Mutex<BTreeSet<Name>>,
+    wake: Notify,
+}
+
+type Record = (Place, u32, Vec<u8>);
+
+/// What another server has.
+enum News {
+    Nothing,
+    /// The start of authority, and all other records.
+    Whole(Set, Vec<Record>),
+    /// The start of authority since then, and what went and came, in this order.
+    Changes(Set, Vec<(bool, Record)>),
+}
+
+impl Copies {
+    pub(crate) fn new(context: NodeContext, keys: Keys) -> Self {
+        Copies {
+            context,
+            keys,
+            asked: Mutex::default(),
+            wake: Notify::new(),
+        }
+    }
+
+    /// Has a zone looked at at once.
+    pub(crate) fn refresh(&self, zone: &Name) {
+        let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+        asked.insert(zone.clone());
+        self.wake.notify_one();
+    }
+
+    pub(crate) async fn run(self: Arc<Self>, task: Arc<Task>) {
+        // When each is due, and for which servers and key that was decided.
+        let mut due: HashMap<Name, (Instant, Origin)> = HashMap::new();
+        loop {
+            let _ = timeout(LOOK, self.wake.notified()).await;
+            let asked = std::mem::take(&mut *self.asked.lock().unwrap_or_else(PoisonError::into_inner));
+            let leads = self.context.cluster.status().role == Role::Leader;
+            let origins = self.context.reader.read(zones::origins);
+            due.retain(|zone, _| leads && origins.iter().any(|(name, _)| name == zone));
+            for (zone, origin) in origins {
+                let planned = due
+                    .get(&zone)
+                    .filter(|(_, known)| (&known.servers, &known.key) == (&origin.servers, &origin.key));
+                let is_due = planned.is_none_or(|(at, _)| *at <= Instant::now());
+                if !(asked.contains(&zone) || leads && is_due) {
+                    continue;
+                }
+                let wait = match self.look(&zone, &origin).await {
+                    Ok(wait) => wait,
+                    Err(error) => {
+                        tracing::warn!(%zone, %error, "a zone could not be copied");
+                        task.failed(format_args!("zone {zone} could not be copied: {error}"));
+                        self.expire(&zone, &origin).await;
+                        self.times(&zone).1
+                    }
+                };
+                due.insert(zone, (Instant::now() + wait.max(REFRESH_MIN), origin));
+            }
+        }
+    }
+
+    /// How long until the next look, and until the next try.
+    fn times(&self, zone: &Name) -> (Duration, Duration) {
+        let current = self.context.reader.read(|view| zones::get(view, zone));
+        let times = current.and_then(|current| current.times());
+        times.map_or((REFRESH_MIN, REFRESH_MIN), |[refresh, retry, _]| {
+            (
+                Duration::from_secs(refresh.into()),
+                Duration::from_secs(retry.into()),
+            )
+        })
+    }
+
+    /// Takes over what is new, and says how long until the next look.
+    async fn look(&self, zone: &Name, origin: &Origin) -> Result<Duration, String> {
+        let mut errors = Vec::new();
+        for server in &origin.servers {
+            match timeout(PATIENCE, self.copy(zone, origin, *server)).await {
+                Ok(Ok(())) => return Ok(self.times(zone).0),
+                Ok(Err(error)) => errors.push(format!("{server}: {error}")),
+                Err(_) => errors.push(format!("{server}: it takes too long")),
+            }
+        }
+        Err(errors.join("; "))
+    }
+
+    async fn copy(&self, zone: &Name, origin: &Origin, server: SocketAddr) -> Result<(), String> {
+        let key = match &origin.key {
+            Some(name) => Some(
+                self.keys
+                    .find(name)
+                    .ok_or_else(|| format!("this server has no key {name}"))?,
+            ),
+            None => None,
+        };
+        let current = self.context.reader.read(|view| zones::get(view, zone));
+        let soa = current.as_ref().map(|current| &current.soa);
+        let kind = if soa.is_some() { Rtype::IXFR } else { Rtype::AXFR };
+        let asked = Conversation::ask(server, zone, kind, soa, key).await;
+        let mut asked = asked.map_err(|error| error.to_string())?;
+        let news = read(&mut asked, zone, current.as_ref().map(Zone::serial)).await;
+        let news = news.map_err(|error| error.to_string())?;
+        asked.done().map_err(|error| error.to_string())?;
+        match news {
+            News::Nothing => self.checked(zone, origin, current.as_ref()).await,
+            News::Whole(soa, records) => self.replace(zone, soa, sets(records)).await,
+            News::Changes(soa, changes) => {
+                let Some(current) = current else {
+                    return Err("it sent changes of what is not here".to_owned());
+                };
+                let sets = self.changed(zone, &current, changes);
+                let command = Command::Copy {
+                    zone: zone.clone(),
+                    soa,
+                    base: Some(current.serial()),
+                    sets,
+                };
+                self.propose(command).await.map(drop)
+            }
+        }
+    }
+
+    /// Notes now and then that nothing changed.
+    async fn checked(&self, zone: &Name, origin: &Origin, current: Option<&Zone>) -> Result<(), String> {
+        let now = self.context.proposer.now();
+        match current.is_some_and(|current| zones::is_check_due(current, origin, now)) {
+            true => self
+                .propose(Command::Checked { zone: zone.clone() })
+                .await
+                .map(drop),
+            false => Ok(()),
+        }
+    }
+
+    /// Has nobody go by a zone that nobody vouches for any more.
+    async fn expire(&self, zone: &Name, origin: &Origin) {
+        let current = self.context.reader.read(|view| zones::get(view, zone));
+        let now = self.context.proposer.now();
+        let is_over = |current: Zone| !current.is_expired && zones::is_over(&current, origin, now);
+        if current.is_some_and(is_over)
+            && let Err(error) = self.propose(Command::Expire { zone: zone.clone() }).await
+        {
+            tracing::debug!(%zone, %error, "a copied zone is gone by for a little longer");
+        }
+    }
+
+    /// Applies changes to the sets that are there.
+    fn changed(&self, zone: &Name, current: &Zone, changes: Vec<(bool, Record)>) -> Vec<(Place, Set)> {
+        let content = current.content(zone);
+        let mut sets: BTreeMap<Place, (u32, BTreeSet<Vec<u8>>)> = BTreeMap::new();
+        for (is_added, (place, ttl, data)) in changes {
+            if !sets.contains_key(&place) {
+                let there = self
+                    .context
+                    .reader
+                    .read(|view| zones::node(view, &content, &place.0));
+                let there = match there {
+                    Node::Sets(sets) => sets.get(&place.1).cloned(),
+                    Node::None | Node::Empty => None,
+                };
+                let records = there
+                    .iter()
+                    .flat_map(|set| set.data.iter().map(<[u8]>::to_vec))
+                    .collect();
+                sets.insert(place.clone(), (there.map_or(ttl, |set| set.ttl), records));
+            }
+            let Some(set) = sets.get_mut(&place) else {
+                continue;
+            };
+            match is_added {
+                true => {
+                    set.0 = ttl;
+                    set.1.insert(data);
+                }
+                false => drop(set.1.remove(&data)),
+            }
+        }
+        let whole = |(place, (ttl, records)): (Place, (u32, BTreeSet<Vec<u8>>))| {
+            let set = set(place.1, ttl, records.into_iter().collect());
+            (place, set)
+        };
+        sets.into_iter().map(whole).collect()
+    }
+
+    /// Has the log know a whole zone, in parts if it is large.
+    async fn replace(&self, zone: &Name, soa: Set, sets: Vec<(Place, Set)>) -> Result<(), String> {
+        let size = |(_, set): &(Place, Set)| set.data.iter().map(|data| data.len() + 32).sum::<usize>();
+        if sets.iter().map(size).sum::<usize>() <= COMMAND_BYTES {
+            let command = Command::Copy {
+                zone: zone.clone(),
+                soa,
+                base: None,
+                sets,
+            };
+            return self.propose(command).await.map(drop);
+        }
+        let mut load = None;
+        for part in zones::parts(sets, COMMAND_BYTES) {
+            let command = Command::Stage {
+                zone: zone.clone(),
+                load,
+                sets: part,
+            };
+            let revision = self.propose(command).await?;
+            load = load.or(Some(revision));
+        }
+        let finish = Command::Finish {
+            zone: zone.clone(),
+            load: load.unwrap_or_default(),
+            soa,
+            expect: None,
+        };
+        self.propose(finish).await.map(drop)
+    }
+
+    async fn propose(&self, command: Command) -> Result<Revision, String> {
+        let node = self.context.cluster.status().node;
+        let actor = Actor::new(&format!("applier:services@{node}"));
+        let proposal = Proposal::new(actor, AnyCommand::Zones(command));
+        match self.context.proposer.propose(proposal, DEADLINE_MS).await {
+            Ok(Outcome::Accepted { revision, .. }) => Ok(revision),
+            Ok(Outcome::Refused { refusal, .. }) => Err(refusal.to_string()),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+}
+
+/// Records of one name and type as sets.
+fn sets(records: Vec<Record>) -> Vec<(Place, Set)> {
+    let mut sets: BTreeMap<Place, (u32, Vec<Vec<u8>>)> = BTreeMap::new();
+    for (place, ttl, data) in records {
+        let set = sets.entry(place).or_insert((ttl, Vec::new()));
+        set.0 = set.0.min(ttl);
+        set.1.push(data);
+    }
+    let whole = |(place, (ttl, records)): (Place, (u32, Vec<Vec<u8>>))| {
+        let set = set(place.1, ttl, records);
+        (place, set)
+    };
+    sets.into_iter().map(whole).collect()
+}
+
+/// Signatures have the TTLs of what they cover, and are kept with the shortest of these.
+fn set(kind: u16, ttl: u32, records: Vec<Vec<u8>>) -> Set {
+    let own = match kind == kind::RRSIG {
+        true => records.iter().filter_map(|data| ttl_of_signature(data)).min(),
+        false => None,
+    };
+    Set {
+        ttl: own.unwrap_or(ttl),
+        data: Data::new(records),
+    }
+}
+
+/// What the records that come next are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// Nothing came yet.
+    Start,
+    /// The start of authority came, which says nothing of the rest.
+    Started,
+    /// All of the zone.
+    Whole,
+    Removed,
+    /// What came with this serial.
+    Added(u32),
+}
+
+/// Reads a transfer to its end (RFC 5936, 2.2; RFC 1995, 4). `ours` is the serial that we have.
+async fn read(asked: &mut Conversation, zone: &Name, ours: Option<u32>) -> io::Result<News> {
+    let wrong = |what: &str| io::Error::other(what.to_owned());
+    let mut newest = super::answer::one(0, Vec::new());
+    let (mut phase, mut records, mut bytes) = (Phase::Start, Vec::new(), 0);
+    loop {
+        let message = asked.next().await?;
+        for record in message.for_slice().answer().map_err(io::Error::other)? {
+            let record = record.map_err(io::Error::other)?;
+            let name = name_of(&record.owner()).ok_or_else(|| wrong("a name is broken"))?;
+            let data = data_of(&record).ok_or_else(|| wrong("a record is broken"))?;
+            let (ttl, kind) = (record.ttl().as_secs(), record.rtype().to_int());
+            if !name.is_within(zone) {
+                return Err(wrong("it sent records of another zone"));
+            }
+            bytes += data.len();
+            if bytes > BYTES_MAX {
+                return Err(wrong("the zone has more than 1 GiB"));
+            }
+            if kind != kind::SOA {
+                phase = match phase {
+                    Phase::Start => return Err(wrong("it did not begin with the start of authority")),
+                    Phase::Started => Phase::Whole,
+                    phase => phase,
+                };
+                records.push((phase != Phase::Removed, ((name, kind), ttl, data)));
+                continue;
+            }
+            let soa = super::answer::one(ttl, data);
+            let (serial, last) = (zones::serial_of(&soa), zones::serial_of(&newest));
+            phase = match phase {
+                Phase::Start => {
+                    if ours.is_some_and(|ours| !zones::is_newer(serial, ours)) {
+                        return Ok(News::Nothing);
+                    }
+                    newest = soa;
+                    Phase::Started
+                }
+                Phase::Started if serial != last => Phase::Removed,
+                Phase::Started | Phase::Whole => {
+                    let records = records.into_iter().map(|(_, record)| record);
+                    return Ok(News::Whole(newest, records.collect()));
+                }
+                Phase::Removed => Phase::Added(serial),
+                Phase::Added(reached) if reached == last => return Ok(News::Changes(newest, records)),
+                Phase::Added(_) => Phase::Removed,
+            };
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Queries over UDP. Threads of their own wait for them: with many clients, a tenth of what an answer costs would be tokio's looks
+//! for more, and as much is saved by taking and sending several at once.
+
+use crate::responder::{Reply, Responder, Transport};
+use crate::socket::{BATCH, QUERY_BYTES_MAX, Socket, Way};
+use onward_node::Task;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+
+/// The most threads.
+const THREADS_MAX: usize = 4;
+/// The most queries whose answers take a while.
+const LATER_MAX: usize = 2000;
+/// How long to leave a socket alone that fails.
+const FAILURE_PAUSE: Duration = Duration::from_millis(100);
+
+/// What the threads share.
+struct Shared {
+    socket: Socket,
+    responder: Arc<Responder>,
+    slots: Arc<Semaphore>,
+    task: Arc<Task>,
+    is_over: AtomicBool,
+    runtime: Handle,
+}
+
+/// Threads that answer until this is dropped.
+pub(crate) struct Datagrams {
+    shared: Arc<Shared>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Datagrams {
+    /// To be called within a tokio runtime.
+    pub(crate) fn start(socket: Socket, responder: Arc<Responder>, task: Arc<Task>) -> Self {
+        let shared = Arc::new(Shared {
+            socket,
+            responder,
+            slots: Arc::new(Semaphore::new(LATER_MAX)),
+            task,
+            is_over: AtomicBool::new(false),
+            runtime: Handle::current(),
+        });
+        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let start = |_| {
+            let shared = Arc::clone(&shared);
+            let thread = thread::Builder::new().name("onward-dns".to_owned());
+            thread.spawn(move || answer_all(&shared))
+        };
+        let threads = (0..cores.min(THREADS_MAX)).map(start);
+        let threads = threads.filter_map(|started| {
+            started
+                .inspect_err(|error| {
+                    shared
+                        .task
+                        .failed(format_args!("a thread does not start: {error}"));
+                })
+                .ok()
+        });
+        Datagrams {
+            threads: threads.collect(),
+            shared,
+        }
+    }
+}
+
+impl Drop for Datagrams {
+    fn drop(&mut self) {
+        self.shared.is_over.store(true, Relaxed);
+        self.shared.socket.wake();
+        for thread in self.threads.drain(..) {
+            // What it panicked over is in the log.
+            let _ = thread.join();
+        }
+    }
+}
+
+fn answer_all(shared: &Arc<Shared>) {
+    let mut queries = vec![[0; QUERY_BYTES_MAX]; BATCH];
+    let mut answers = Vec::with_capacity(BATCH);
+    while !shared.is_over.load(Relaxed) {
+        let received = match shared.socket.receive(&mut queries) {
+            Ok(received) => received,
+            Err(_) if shared.is_over.load(Relaxed) => return,
+            Err(error) => {
+                tracing::debug!(%error, "DNS over UDP cannot receive");
+                shared
+                    .task
+                    .failed(format_args!("it cannot receive over UDP: {error}"));
+                thread::sleep(FAILURE_PAUSE);
+                continue;
+            }
+        };
+        for (query, (length, way)) in queries.iter().zip(received) {
+            match shared
+                .responder
+                .respond(&query[..length], Transport::Udp, way.ends())
+            {
+                Reply::None => {}
+                Reply::Now(answer) => answers.push((answer, way)),
+                Reply::Later(work) => {
+                    // Without a slot, the client asks again.
+                    if let Ok(slot) = Arc::clone(&shared.slots).try_acquire_owned() {
+                        let shared = Arc::clone(shared);
+                        shared.runtime.clone().spawn(async move {
+                            let answers = work.await.unwrap_or_default();
+                            send(&shared, &[(answers.concat(), way)]);
+                            drop(slot);
+                        });
+                    }
+                }
+            }
+        }
+        send(shared, &answers);
+        answers.clear();
+    }
+}
+
+fn send(shared: &Shared, answers: &[(Vec<u8>, Way)]) {
+    if let Err((error, way)) = shared.socket.answer(answers) {
+        tracing::debug!(%error, peer = %way, "DNS over UDP cannot send");
+        shared
+            .task
+            .failed(format_args!("it cannot answer {way}: {error}"));
+    }
+}

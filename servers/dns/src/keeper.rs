@@ -1,0 +1,286 @@
+//! What zones need as time goes by: new signatures, new keys that take the place of old ones, and an end to records that no zone has.
+//! The leader sees to it.
+
+use crate::answer::one;
+use crate::signer::apex;
+use onward_node::{NodeContext, Proposal, Role, Task};
+use onward_statemachine::dns::zones::{
+    self, Command, Data, Name, Node, SIGNED_FOR, Signing, SigningKey, Stage, Zone, kind,
+};
+use onward_statemachine::{Actor, Command as AnyCommand, Fault, Millis, View, every};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Between two looks.
+const LOOK: Duration = Duration::from_secs(10);
+const PAGE: usize = 1000;
+/// The most that is done at once.
+const AT_ONCE: usize = 100;
+const DEADLINE_MS: u64 = 30_000;
+/// How much longer than its TTL a set may be kept by others.
+const SLACK_MS: u64 = 60_000;
+
+pub(crate) async fn run(context: NodeContext, task: Arc<Task>) {
+    let actor = Actor::new(&format!("applier:services@{}", context.cluster.status().node));
+    loop {
+        let due = match context.cluster.status().role == Role::Leader {
+            true => {
+                let now = context.proposer.now();
+                context.reader.read(|view| due(view, now))
+            }
+            false => Vec::new(),
+        };
+        let is_more = due.len() >= AT_ONCE;
+        for command in due {
+            let proposal = Proposal::new(actor.clone(), AnyCommand::Zones(command));
+            if let Err(error) = context.proposer.propose(proposal, DEADLINE_MS).await {
+                tracing::debug!(%error, "the care of zones is put off");
+                task.failed(&error);
+                break;
+            }
+        }
+        if !is_more {
+            sleep(LOOK).await;
+        }
+    }
+}
+
+fn due(view: &dyn View, now: Millis) -> Result<Vec<Command>, Fault> {
+    let leftovers = zones::leftovers(view, now, AT_ONCE)?;
+    let mut found: Vec<_> = leftovers
+        .into_iter()
+        .map(|content| Command::Sweep { content })
+        .collect();
+    for zone in every(|after| zones::list(view, after, PAGE)) {
+        if found.len() >= AT_ONCE {
+            break;
+        }
+        let (name, zone) = zone?;
+        found.extend(signing(&name, &zone, now));
+        found.extend(vouched_for(view, &name, &zone, now)?);
+    }
+    Ok(found)
+}
+
+/// What the zone above has to do, if it is here, too: have the `DS` records of the keys that are present, and no others. Once no
+/// resolver has those of before, the old keys go.
+fn vouched_for(view: &dyn View, name: &Name, zone: &Zone, now: Millis) -> Result<Option<Command>, Fault> {
+    let Some(signing) = zone.signing.as_ref().filter(|_| name.depth() > 0) else {
+        return Ok(None);
+    };
+    let Some((above, row)) = zones::zone_of(view, &name.up_to(name.depth() - 1))? else {
+        return Ok(None);
+    };
+    let there = match zones::node(view, &row.content(&above), name)? {
+        // Nobody is sent to a zone that is not delegated, and a copy changes elsewhere.
+        Node::Sets(sets) if sets.contains_key(&kind::NS) && zones::origin(view, &above)?.is_none() => sets,
+        _ => return Ok(None),
+    };
+    let is_old = |key: &SigningKey| key.stage == Stage::Old;
+    let mut wanted = apex(name, zone)
+        .remove(&kind::CDS)
+        .unwrap_or_else(|| one(0, Vec::new()));
+    if signing.keys.iter().all(is_old) {
+        wanted.data = Data::default();
+    }
+    let present = there.get(&kind::DS).map(|set| &set.data);
+    if present.unwrap_or(&Data::default()) != &wanted.data {
+        return Ok(Some(Command::Change {
+            zone: above,
+            sets: vec![((name.clone(), kind::DS), wanted)],
+            expect: Some(row.modified),
+            soa: None,
+        }));
+    }
+    // The `DS` records have the TTL of the zone's start of authority, and so have the keys.
+    let is_over = now.since(signing.changed) >= u64::from(zone.soa.ttl) * 2000 + SLACK_MS;
+    Ok(
+        (is_over && signing.keys.iter().any(is_old)).then(|| Command::Sign {
+            zone: name.clone(),
+            denial: signing.denial,
+            keys: signing.keys.iter().filter(|key| !is_old(key)).cloned().collect(),
+            expect: Some(zone.modified),
+        }),
+    )
+}
+
+/// What becomes of the signatures of a zone now.
+fn signing(name: &Name, zone: &Zone, now: Millis) -> Option<Command> {
+    let signing = zone.signing.as_ref()?;
+    let seconds = (now.0 / 1000) as u32;
+    let left = signing.expiration.wrapping_sub(seconds);
+    // Past its end, the difference is a very large number.
+    if !(SIGNED_FOR / 2..=SIGNED_FOR).contains(&left) {
+        return Some(Command::Renew {
+            zone: name.clone(),
+            expiration: signing.expiration,
+        });
+    }
+    let keys = promoted(signing, u64::from(zone.soa.ttl) * 1000 + SLACK_MS, now)?;
+    Some(Command::Sign {
+        zone: name.clone(),
+        denial: signing.denial,
+        keys,
+        expect: Some(zone.modified),
+    })
+}
+
+/// The keys, once every resolver can know a new one: the zone above is to vouch for that alone.
+fn promoted(signing: &Signing, known_after_ms: u64, now: Millis) -> Option<Vec<SigningKey>> {
+    let is_new = |key: &SigningKey| key.stage == Stage::New;
+    if !signing.keys.iter().any(is_new) || now.since(signing.changed) < known_after_ms {
+        return None;
+    }
+    let promote = |key: &SigningKey| SigningKey {
+        stage: if is_new(key) { Stage::Present } else { Stage::Old },
+        ..key.clone()
+    };
+    Some(signing.keys.iter().map(promote).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use onward_node::Reader;
+    use onward_node::testing::SingleNode;
+    use onward_statemachine::Revision;
+    use onward_statemachine::dns::zones::{Denial, Set};
+
+    #[test]
+    fn signatures_are_renewed_in_time_and_keys_take_turns() {
+        let key = |number, stage| SigningKey {
+            algorithm: 13,
+            number,
+            public: Vec::new(),
+            stage,
+        };
+        let start = 1_000_000;
+        let mut zone = Zone {
+            soa: Set {
+                ttl: 3600,
+                data: Data::default(),
+            },
+            records: 0,
+            changes: 0,
+            created: Revision(1),
+            modified: Revision(1),
+            content: Revision(1),
+            is_expired: false,
+            signing: Some(Signing {
+                denial: Denial::Nsec,
+                keys: vec![key(1, Stage::Present), key(2, Stage::New)],
+                changed: Millis(start * 1000),
+                inception: start as u32,
+                expiration: start as u32 + SIGNED_FOR,
+            }),
+        };
+        let name: Name = "example.org".parse().expect("a name");
+        let after = |zone: &Zone, seconds: u64| signing(&name, zone, Millis((start + seconds) * 1000));
+        assert_eq!(after(&zone, 3600), None);
+        let Some(Command::Sign { keys, .. }) = after(&zone, 3660) else {
+            panic!("the new key is known by now");
+        };
+        assert_eq!(keys, [key(1, Stage::Old), key(2, Stage::Present)]);
+        if let Some(signing) = &mut zone.signing {
+            signing.keys = keys;
+        }
+        assert_eq!(after(&zone, 7 * 24 * 3600), None);
+        for late in [7 * 24 * 3600 + 1, 30 * 24 * 3600] {
+            assert!(
+                matches!(after(&zone, late), Some(Command::Renew { .. })),
+                "{late}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_zone_above_that_is_here_vouches_for_keys_by_itself() {
+        let node = SingleNode::new();
+        let (above, below): (Name, Name) = (
+            "example".parse().expect("a name"),
+            "sub.example".parse().expect("a name"),
+        );
+        let soa = one(
+            60,
+            b"\x01n\x00\x01h\x00\0\0\0\x01\0\0\0\x01\0\0\0\x01\0\0\0\x01\0\0\0\x01".to_vec(),
+        );
+        let servers = ((below.clone(), kind::NS), one(60, b"\x01n\x00".to_vec()));
+        let put = |command| node.accept(AnyCommand::Zones(command));
+        for (zone, sets) in [(&above, vec![servers.clone()]), (&below, vec![servers])] {
+            put(Command::Replace {
+                zone: zone.clone(),
+                soa: soa.clone(),
+                sets,
+                expect: None,
+            });
+        }
+        let key = |number: u32, stage| SigningKey {
+            algorithm: 13,
+            number,
+            public: vec![number as u8; 64],
+            stage,
+        };
+        let sign = |keys| {
+            put(Command::Sign {
+                zone: below.clone(),
+                denial: Denial::Nsec,
+                keys,
+                expect: None,
+            });
+        };
+        // Does what is due so many seconds after the keys last changed, until there is nothing more.
+        let keep = |seconds: u64| loop {
+            let due = <dyn Reader>::read(&node, |view| {
+                let row = zones::get(view, &below)?;
+                let changed = row
+                    .and_then(|row| row.signing)
+                    .map_or(Millis(0), |signing| signing.changed);
+                due(view, changed.plus(seconds * 1000))
+            });
+            if due.is_empty() {
+                break;
+            }
+            due.into_iter().for_each(&put);
+        };
+        let seen = || {
+            <dyn Reader>::read(&node, |view| {
+                let row = zones::get(view, &above)?.expect("it is there");
+                let tags: Vec<u16> = match zones::node(view, &row.content(&above), &below)? {
+                    Node::Sets(sets) => {
+                        let digests = sets.get(&kind::DS).into_iter().flat_map(|set| set.data.iter());
+                        digests
+                            .map(|data| u16::from_be_bytes([data[0], data[1]]))
+                            .collect()
+                    }
+                    Node::None | Node::Empty => Vec::new(),
+                };
+                let signing = zones::get(view, &below)?.and_then(|zone| zone.signing);
+                let keys = signing.map_or(Vec::new(), |signing| signing.keys);
+                Ok((
+                    tags,
+                    keys.into_iter()
+                        .map(|key| (key.number, key.stage))
+                        .collect::<Vec<_>>(),
+                ))
+            })
+        };
+        let tag = |number| key(number, Stage::Present).tag();
+        sign(vec![key(1, Stage::Present)]);
+        keep(0);
+        assert_eq!(seen(), (vec![tag(1)], vec![(1, Stage::Present)]));
+        sign(vec![key(1, Stage::Present), key(2, Stage::New)]);
+        keep(0);
+        assert_eq!(seen().0, [tag(1)]);
+        // The new key is known, and the zone above is told; the old one stays until no resolver needs it.
+        keep(121);
+        assert_eq!(seen(), (vec![tag(2)], vec![(1, Stage::Old), (2, Stage::Present)]));
+        keep(181);
+        assert_eq!(seen(), (vec![tag(2)], vec![(2, Stage::Present)]));
+        sign(vec![key(2, Stage::Old)]);
+        keep(0);
+        assert_eq!(seen(), (vec![], vec![(2, Stage::Old)]));
+        keep(181);
+        assert_eq!(seen(), (vec![], vec![]));
+    }
+}

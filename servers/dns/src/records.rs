@@ -1,0 +1,390 @@
+//! Answers from the zones of the log (RFC 1034, 4.3.2; RFC 4035, 3.1).
+
+use crate::answer::{Found, Notes, Rrset, one};
+use crate::cache::Source;
+use crate::proofs::{Prover, negative_ttl};
+use crate::signer::{Signer, apex};
+use crate::tops::Top;
+use domain::base::iana::OptRcode;
+use onward_statemachine::dns::zones::{self, Content, Name, Node, Set, Sets, Zone, kind};
+use onward_statemachine::{Fault, View};
+use std::collections::BTreeSet;
+
+/// The most aliases that are followed; a loop ends here.
+const ALIASES_MAX: usize = 16;
+const HINFO: u16 = 13;
+const A: u16 = 1;
+const AAAA: u16 = 28;
+const ANY: u16 = 255;
+/// `HINFO` for those who ask for everything (RFC 8482): the word, and nothing more.
+const HINFO_8482: &[u8] = b"\x07RFC8482\x00";
+
+/// The answer of a zone. With a signer, the client wants signatures.
+pub(crate) fn answer(
+    view: &dyn View,
+    top: &Top,
+    name: &Name,
+    kind: u16,
+    signer: Option<&Signer>,
+    notes: Notes<'_>,
+) -> Result<Found, Fault> {
+    let (origin, zone) = (&top.name, &top.zone);
+    notes.add(|| {
+        format!(
+            "zone {origin} has it, with serial {} since revision {}",
+            zone.serial(),
+            zone.modified
+        )
+    });
+    if zone.is_expired {
+        notes.add(|| {
+            format!("{origin} is a copy, and its other servers have not vouched for it for too long")
+        });
+        return Ok(Found::new(OptRcode::SERVFAIL));
+    }
+    let question = Question {
+        view,
+        origin,
+        zone,
+        top,
+        content: zone.content(origin),
+        kind,
+        prover: signer.and_then(|signer| Prover::new(view, top, signer)),
+        notes,
+    };
+    let found = question.answer(name.clone())?;
+    match question.prover {
+        Some(prover) if prover.is_unable.get() => Ok(Found::new(OptRcode::SERVFAIL)),
+        _ => Ok(found),
+    }
+}
+
+/// The answer to those who ask for everything.
+pub(crate) fn everything(name: &Name, ttl: u32) -> Rrset {
+    Rrset::new(name, HINFO, &one(ttl, HINFO_8482.to_vec()))
+}
+
+struct Question<'a> {
+    view: &'a dyn View,
+    origin: &'a Name,
+    zone: &'a Zone,
+    top: &'a Top,
+    content: Content,
+    kind: u16,
+    /// Where the client wants signatures and the zone has some.
+    prover: Option<Prover<'a>>,
+    notes: Notes<'a>,
+}
+
+/// Where the way to a name ends.
+enum End {
+    /// At the name, or at the wildcard that stands for it, which is below this name.
+    Sets(Sets, Option<Name>),
+    /// There is nothing at the name, and something below it.
+    Empty(Option<Name>),
+    /// There is nothing below this name that would be on the way.
+    None(Name),
+    /// Others are the authority from here on.
+    Referral(Name, Sets),
+    /// All below this name is elsewhere.
+    Moved(Name, Set),
+}
+
+impl Question<'_> {
+    fn answer(&self, mut name: Name) -> Result<Found, Fault> {
+        let mut found = Found::new(OptRcode::NOERROR);
+        found.source = Some(Source {
+            zone: self.origin.clone(),
+            modified: self.zone.modified,
+            zones: self.top.changed,
+        });
+        found.is_authoritative = true;
+        let mut seen = BTreeSet::new();
+        while name.is_within(self.origin) && seen.len() < ALIASES_MAX && seen.insert(name.clone()) {
+            name = match self.way(&name)? {
+                End::Sets(sets, encloser) => {
+                    self.notes.add(|| match &encloser {
+                        Some(encloser) => {
+                            format!("*.{encloser} stands for {name}, which has no records of its own")
+                        }
+                        None => format!("{name} has records"),
+                    });
+                    match self.records(&name, &sets, encloser.as_ref(), &mut found)? {
+                        Some(target) => target,
+                        None => return Ok(found),
+                    }
+                }
+                End::Empty(encloser) => {
+                    self.notes
+                        .add(|| format!("{name} is there only for the names below it"));
+                    self.nothing(&name, encloser.as_ref(), &mut found)?;
+                    return Ok(found);
+                }
+                End::None(encloser) => {
+                    self.notes
+                        .add(|| format!("there is neither {name} nor *.{encloser}"));
+                    found.code = OptRcode::NXDOMAIN;
+                    self.nothing(&name, Some(&encloser), &mut found)?;
+                    return Ok(found);
+                }
+                End::Referral(cut, sets) => {
+                    self.notes
+                        .add(|| format!("{cut} is delegated to other servers (NS)"));
+                    self.refer(&cut, &sets, &mut found)?;
+                    return Ok(found);
+                }
+                End::Moved(from, set) => {
+                    self.notes
+                        .add(|| format!("all below {from} is elsewhere (DNAME)"));
+                    // In a loop it is met again.
+                    let moved = Rrset::new(&from, kind::DNAME, &set);
+                    if !found.answers.contains(&moved) {
+                        self.add(&mut found.answers, &from, moved)?;
+                    }
+                    let to = set.data.iter().next().and_then(target_of).unwrap_or_default();
+                    let inside = name.inside(&from).unwrap_or_default();
+                    let Some(target) = to.join(&inside) else {
+                        found.code = OptRcode::YXDOMAIN;
+                        return Ok(found);
+                    };
+                    let alias = one(set.ttl, target.wire());
+                    found.answers.push(Rrset::new(&name, kind::CNAME, &alias));
+                    if self.kind == kind::CNAME {
+                        return Ok(found);
+                    }
+                    target
+                }
+            };
+        }
+        Ok(found)
+    }
+
+    /// Goes from the zone down to a name.
+    fn way(&self, name: &Name) -> Result<End, Fault> {
+        let last = name.depth();
+        for depth in self.origin.depth()..=last {
+            let at = name.up_to(depth);
+            let is_apex = depth == self.origin.depth();
+            if is_apex {
+                match self.top.sets.get(&kind::DNAME) {
+                    _ if depth == last => return Ok(End::Sets(self.top.sets.clone(), None)),
+                    Some(set) => return Ok(End::Moved(at, set.clone())),
+                    None => continue,
+                }
+            }
+            let sets = match zones::node(self.view, &self.content, &at)? {
+                Node::Sets(sets) => sets,
+                Node::Empty if depth == last => return Ok(End::Empty(None)),
+                Node::Empty => continue,
+                Node::None => return self.wildcard(&name.up_to(depth - 1)),
+            };
+            let is_own = depth == last && self.kind == kind::DS;
+            if !is_own && sets.contains_key(&kind::NS) {
+                return Ok(End::Referral(at, sets));
+            }
+            if depth == last {
+                return Ok(End::Sets(sets, None));
+            }
+            if let Some(set) = sets.get(&kind::DNAME) {
+                return Ok(End::Moved(at, set.clone()));
+            }
+        }
+        Ok(End::None(self.origin.clone()))
+    }
+
+    /// What stands for all names that are not there below one that is.
+    fn wildcard(&self, encloser: &Name) -> Result<End, Fault> {
+        let Some(wildcard) = encloser.below(b"*") else {
+            return Ok(End::None(encloser.clone()));
+        };
+        Ok(match zones::node(self.view, &self.content, &wildcard)? {
+            Node::Sets(sets) => End::Sets(sets, Some(encloser.clone())),
+            Node::Empty => End::Empty(Some(encloser.clone())),
+            Node::None => End::None(encloser.clone()),
+        })
+    }
+
+    /// Answers with what is at a name; or says where its alias leads.
+    fn records(
+        &self,
+        name: &Name,
+        sets: &Sets,
+        encloser: Option<&Name>,
+        found: &mut Found,
+    ) -> Result<Option<Name>, Fault> {
+        if self.kind == ANY {
+            found.answers.push(everything(name, self.zone.soa.ttl));
+            return Ok(None);
+        }
+        let made;
+        let sets = match name == self.origin {
+            true => {
+                let mut own = apex(self.origin, self.zone);
+                own.insert(kind::SOA, self.zone.soa.clone());
+                own.extend(sets.clone());
+                made = own;
+                &made
+            }
+            false => sets,
+        };
+        // A wildcard is signed under its own name.
+        let owner = encloser.and_then(|encloser| encloser.below(b"*"));
+        let owner = owner.as_ref().unwrap_or(name);
+        if let Some(set) = sets.get(&self.kind) {
+            self.add(&mut found.answers, owner, Rrset::new(name, self.kind, set))?;
+            self.instead(name, encloser, found)?;
+            match self.kind {
+                kind::NS => self.addresses(set, 0, found)?,
+                kind::MX => self.addresses(set, 2, found)?,
+                kind::SRV => self.addresses(set, 6, found)?,
+                _ => {}
+            }
+            return Ok(None);
+        }
+        if let Some(answers) = self.proofs_asked_for(name, sets)? {
+            found.answers.extend(answers);
+            return Ok(None);
+        }
+        let Some(alias) = sets.get(&kind::CNAME) else {
+            self.notes.add(|| format!("{name} has nothing of this type"));
+            self.nothing(name, encloser, found)?;
+            return Ok(None);
+        };
+        self.notes.add(|| format!("{name} is an alias (CNAME)"));
+        self.add(&mut found.answers, owner, Rrset::new(name, kind::CNAME, alias))?;
+        self.instead(name, encloser, found)?;
+        Ok(alias.data.iter().next().and_then(target_of))
+    }
+
+    /// Signatures and proofs are answers, too, where somebody asks for them.
+    fn proofs_asked_for(&self, name: &Name, sets: &Sets) -> Result<Option<Vec<Rrset>>, Fault> {
+        let Some(prover) = self.prover.as_ref().filter(|_| self.zone.signing.is_some()) else {
+            return Ok(None);
+        };
+        let mut found = Vec::new();
+        match self.kind {
+            kind::RRSIG => {
+                for (kind, set) in sets {
+                    found.extend(prover.signature(name, *kind, set, name)?);
+                }
+            }
+            kind::NSEC if !prover.is_hashed() => {
+                if let Some(proof) = prover.denial(name)? {
+                    self.add(&mut found, name, proof)?;
+                }
+            }
+            _ => {}
+        }
+        Ok((!found.is_empty()).then_some(found))
+    }
+
+    /// Adds a set, and its signatures where they are wanted. `owner` is whose they are.
+    fn add(&self, section: &mut Vec<Rrset>, owner: &Name, set: Rrset) -> Result<(), Fault> {
+        let signatures = match &self.prover {
+            Some(prover) => prover.signature(owner, set.kind, &set.set, &set.name)?,
+            None => None,
+        };
+        section.push(set);
+        section.extend(signatures);
+        Ok(())
+    }
+
+    /// Shows that there is no such name, where a wildcard answers instead.
+    fn instead(&self, name: &Name, encloser: Option<&Name>, found: &mut Found) -> Result<(), Fault> {
+        match encloser {
+            Some(encloser) => self.prove(&[next_closer(name, encloser)], found),
+            None => Ok(()),
+        }
+    }
+
+    /// Adds the start of authority, which says how long nothing may be taken for nothing (RFC 2308, 5), and the proofs. What is
+    /// there ends at `encloser`, if it is not the name itself.
+    fn nothing(&self, name: &Name, encloser: Option<&Name>, found: &mut Found) -> Result<(), Fault> {
+        let before = found.authorities.len();
+        let soa = Rrset::new(self.origin, kind::SOA, &self.zone.soa);
+        self.add(&mut found.authorities, self.origin, soa)?;
+        // Signatures are of the TTL that the zone has.
+        for set in &mut found.authorities[before..] {
+            set.set.ttl = negative_ttl(&self.zone.soa);
+        }
+        let Some(prover) = &self.prover else {
+            return Ok(());
+        };
+        let Some(encloser) = encloser else {
+            return self.prove(std::slice::from_ref(name), found);
+        };
+        let mut names = vec![next_closer(name, encloser)];
+        names.extend(encloser.below(b"*"));
+        if prover.is_hashed() {
+            names.push(encloser.clone());
+        }
+        self.prove(&names, found)
+    }
+
+    /// Adds what shows what is at these names, or around them.
+    fn prove(&self, names: &[Name], found: &mut Found) -> Result<(), Fault> {
+        let Some(prover) = &self.prover else {
+            return Ok(());
+        };
+        for name in names {
+            if let Some(proof) = prover.denial(name)?
+                && !found.authorities.contains(&proof)
+            {
+                let owner = proof.name.clone();
+                self.add(&mut found.authorities, &owner, proof)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells who is the authority from a name on, and whether it has keys.
+    fn refer(&self, cut: &Name, sets: &Sets, found: &mut Found) -> Result<(), Fault> {
+        found.is_authoritative = !found.answers.is_empty();
+        let Some(servers) = sets.get(&kind::NS) else {
+            return Ok(());
+        };
+        found.authorities.push(Rrset::new(cut, kind::NS, servers));
+        if self.prover.is_some() {
+            match sets.get(&kind::DS) {
+                Some(set) => self.add(&mut found.authorities, cut, Rrset::new(cut, kind::DS, set))?,
+                None => self.prove(std::slice::from_ref(cut), found)?,
+            }
+        }
+        self.addresses(servers, 0, found)?;
+        found.needs_additionals = found.additionals.iter().any(|set| set.name.is_within(cut));
+        Ok(())
+    }
+
+    /// Adds the addresses of those names in the data that the zone has, which stand so many bytes from its beginning.
+    fn addresses(&self, set: &Set, from: usize, found: &mut Found) -> Result<(), Fault> {
+        for target in set.data.iter().filter_map(|data| target_of(data.get(from..)?)) {
+            if !target.is_within(self.origin) {
+                continue;
+            }
+            if let Node::Sets(sets) = zones::node(self.view, &self.content, &target)? {
+                for kind in [A, AAAA] {
+                    let set = sets.get(&kind).map(|set| Rrset::new(&target, kind, set));
+                    found.additionals.extend(set);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The first name that is not there on the way from one that is.
+fn next_closer(name: &Name, encloser: &Name) -> Name {
+    name.up_to(encloser.depth() + 1)
+}
+
+/// The name that data begins with; none is compressed.
+pub(crate) fn target_of(data: &[u8]) -> Option<Name> {
+    let mut end = 0;
+    loop {
+        let length = usize::from(*data.get(end)?);
+        end += 1 + length;
+        if length == 0 {
+            return Name::from_wire(data.get(..end)?);
+        }
+    }
+}

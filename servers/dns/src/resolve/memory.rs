@@ -1,0 +1,109 @@
+//! Answers of others, for as long as they say, and longer where nobody answers.
+
+use crate::answer::{Found, Rrset};
+use crate::proofs::negative_ttl;
+use onward_statemachine::dns::zones::{Name, kind};
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+const SHARDS: usize = 16;
+/// The most answers of a shard; one that is full forgets what is no longer valid, and then all.
+const ANSWERS_MAX: usize = 4096;
+/// The longest that an answer is kept, in seconds.
+const TTL_MAX: u32 = 24 * 3600;
+/// How long after its end an answer still is better than none, and the TTL that it then has, in seconds (RFC 8767).
+const STALE_FOR: Duration = Duration::from_secs(24 * 3600);
+const STALE_TTL: u32 = 30;
+
+/// What is asked of others.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Question {
+    pub(super) name: Name,
+    pub(super) kind: u16,
+    pub(super) wants_signatures: bool,
+    /// Whether the client checks signatures itself.
+    pub(super) is_unchecked: bool,
+}
+
+struct Kept {
+    found: Found,
+    at: Instant,
+    ttl: u32,
+}
+
+#[derive(Default)]
+pub(super) struct Memory {
+    hasher: RandomState,
+    shards: [Mutex<HashMap<Question, Arc<Kept>>>; SHARDS],
+}
+
+impl Memory {
+    fn shard(&self, question: &Question) -> &Mutex<HashMap<Question, Arc<Kept>>> {
+        &self.shards[self.hasher.hash_one(question) as usize % SHARDS]
+    }
+
+    fn get(&self, question: &Question) -> Option<Arc<Kept>> {
+        let shard = self
+            .shard(question)
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        shard.get(question).cloned()
+    }
+
+    /// An answer that is valid, with what is left of its TTLs.
+    pub(super) fn fresh(&self, question: &Question) -> Option<Found> {
+        let kept = self.get(question)?;
+        let age = kept.at.elapsed().as_secs() as u32;
+        (age < kept.ttl).then(|| aged(&kept.found, |ttl| ttl.saturating_sub(age)))
+    }
+
+    /// An answer that was valid lately.
+    pub(super) fn stale(&self, question: &Question) -> Option<Found> {
+        let kept = self.get(question)?;
+        let end = Duration::from_secs(kept.ttl.into()) + STALE_FOR;
+        (kept.at.elapsed() < end).then(|| aged(&kept.found, |_| STALE_TTL))
+    }
+
+    pub(super) fn keep(&self, question: Question, found: &Found) {
+        let Some(ttl) = ttl_of(found).filter(|ttl| *ttl > 0) else {
+            return;
+        };
+        let kept = Arc::new(Kept {
+            found: found.clone(),
+            at: Instant::now(),
+            ttl: ttl.min(TTL_MAX),
+        });
+        let mut shard = self
+            .shard(&question)
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if shard.len() >= ANSWERS_MAX {
+            shard.retain(|_, kept| kept.at.elapsed().as_secs() < kept.ttl.into());
+        }
+        if shard.len() >= ANSWERS_MAX {
+            shard.clear();
+        }
+        shard.insert(question, kept);
+    }
+}
+
+fn aged(found: &Found, ttl: impl Fn(u32) -> u32) -> Found {
+    let mut found = found.clone();
+    let sections = [&mut found.answers, &mut found.authorities, &mut found.additionals];
+    for set in sections.into_iter().flatten() {
+        set.set.ttl = ttl(set.set.ttl);
+    }
+    found
+}
+
+/// How long an answer is valid: as its records are, or as its start of authority says where there is nothing (RFC 2308, 5).
+fn ttl_of(found: &Found) -> Option<u32> {
+    let shortest = |sets: &[Rrset]| sets.iter().map(|set| set.set.ttl).min();
+    if !found.answers.is_empty() {
+        return shortest(&found.answers);
+    }
+    let soa = found.authorities.iter().find(|set| set.kind == kind::SOA)?;
+    Some(negative_ttl(&soa.set))
+}

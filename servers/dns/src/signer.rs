@@ -1,0 +1,180 @@
+//! Signatures of zones (RFC 4034). All servers make the same ones, out of what the log has and the secret that they share.
+
+use onward_access::{DnsSeed, ZoneKey};
+use onward_node::Secrets;
+use onward_statemachine::dns::zones::{
+    Data, Denial, Name, SEED, Set, Sets, Signing, SigningKey, Stage, Zone, canonical, kind,
+};
+use sha2::{Digest, Sha256};
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
+
+const SHARDS: usize = 16;
+/// The most signatures that are remembered in a shard; one that is full begins anew.
+const SIGNATURES_MAX: usize = 8192;
+const CLASS_IN: u16 = 1;
+/// SHA-256 in `DS` records (RFC 4509).
+const DIGEST_SHA256: u8 = 2;
+
+type Made = HashMap<[u8; 32], Arc<[u8]>>;
+type Keys = HashMap<(Name, u8, u32), Arc<ZoneKey>>;
+
+pub(crate) struct Signer {
+    secrets: Option<Arc<dyn Secrets>>,
+    seed: RwLock<Option<Arc<DnsSeed>>>,
+    keys: RwLock<Keys>,
+    /// Signatures by the hash of key and what is signed.
+    made: [Mutex<Made>; SHARDS],
+}
+
+impl Signer {
+    pub(crate) fn new(secrets: Option<Arc<dyn Secrets>>) -> Self {
+        Signer {
+            secrets,
+            seed: RwLock::default(),
+            keys: RwLock::default(),
+            made: Default::default(),
+        }
+    }
+
+    /// What keys are made of, if there is something. Not to be called while the state is read, for it reads the state.
+    pub(crate) fn seed(&self) -> Option<Arc<DnsSeed>> {
+        if let Some(seed) = &*self.seed.read().unwrap_or_else(PoisonError::into_inner) {
+            return Some(Arc::clone(seed));
+        }
+        let secret = self.secrets.as_ref()?.own(SEED).ok()?;
+        let seed = Arc::new(DnsSeed::new(secret.0));
+        *self.seed.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&seed));
+        Some(seed)
+    }
+
+    fn key(&self, zone: &Name, key: &SigningKey) -> Option<Arc<ZoneKey>> {
+        let id = (zone.clone(), key.algorithm, key.number);
+        if let Some(found) = self.keys.read().unwrap_or_else(PoisonError::into_inner).get(&id) {
+            return Some(Arc::clone(found));
+        }
+        let seed = self.seed.read().unwrap_or_else(PoisonError::into_inner).clone()?;
+        let made = seed.zone_key(&zone.to_string(), key.algorithm, key.number)?;
+        if made.public() != key.public {
+            // The secret is another one by now.
+            *self.seed.write().unwrap_or_else(PoisonError::into_inner) = None;
+            return None;
+        }
+        let made = Arc::new(made);
+        let mut keys = self.keys.write().unwrap_or_else(PoisonError::into_inner);
+        keys.insert(id, Arc::clone(&made));
+        Some(made)
+    }
+
+    /// The signatures of a set; `None` where this server has not what it takes.
+    pub(crate) fn sign(
+        &self,
+        zone: &Name,
+        signing: &Signing,
+        owner: &Name,
+        kind: u16,
+        set: &Set,
+    ) -> Option<Set> {
+        let mut signed: Vec<_> = set.data.iter().map(|data| canonical(kind, data)).collect();
+        signed.sort();
+        signed.dedup();
+        let name = owner.wire();
+        let mut head = Vec::with_capacity(name.len() + 8);
+        head.extend_from_slice(&name);
+        head.extend_from_slice(&kind.to_be_bytes());
+        head.extend_from_slice(&CLASS_IN.to_be_bytes());
+        head.extend_from_slice(&set.ttl.to_be_bytes());
+        let is_wildcard = name.starts_with(b"\x01*");
+        let labels = owner.depth() - usize::from(is_wildcard);
+        let signatures = signing.keys.iter().map(|key| {
+            let mut data = Vec::with_capacity(128);
+            data.extend_from_slice(&kind.to_be_bytes());
+            data.extend_from_slice(&[key.algorithm, labels as u8]);
+            data.extend_from_slice(&set.ttl.to_be_bytes());
+            data.extend_from_slice(&signing.expiration.to_be_bytes());
+            data.extend_from_slice(&signing.inception.to_be_bytes());
+            data.extend_from_slice(&key.tag().to_be_bytes());
+            data.extend_from_slice(&zone.wire());
+            let before = data.len();
+            let mut message = data.clone();
+            for record in &signed {
+                message.extend_from_slice(&head);
+                message.extend_from_slice(&(record.len() as u16).to_be_bytes());
+                message.extend_from_slice(record);
+            }
+            let signature = self.signature(zone, key, &message)?;
+            data.truncate(before);
+            data.extend_from_slice(&signature);
+            Some(data)
+        });
+        Some(Set {
+            ttl: set.ttl,
+            data: Data::new(signatures.collect::<Option<_>>()?),
+        })
+    }
+
+    fn signature(&self, zone: &Name, key: &SigningKey, message: &[u8]) -> Option<Arc<[u8]>> {
+        let hash: [u8; 32] = Sha256::new()
+            .chain_update(&key.public)
+            .chain_update(message)
+            .finalize()
+            .into();
+        let shard = &self.made[usize::from(hash[0]) % SHARDS];
+        if let Some(known) = shard.lock().unwrap_or_else(PoisonError::into_inner).get(&hash) {
+            return Some(Arc::clone(known));
+        }
+        let signature: Arc<[u8]> = self.key(zone, key)?.sign(message).into();
+        let mut shard = shard.lock().unwrap_or_else(PoisonError::into_inner);
+        if shard.len() >= SIGNATURES_MAX {
+            shard.clear();
+        }
+        shard.insert(hash, Arc::clone(&signature));
+        Some(signature)
+    }
+}
+
+/// What a zone has at its name because it is signed: its keys, and what the zone above is to vouch for.
+pub(crate) fn apex(name: &Name, zone: &Zone) -> Sets {
+    let Some(signing) = &zone.signing else {
+        return Sets::new();
+    };
+    let set = |records: Vec<Vec<u8>>| Set {
+        ttl: zone.soa.ttl,
+        data: Data::new(records),
+    };
+    let keys: Vec<_> = signing.keys.iter().map(SigningKey::dnskey).collect();
+    let present = signing.keys.iter().filter(|key| key.stage == Stage::Present);
+    let (mut digests, mut vouched) = (Vec::new(), Vec::new());
+    for key in present {
+        let dnskey = key.dnskey();
+        let digest = Sha256::new()
+            .chain_update(name.wire())
+            .chain_update(&dnskey)
+            .finalize();
+        digests.push(
+            [
+                &key.tag().to_be_bytes()[..],
+                &[key.algorithm, DIGEST_SHA256],
+                &digest,
+            ]
+            .concat(),
+        );
+        vouched.push(dnskey);
+    }
+    // The zone above is to vouch for nobody any more (RFC 8078, 4).
+    if digests.is_empty() {
+        digests.push(vec![0; 5]);
+        vouched.push(vec![0, 0, 3, 0, 0]);
+    }
+    let mut sets = Sets::from([
+        (kind::DNSKEY, set(keys)),
+        (kind::CDS, set(digests)),
+        (kind::CDNSKEY, set(vouched)),
+    ]);
+    if signing.denial == Denial::Nsec3 {
+        // SHA-1, no flags, no further iterations, no salt (RFC 9276).
+        let set = super::answer::one(0, vec![1, 0, 0, 0, 0]);
+        sets.insert(kind::NSEC3PARAM, set);
+    }
+    sets
+}

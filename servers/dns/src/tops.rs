@@ -1,0 +1,102 @@
+//! The zones of the log, with what is at their names, as they are at a revision: every answer begins there.
+
+use onward_statemachine::dns::zones::{self, Name, Node, Sets, Zone, kind};
+use onward_statemachine::{Fault, Revision, View, every, system};
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, PoisonError, RwLock};
+
+/// How many zones are read at once.
+const PAGE: usize = 10_000;
+
+/// A zone.
+#[derive(Debug)]
+pub(crate) struct Top {
+    pub(crate) name: Name,
+    pub(crate) zone: Zone,
+    /// What is at its name, besides the start of authority.
+    pub(crate) sets: Sets,
+    /// When a zone last came or went.
+    pub(crate) changed: Revision,
+}
+
+/// What is known of one revision.
+#[derive(Debug, Default)]
+struct Known {
+    revision: Revision,
+    changed: Revision,
+    names: Arc<HashSet<Name>>,
+    tops: RwLock<HashMap<Name, Arc<Top>>>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Tops(RwLock<Arc<Known>>);
+
+impl Tops {
+    /// The zone that is asked for records of a type at a name.
+    pub(crate) fn of(&self, view: &dyn View, name: &Name, kind: u16) -> Result<Option<Arc<Top>>, Fault> {
+        let known = self.known(view)?;
+        let mut above = (0..=name.depth()).rev().map(|depth| name.up_to(depth));
+        let Some(mut zone) = above.find(|zone| known.names.contains(zone)) else {
+            return Ok(None);
+        };
+        // The keys of a zone are vouched for by the one above it (RFC 4035, 3.1.4.1).
+        if kind == kind::DS && zone == *name {
+            zone = above.find(|zone| known.names.contains(zone)).unwrap_or(zone);
+        }
+        let tops = known.tops.read().unwrap_or_else(PoisonError::into_inner);
+        if let Some(top) = tops.get(&zone) {
+            return Ok(Some(Arc::clone(top)));
+        }
+        drop(tops);
+        let Some(top) = read(view, &zone, known.changed)?.map(Arc::new) else {
+            return Ok(None);
+        };
+        let mut tops = known.tops.write().unwrap_or_else(PoisonError::into_inner);
+        tops.insert(zone, Arc::clone(&top));
+        Ok(Some(top))
+    }
+
+    fn known(&self, view: &dyn View) -> Result<Arc<Known>, Fault> {
+        let revision = system::clock(view)?.revision;
+        let known = Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner));
+        if known.revision == revision {
+            return Ok(known);
+        }
+        let changed = zones::changed(view)?;
+        let names = match known.changed == changed {
+            true => Arc::clone(&known.names),
+            false => Arc::new(names(view)?),
+        };
+        let known = Arc::new(Known {
+            revision,
+            changed,
+            names,
+            tops: RwLock::default(),
+        });
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&known);
+        Ok(known)
+    }
+}
+
+/// Reads a zone.
+pub(crate) fn read(view: &dyn View, name: &Name, changed: Revision) -> Result<Option<Top>, Fault> {
+    let Some(zone) = zones::get(view, name)? else {
+        return Ok(None);
+    };
+    let sets = match zones::node(view, &zone.content(name), name)? {
+        Node::Sets(sets) => sets,
+        Node::None | Node::Empty => Sets::new(),
+    };
+    Ok(Some(Top {
+        name: name.clone(),
+        zone,
+        sets,
+        changed,
+    }))
+}
+
+fn names(view: &dyn View) -> Result<HashSet<Name>, Fault> {
+    every(|after| zones::list(view, after, PAGE))
+        .map(|zone| Ok(zone?.0))
+        .collect()
+}

@@ -1,0 +1,85 @@
+//! Keys by which others sign what they ask (TSIG, RFC 8945).
+
+use crate::signer::Signer;
+use domain::base::name::ToName;
+use domain::rdata::tsig::Time48;
+use domain::tsig::{Algorithm, Key, KeyStore};
+use onward_node::{Reader, Secrets};
+use onward_statemachine::dns::zones::{self, Hmac, Name};
+use std::sync::Arc;
+
+/// The keys that the log knows.
+#[derive(Clone)]
+pub(crate) struct Keys {
+    reader: Arc<dyn Reader>,
+    secrets: Option<Arc<dyn Secrets>>,
+    signer: Arc<Signer>,
+}
+
+/// A key that this server can sign with.
+#[derive(Debug, Clone)]
+pub(crate) struct Known {
+    pub(crate) name: Name,
+    pub(crate) row: zones::Key,
+    key: Key,
+}
+
+impl AsRef<Key> for Known {
+    fn as_ref(&self) -> &Key {
+        &self.key
+    }
+}
+
+impl Keys {
+    pub(crate) fn new(
+        reader: Arc<dyn Reader>,
+        secrets: Option<Arc<dyn Secrets>>,
+        signer: Arc<Signer>,
+    ) -> Self {
+        Keys {
+            reader,
+            secrets,
+            signer,
+        }
+    }
+
+    /// The key of this name, if there is one and this server has its secret.
+    pub(crate) fn find(&self, name: &Name) -> Option<Known> {
+        let row = self.reader.read(|view| zones::key(view, name))?;
+        let (algorithm, length) = match row.hmac {
+            Hmac::Sha256 => (Algorithm::Sha256, 32),
+            Hmac::Sha384 => (Algorithm::Sha384, 48),
+            Hmac::Sha512 => (Algorithm::Sha512, 64),
+        };
+        let secret = match &row.secret {
+            Some(secret) => onward_access::tsig_secret(&self.secrets.as_ref()?.own(secret).ok()?.0)?,
+            None => self
+                .signer
+                .seed()?
+                .shared(&name.to_string(), row.created.0, length),
+        };
+        let domain = super::answer::domain(name).try_to_name().ok()?;
+        let key = Key::new(algorithm, &secret, domain, None, None).ok()?;
+        Some(Known {
+            name: name.clone(),
+            row,
+            key,
+        })
+    }
+}
+
+impl KeyStore for Keys {
+    type Key = Known;
+
+    fn get_key<N: ToName>(&self, name: &N, algorithm: Algorithm) -> Option<Known> {
+        let labels = name.iter_labels().map(|label| label.as_slice());
+        let name = Name::from_labels(labels.filter(|label| !label.is_empty()))?;
+        self.find(&name)
+            .filter(|known| known.key.algorithm() == algorithm)
+    }
+}
+
+/// What signatures take for the time.
+pub(crate) fn now() -> Time48 {
+    Time48::now()
+}

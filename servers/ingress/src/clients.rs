@@ -1,0 +1,211 @@
+//! The connections of clients: accepted, served, and drained before the node stops.
+//!
+//! HTTP/1 has no way to tell a client that its idle connection is about to be closed, so a request that the client sends just
+//! then is lost. Therefore a draining ingress first answers with `Connection: close` for a while, and then closes only the
+//! connections that are still idle. New clients are served meanwhile.
+
+use crate::{HEADER_BYTES_MAX, Ingress};
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto;
+use hyper_util::server::graceful::{GracefulShutdown, Watcher};
+use nix::sys::socket::{setsockopt, sockopt};
+use onward_node::Task;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+/// How long a client may take to send a request's head, and how long its connection may be idle. Proxies keep idle
+/// connections for a shorter time, so none of them sends a request into a connection that the ingress is closing.
+const IDLE: Duration = Duration::from_secs(180);
+/// How long connections are left open that are idle when the node goes down.
+const LAST_CALL: Duration = Duration::from_secs(1);
+/// How long requests under way may take when the node goes down.
+const SHUTDOWN: Duration = Duration::from_secs(10);
+/// How long requests may take that arrived while the ingress was draining.
+const SHUTDOWN_LAST: Duration = Duration::from_secs(3);
+/// How long a peer may be silent until the kernel asks whether it is still there, in seconds.
+const PROBE_AFTER_S: u32 = 60;
+/// The time between two such questions, in seconds.
+const PROBE_EVERY_S: u32 = 15;
+
+/// Drains an ingress before its node stops: requests under way are finished, and new clients are served meanwhile.
+#[derive(Debug, Clone, Default)]
+pub struct Drain {
+    requested: CancellationToken,
+    finished: CancellationToken,
+}
+
+impl Drain {
+    /// Begins to drain, and waits until that is done.
+    pub async fn finished(&self) {
+        self.requested.cancel();
+        self.finished.cancelled().await;
+    }
+}
+
+/// Connections that end together.
+#[derive(Default)]
+struct Group {
+    graceful: GracefulShutdown,
+    /// Whether those that have not sent anything yet are closed.
+    closing: CancellationToken,
+}
+
+impl Group {
+    /// Ends all of them, each after the request that it has.
+    async fn end(self) {
+        let last_call = Instant::now() + LAST_CALL;
+        while self.graceful.count() > 0 && Instant::now() < last_call {
+            sleep(Duration::from_millis(10)).await;
+        }
+        self.closing.cancel();
+        self.graceful.shutdown().await;
+    }
+
+    /// As [`Group::end`], before the node stops: requests that take longer than `limit` are cut off then.
+    async fn end_within(self, limit: Duration) {
+        if timeout(limit, self.end()).await.is_err() {
+            tracing::info!(
+                "requests through the ingress are still under way, and are cut off when the node stops"
+            );
+        }
+    }
+}
+
+impl Ingress {
+    /// Serves clients of `listener` until `token` is cancelled, and then the requests under way. The table follows the
+    /// replica for as long.
+    pub async fn serve(self, listener: TcpListener, drain: Drain, task: Task, token: CancellationToken) {
+        let served = CancellationToken::new();
+        tokio::spawn(self.clone().follow(served.clone()));
+        let _ends = (served.drop_guard(), drain.finished.clone().drop_guard());
+        let (mut earlier, mut later) = (Group::default(), Group::default());
+        let places = Arc::new(Semaphore::new(self.shared.settings.connections_max));
+        let asked = async {
+            tokio::select! {
+                () = drain.requested.cancelled() => {}
+                () = token.cancelled() => {}
+            }
+        };
+        self.accept(&listener, &places, &mut earlier, &task, asked).await;
+        self.shared.draining.cancel();
+        let left = async {
+            earlier.end_within(SHUTDOWN).await;
+            drain.finished.cancel();
+            token.cancelled().await;
+        };
+        self.accept(&listener, &places, &mut later, &task, left).await;
+        drop(listener);
+        later.end_within(SHUTDOWN_LAST).await;
+    }
+
+    /// Accepts connections until `end`.
+    async fn accept(
+        &self,
+        listener: &TcpListener,
+        places: &Arc<Semaphore>,
+        group: &mut Group,
+        task: &Task,
+        end: impl Future<Output = ()>,
+    ) {
+        let mut builder = auto::Builder::new(TokioExecutor::new());
+        builder
+            .http1()
+            .timer(TokioTimer::new())
+            .header_read_timeout(IDLE)
+            .max_buf_size(HEADER_BYTES_MAX);
+        builder
+            .http2()
+            .timer(TokioTimer::new())
+            .max_header_list_size(HEADER_BYTES_MAX as u32);
+        let builder = Arc::new(builder);
+        let mut end = pin!(end);
+        loop {
+            if places.available_permits() == 0 {
+                task.set("has as many connections as it may: others wait");
+                // Closing the idle connections makes room.
+                tokio::spawn(std::mem::take(group).end());
+            }
+            let place = tokio::select! {
+                () = &mut end => return,
+                place = Arc::clone(places).acquire_owned() => place.expect("the semaphore is never closed"),
+            };
+            task.set("serves");
+            let (stream, peer) = tokio::select! {
+                () = &mut end => return,
+                accepted = listener.accept() => match accepted {
+                    Ok(accepted) => accepted,
+                    Err(error) => {
+                        // Most likely the process has no file descriptor left, and will get some back.
+                        tracing::warn!(%error, "the ingress cannot accept a connection");
+                        task.failed(format_args!("it cannot accept a connection: {error}"));
+                        sleep(Duration::from_millis(50)).await;
+                        continue;
+                    }
+                },
+            };
+            if let Err(error) = prepare(&stream, self.shared.settings.timeout) {
+                tracing::debug!(%peer, %error, "a client's connection has the kernel's own settings");
+            }
+            let (watcher, closing) = (group.graceful.watcher(), group.closing.clone());
+            let connection = self
+                .clone()
+                .connection(Arc::clone(&builder), stream, peer, watcher, closing);
+            tokio::spawn(async move {
+                connection.await;
+                drop(place);
+            });
+        }
+    }
+
+    /// Serves one connection.
+    async fn connection(
+        self,
+        builder: Arc<auto::Builder<TokioExecutor>>,
+        stream: TcpStream,
+        peer: SocketAddr,
+        watcher: Watcher,
+        closing: CancellationToken,
+    ) {
+        // hyper has no time limit for the first byte of a connection.
+        let sends = tokio::select! {
+            sends = timeout(IDLE, stream.readable()) => matches!(sends, Ok(Ok(()))),
+            () = closing.cancelled() => false,
+        };
+        if !sends {
+            return;
+        }
+        let service = service_fn(move |request| {
+            let ingress = self.clone();
+            async move { Ok::<_, std::convert::Infallible>(ingress.handle(peer, request).await) }
+        });
+        let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
+        if let Err(error) = watcher.watch(connection.into_owned()).await {
+            tracing::debug!(%peer, %error, "client connection ended");
+        }
+    }
+}
+
+/// Has the kernel probe a silent connection. Event streams and WebSockets may be silent for hours, and a peer that lost its
+/// power closes nothing.
+pub(crate) fn notice_loss(stream: &TcpStream) -> std::io::Result<()> {
+    stream.set_nodelay(true)?;
+    setsockopt(stream, sockopt::KeepAlive, &true)?;
+    setsockopt(stream, sockopt::TcpKeepIdle, &PROBE_AFTER_S)?;
+    setsockopt(stream, sockopt::TcpKeepInterval, &PROBE_EVERY_S)?;
+    Ok(())
+}
+
+fn prepare(stream: &TcpStream, timeout: Duration) -> std::io::Result<()> {
+    notice_loss(stream)?;
+    // This ends connections whose client takes nothing of what it is sent.
+    let timeout = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+    setsockopt(stream, sockopt::TcpUserTimeout, &timeout)?;
+    Ok(())
+}

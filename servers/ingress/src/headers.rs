@@ -1,0 +1,423 @@
+//! The headers of a request on its way to an instance, and those of an answer on its way back (RFC 9110 section 7.6).
+//!
+//! Apps read the client's address and protocol in headers that any client can write. The ingress keeps them if they come
+//! from a trusted proxy, and otherwise writes what it sees itself.
+
+use http::header::{self, HeaderName};
+use http::uri::{Authority, PathAndQuery};
+use http::{HeaderMap, HeaderValue, Method, Request, Uri, Version};
+use std::net::IpAddr;
+
+/// The name of an ingress in `Via`.
+const PSEUDONYM: &str = "onward";
+/// How many ingresses a request may pass before it counts as one that goes in circles.
+pub(crate) const PASSES_MAX: usize = 10;
+
+const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
+const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
+
+/// Headers that are about one connection and not about the message (RFC 9110 section 7.6.1).
+const HOP_BY_HOP: [HeaderName; 8] = [
+    header::CONNECTION,
+    HeaderName::from_static("http2-settings"),
+    HeaderName::from_static("keep-alive"),
+    HeaderName::from_static("proxy-connection"),
+    header::PROXY_AUTHENTICATE,
+    header::TE,
+    header::TRANSFER_ENCODING,
+    header::UPGRADE,
+];
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Sender {
+    pub(crate) address: IpAddr,
+    /// Whether it is a trusted proxy, which knows its clients.
+    pub(crate) trusted: bool,
+}
+
+/// The host that a request is for, as its client wrote it, or what is wrong with it (RFC 9112 section 3.2).
+pub(crate) fn authority<B>(request: &Request<B>) -> Result<Authority, &'static str> {
+    let mut lines = request.headers().get_all(header::HOST).iter();
+    let line = lines.next();
+    if lines.next().is_some() {
+        return Err("the request has more than one `Host` line");
+    }
+    let authority = match (request.uri().authority(), line) {
+        (Some(authority), _) => authority.clone(),
+        (None, Some(line)) if !line.is_empty() => {
+            Authority::try_from(line.as_bytes()).map_err(|_| "what the request has as `Host` is no host")?
+        }
+        (None, _) => return Err("the request names no host"),
+    };
+    if authority.as_str().contains('@') {
+        return Err("the request names a user before its host");
+    }
+    Ok(authority)
+}
+
+/// The host as routes have it: lower case, without port and final dot.
+pub(crate) fn host(authority: &Authority) -> String {
+    authority.host().trim_end_matches('.').to_ascii_lowercase()
+}
+
+/// Whether the client asks for another protocol than HTTP on its connection. With `h2c` an instance would take requests
+/// that never passed the ingress, whatever they say about their client.
+pub(crate) fn wants_upgrade<B>(request: &Request<B>) -> bool {
+    let headers = request.headers();
+    let protocols = headers.get(header::UPGRADE).and_then(|line| line.to_str().ok());
+    let is_http = |protocol: &str| {
+        let name = protocol.split('/').next().unwrap_or_default().trim();
+        name.eq_ignore_ascii_case("h2c") || name.eq_ignore_ascii_case("http")
+    };
+    request.version() == Version::HTTP_11
+        && protocols.is_some_and(|protocols| !protocols.split(',').any(is_http))
+        && connection_options(headers).any(|option| option.eq_ignore_ascii_case("upgrade"))
+}
+
+/// Whether the body has a transfer coding besides `chunked`. The instance would get it without a word about that.
+pub(crate) fn is_coded(headers: &HeaderMap) -> bool {
+    list(headers, &header::TRANSFER_ENCODING).any(|coding| !coding.eq_ignore_ascii_case("chunked"))
+}
+
+/// The values of a header that is a list, whatever number of lines it has.
+fn list<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'a str> {
+    let lines = headers.get_all(name).iter().filter_map(|line| line.to_str().ok());
+    lines.flat_map(|line| line.split(',')).map(str::trim)
+}
+
+fn connection_options(headers: &HeaderMap) -> impl Iterator<Item = &str> {
+    list(headers, &header::CONNECTION)
+}
+
+/// Removes the headers about one connection, but for an upgrade that both sides agree on.
+pub(crate) fn strip_hop_by_hop(headers: &mut HeaderMap, upgrade: bool) {
+    let kept = headers.get(header::UPGRADE).filter(|_| upgrade).cloned();
+    // Chunks say how long a body is; a length beside them may be another one (RFC 9112 section 6.3).
+    if headers.contains_key(header::TRANSFER_ENCODING) {
+        headers.remove(header::CONTENT_LENGTH);
+    }
+    let named: Vec<HeaderName> = connection_options(headers)
+        .filter_map(|option| option.parse().ok())
+        .collect();
+    for name in named.iter().chain(&HOP_BY_HOP) {
+        headers.remove(name);
+    }
+    if let Some(protocol) = kept {
+        headers.insert(header::UPGRADE, protocol);
+        headers.insert(header::CONNECTION, HeaderValue::from_static("upgrade"));
+    }
+}
+
+/// How many ingresses a request came through.
+pub(crate) fn passes(headers: &HeaderMap) -> usize {
+    let names = list(headers, &header::VIA).filter_map(|hop| hop.split_whitespace().nth(1));
+    names.filter(|name| *name == PSEUDONYM).count()
+}
+
+/// How many more times a `TRACE` or `OPTIONS` may be passed on, if its client set a limit (RFC 9110 section 7.6.2).
+pub(crate) fn forwards_left(method: &Method, headers: &HeaderMap) -> Option<u64> {
+    if !matches!(*method, Method::TRACE | Method::OPTIONS) {
+        return None;
+    }
+    headers.get(header::MAX_FORWARDS)?.to_str().ok()?.parse().ok()
+}
+
+/// Makes a client's request one to an instance: in origin form, with its host, and with headers about its client.
+pub(crate) fn prepare(
+    parts: &mut http::request::Parts,
+    sender: Sender,
+    authority: &Authority,
+    upgrade: bool,
+) {
+    let left = forwards_left(&parts.method, &parts.headers);
+    let target = parts.uri.path_and_query().cloned();
+    parts.uri = Uri::from(target.unwrap_or(PathAndQuery::from_static("/")));
+    let came_by = std::mem::replace(&mut parts.version, Version::HTTP_11);
+    let headers = &mut parts.headers;
+    strip_hop_by_hop(headers, upgrade);
+    // CGI would hand it to the app as HTTP_PROXY, the proxy that its own requests go through.
+    headers.remove("proxy");
+    // A client over HTTP/2 may split its cookies; HTTP/1.1 has them in one line (RFC 9113 section 8.2.3).
+    let cookies: Vec<&[u8]> = headers
+        .get_all(header::COOKIE)
+        .iter()
+        .map(HeaderValue::as_bytes)
+        .collect();
+    if cookies.len() > 1
+        && let Ok(joined) = HeaderValue::from_bytes(&cookies.join(&b"; "[..]))
+    {
+        headers.insert(header::COOKIE, joined);
+    }
+    if let Some(left) = left {
+        headers.insert(header::MAX_FORWARDS, left.saturating_sub(1).into());
+    }
+    let via = match came_by {
+        Version::HTTP_10 => "1.0",
+        Version::HTTP_2 => "2.0",
+        _ => "1.1",
+    };
+    if let Ok(via) = HeaderValue::from_str(&format!("{via} {PSEUDONYM}")) {
+        headers.append(header::VIA, via);
+    }
+    if let Ok(host) = HeaderValue::from_str(authority.as_str()) {
+        set_forwarded(headers, sender, &host);
+        headers.insert(header::HOST, host);
+    }
+}
+
+/// Sets the headers about the client: those of a trusted proxy, or what the ingress sees itself.
+fn set_forwarded(headers: &mut HeaderMap, sender: Sender, host: &HeaderValue) {
+    let foreign: Vec<HeaderName> = headers
+        .keys()
+        .filter(|name| match about_client(name.as_str()) {
+            Some(Spelling::Usual) => !sender.trusted,
+            // Proxies pass it on from any client, and many apps cannot tell it from the usual spelling.
+            Some(Spelling::Underscores) => true,
+            None => false,
+        })
+        .cloned()
+        .collect();
+    for name in &foreign {
+        headers.remove(name);
+    }
+    let address = sender.address;
+    let chain: Vec<&str> = list(headers, &FORWARDED_FOR)
+        .filter(|hop| !hop.is_empty())
+        .collect();
+    let chain = [&chain[..], &[&address.to_string()]].concat().join(", ");
+    if let Ok(chain) = HeaderValue::from_str(&chain) {
+        headers.insert(FORWARDED_FOR, chain);
+    }
+    let kept = |name: &HeaderName| headers.get(name).is_some_and(|value| !value.is_empty());
+    let standard = |parameter| HeaderValue::from_str(&first_forwarded(headers, parameter)?).ok();
+    let proto = (!kept(&FORWARDED_PROTO))
+        .then(|| standard("proto").unwrap_or_else(|| HeaderValue::from_static("http")));
+    let host = (!kept(&FORWARDED_HOST)).then(|| standard("host").unwrap_or_else(|| host.clone()));
+    for (name, value) in [(FORWARDED_PROTO, proto), (FORWARDED_HOST, host)] {
+        if let Some(value) = value {
+            headers.insert(name, value);
+        }
+    }
+    // Apps count the hops in this header from its end, so none may be missing (RFC 7239 section 4).
+    if headers.contains_key(header::FORWARDED) {
+        let hop = match address {
+            IpAddr::V4(address) => format!("for={address}"),
+            IpAddr::V6(address) => format!("for=\"[{address}]\""),
+        };
+        if let Ok(hop) = HeaderValue::from_str(&hop) {
+            headers.append(header::FORWARDED, hop);
+        }
+    }
+}
+
+/// How the name of a header about the client is written.
+enum Spelling {
+    Usual,
+    /// CGI, WSGI and Rack give it to the app under the same name as the usual spelling.
+    Underscores,
+}
+
+/// Whether apps read a client's address or protocol in this header.
+fn about_client(name: &str) -> Option<Spelling> {
+    let usual = name.replace('_', "-");
+    let known = usual.starts_with("x-forwarded-")
+        || matches!(
+            usual.as_str(),
+            "forwarded"
+                | "x-real-ip"
+                | "x-client-ip"
+                | "client-ip"
+                | "true-client-ip"
+                | "x-url-scheme"
+                | "front-end-https"
+        );
+    known.then_some(match usual == name {
+        true => Spelling::Usual,
+        false => Spelling::Underscores,
+    })
+}
+
+/// A parameter of `Forwarded`, of the hop nearest to the client that has it (RFC 7239 section 4).
+fn first_forwarded(headers: &HeaderMap, parameter: &str) -> Option<String> {
+    let mut pairs = list(headers, &header::FORWARDED).flat_map(|hop| hop.split(';'));
+    pairs.find_map(|pair| {
+        let (name, value) = pair.split_once('=')?;
+        let value = value.trim().trim_matches('"');
+        (name.trim().eq_ignore_ascii_case(parameter) && !value.is_empty()).then(|| value.to_owned())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The headers that an instance gets for a request with these.
+    fn prepared(trusted: bool, headers: &[(&'static str, &str)]) -> HeaderMap {
+        let mut request = Request::builder().uri("http://h:80/p?q");
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        let (mut parts, ()) = request.body(()).expect("builds").into_parts();
+        let address = "192.0.2.1".parse().expect("parses");
+        let sender = Sender { address, trusted };
+        prepare(&mut parts, sender, &Authority::from_static("h:80"), false);
+        assert_eq!(parts.uri, "/p?q");
+        parts.headers
+    }
+
+    fn all<'a>(headers: &'a HeaderMap, name: &str) -> Vec<&'a str> {
+        let values = headers.get_all(name).iter();
+        values.map(|value| value.to_str().expect("text")).collect()
+    }
+
+    #[test]
+    fn hosts() {
+        let of = |lines: &[&str]| {
+            let mut request = Request::builder().uri("/");
+            for line in lines {
+                request = request.header("host", *line);
+            }
+            let authority = authority(&request.body(()).expect("builds"));
+            authority.map(|authority| host(&authority))
+        };
+        assert_eq!(of(&["A.Example:8080"]).as_deref(), Ok("a.example"));
+        assert_eq!(of(&["a.example."]).as_deref(), Ok("a.example"));
+        assert_eq!(of(&["my_app.example"]).as_deref(), Ok("my_app.example"));
+        assert_eq!(of(&["[::1]:80"]).as_deref(), Ok("[::1]"));
+        for wrong in [
+            &[][..],
+            &[""],
+            &["a", "b"],
+            &["a", "a"],
+            &["a b"],
+            &["a/b"],
+            &["u@a"],
+        ] {
+            assert!(of(wrong).is_err(), "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn connection_headers_stay_here() {
+        let headers = prepared(
+            false,
+            &[
+                ("connection", "close, x-private"),
+                ("x-private", "1"),
+                ("upgrade", "h2c"),
+                ("proxy", "http://192.0.2.1"),
+            ],
+        );
+        for name in ["connection", "x-private", "upgrade", "proxy"] {
+            assert!(!headers.contains_key(name), "{name}");
+        }
+    }
+
+    #[test]
+    fn no_upgrade_leads_past_the_ingress() {
+        let wants = |protocol: &str| {
+            let request = Request::builder().header("connection", "keep-alive, Upgrade");
+            wants_upgrade(&request.header("upgrade", protocol).body(()).expect("builds"))
+        };
+        assert!(wants("websocket"));
+        for protocol in ["h2c", "websocket, H2C", "HTTP/2.0"] {
+            assert!(!wants(protocol), "{protocol}");
+        }
+    }
+
+    #[test]
+    fn headers_of_a_trusted_proxy_are_kept() {
+        let headers = prepared(
+            true,
+            &[
+                ("x-forwarded-for", "10.0.0.1"),
+                ("x-forwarded-for", "10.0.0.2"),
+                ("x-forwarded-proto", "https"),
+                ("x-forwarded-host", "shop.example"),
+                ("x-forwarded-port", "443"),
+                ("x-real-ip", "10.0.0.1"),
+            ],
+        );
+        assert_eq!(
+            all(&headers, "x-forwarded-for"),
+            ["10.0.0.1, 10.0.0.2, 192.0.2.1"]
+        );
+        assert_eq!(all(&headers, "x-forwarded-proto"), ["https"]);
+        assert_eq!(all(&headers, "x-forwarded-host"), ["shop.example"]);
+        assert_eq!(all(&headers, "x-forwarded-port"), ["443"]);
+        assert_eq!(all(&headers, "x-real-ip"), ["10.0.0.1"]);
+        assert_eq!(all(&headers, "host"), ["h:80"]);
+    }
+
+    #[test]
+    fn the_standard_header_of_a_trusted_proxy_counts_too() {
+        let said = "for=\"[2001:db8::7]\";Proto=https;host=\"shop.example:443\"";
+        let headers = prepared(true, &[("forwarded", said)]);
+        assert_eq!(all(&headers, "forwarded"), [said, "for=192.0.2.1"]);
+        assert_eq!(all(&headers, "x-forwarded-proto"), ["https"]);
+        assert_eq!(all(&headers, "x-forwarded-host"), ["shop.example:443"]);
+    }
+
+    #[test]
+    fn clients_cannot_forge_their_address() {
+        let claims = [
+            ("x-forwarded-for", "10.0.0.1"),
+            ("x-forwarded-proto", "https"),
+            ("x-forwarded-host", "shop.example"),
+            ("x-forwarded-port", "443"),
+            ("x-forwarded-ssl", "on"),
+            ("forwarded", "for=10.0.0.1;proto=https"),
+            ("x-real-ip", "10.0.0.1"),
+        ];
+        let headers = prepared(false, &claims);
+        assert_eq!(all(&headers, "x-forwarded-for"), ["192.0.2.1"]);
+        assert_eq!(all(&headers, "x-forwarded-proto"), ["http"]);
+        assert_eq!(all(&headers, "x-forwarded-host"), ["h:80"]);
+        for name in ["x-forwarded-port", "x-forwarded-ssl", "forwarded", "x-real-ip"] {
+            assert!(!headers.contains_key(name), "{name}");
+        }
+        // A trusted proxy passes on headers that it does not know.
+        let headers = prepared(true, &[("x_forwarded_proto", "https"), ("x_other", "1")]);
+        assert_eq!(all(&headers, "x-forwarded-proto"), ["http"]);
+        assert!(!headers.contains_key("x_forwarded_proto"));
+        assert!(headers.contains_key("x_other"));
+    }
+
+    #[test]
+    fn ingresses_on_the_way_are_counted() {
+        let headers = prepared(
+            false,
+            &[("via", "1.1 edge (onward), 2.0 onward"), ("via", "1.1 cache")],
+        );
+        assert_eq!(
+            all(&headers, "via"),
+            ["1.1 edge (onward), 2.0 onward", "1.1 cache", "1.1 onward"]
+        );
+        assert_eq!(passes(&headers), 2);
+    }
+
+    #[test]
+    fn forwards_are_counted_where_the_method_has_them() {
+        let headers = |value: &'static str| {
+            let value = HeaderValue::from_static(value);
+            HeaderMap::from_iter([(header::MAX_FORWARDS, value)])
+        };
+        assert_eq!(forwards_left(&Method::OPTIONS, &headers("0")), Some(0));
+        assert_eq!(forwards_left(&Method::TRACE, &headers("3")), Some(3));
+        assert_eq!(forwards_left(&Method::GET, &headers("0")), None);
+        assert_eq!(forwards_left(&Method::OPTIONS, &headers("few")), None);
+        let (mut parts, ()) = Request::options("/")
+            .header("max-forwards", "3")
+            .body(())
+            .expect("builds")
+            .into_parts();
+        let address = "192.0.2.1".parse().expect("parses");
+        let sender = Sender {
+            address,
+            trusted: false,
+        };
+        prepare(&mut parts, sender, &Authority::from_static("h"), false);
+        assert_eq!(all(&parts.headers, "max-forwards"), ["2"]);
+    }
+}

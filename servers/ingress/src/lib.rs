@@ -1,0 +1,203 @@
+//! The ingress: an HTTP reverse proxy on every node, from the local replica's routing table.
+//!
+//! The table is rebuilt when deployments changed and swapped as a whole, so that a request sees one revision. It may be a
+//! moment behind the replica ([`POLL_INTERVAL`]). Therefore a request that finds no instance in the table has it
+//! rebuilt first: a client that was told by this node that an app serves finds the app.
+//!
+//! A deploy loses no request: an instance without a route finishes the requests that it has, and where an instance cannot be
+//! connected to, the table is looked at again before the client gets an error. Nothing is sent twice, save a request without
+//! effect (GET, HEAD, OPTIONS, no body) on a connection that the instance had closed.
+//!
+//! The log alone decides where requests go. A request for an app without an instance is refused, and held only where an instance
+//! of an app that never runs twice gives way to the next.
+//!
+//! Limits: [`REQUESTS_MAX`] under way, [`HEADER_BYTES_MAX`], and the times in [`clients`] and [`proxy`].
+
+mod clients;
+mod headers;
+mod proxy;
+pub mod published;
+pub mod reach;
+mod respond;
+mod table;
+mod upload;
+mod upstream;
+mod wire;
+
+use crate::reach::Reach;
+pub use clients::Drain;
+pub(crate) use clients::notice_loss;
+use ipnet::Ipv4Net;
+use onward_access::Networks;
+use onward_node::Reader;
+use onward_statemachine::Revision;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::instances::Ordinal;
+use onward_statemachine::deployments::{self, instances};
+use std::collections::HashMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use table::{Key, Table};
+use tokio::sync::{Semaphore, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use upstream::Upstream;
+
+/// The least time between two looks at a log that moves on: each wakes the node.
+pub const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// The most requests under way; more are answered 503.
+pub const REQUESTS_MAX: usize = 16_384;
+/// The most bytes of a request's head.
+pub const HEADER_BYTES_MAX: usize = 64 * 1024;
+
+/// The ingress of this node.
+#[derive(Clone)]
+pub struct Ingress {
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    reader: Arc<dyn Reader>,
+    reach: Reach,
+    table: watch::Sender<Arc<Table>>,
+    /// Every instance that is in the table, or has requests under way.
+    known: Mutex<HashMap<Key, Arc<Upstream>>>,
+    slots: Arc<Semaphore>,
+    settings: Settings,
+    /// Cancelled when the node is about to stop: from then on each answer closes its connection.
+    draining: CancellationToken,
+}
+
+/// What is set about an ingress.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// Every app is reachable as `NAME.DOMAIN` below this domain, whatever routes it has.
+    pub domain: Option<String>,
+    /// The networks of trusted proxies, whose headers about their clients are kept (`X-Forwarded-For` and its like).
+    pub trusted_proxies: Networks,
+    /// How long an instance may neither take nor send a byte before it answers.
+    pub timeout: Duration,
+    /// How many connections clients may have at once. Each may take another one to an instance.
+    pub connections_max: usize,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Settings {
+            domain: None,
+            trusted_proxies: loopback(),
+            timeout: Duration::from_secs(120),
+            connections_max: REQUESTS_MAX,
+        }
+    }
+}
+
+/// The addresses of this machine alone.
+pub fn loopback() -> Networks {
+    let v4 = Ipv4Net::new_assert(Ipv4Addr::new(127, 0, 0, 0), 8);
+    Networks::from([v4.into(), IpAddr::from(Ipv6Addr::LOCALHOST).into()])
+}
+
+impl Ingress {
+    /// An ingress of what a replica says, with an empty table.
+    pub fn new(mut settings: Settings, reader: Arc<dyn Reader>, reach: Reach) -> Self {
+        let domain = settings.domain.take();
+        settings.domain = domain.map(|domain| domain.trim_matches('.').to_ascii_lowercase());
+        let shared = Shared {
+            reader,
+            reach,
+            table: watch::Sender::new(Arc::default()),
+            known: Mutex::default(),
+            slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            settings,
+            draining: CancellationToken::new(),
+        };
+        Ingress {
+            shared: Arc::new(shared),
+        }
+    }
+
+    fn known(&self) -> MutexGuard<'_, HashMap<Key, Arc<Upstream>>> {
+        self.shared.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The revision that requests are routed by.
+    pub fn revision(&self) -> Revision {
+        self.shared.table.borrow().revision
+    }
+
+    /// Requests, and connections to published ports, that this node has under way to an instance.
+    pub fn in_flight(&self, app: &Name, ordinal: Ordinal) -> usize {
+        let known = self.known();
+        let own = known.iter().filter(|(key, _)| key.0 == *app && key.1 == ordinal);
+        let requests: usize = own.map(|(_, upstream)| upstream.in_flight()).sum();
+        requests + self.shared.reach.under_way(app, ordinal)
+    }
+
+    /// Puts in force what the replica says now, if the table is older.
+    fn refresh(&self) {
+        // Held until the swap, so that no older table replaces a newer one.
+        let mut known = self.known();
+        let shown = self.revision();
+        let routing = self.shared.reader.read(|view| {
+            if deployments::changed(view)? > shown {
+                instances::routing(view).map(Some)
+            } else {
+                Ok(None)
+            }
+        });
+        if let Some(routing) = routing {
+            self.swap(&mut known, routing);
+        }
+    }
+
+    /// Puts a routing in force.
+    fn swap(&self, known: &mut HashMap<Key, Arc<Upstream>>, routing: instances::Routing) {
+        let table = Arc::new(Table::new(routing, self.shared.settings.domain.clone(), known));
+        self.shared.table.send_replace(Arc::clone(&table));
+        let mut kept: HashMap<Key, Arc<Upstream>> = table
+            .upstreams()
+            .map(|upstream| (upstream.key().clone(), Arc::clone(upstream)))
+            .collect();
+        for (key, upstream) in known.drain() {
+            if kept.contains_key(&key) {
+                continue;
+            }
+            upstream.retire();
+            if upstream.in_flight() > 0 {
+                kept.insert(key, upstream);
+            }
+        }
+        *known = kept;
+    }
+
+    /// Keeps the table as the replica has it, until `token` is cancelled.
+    pub async fn follow(self, token: CancellationToken) {
+        let reader = &self.shared.reader;
+        loop {
+            let next = Instant::now() + POLL_INTERVAL;
+            let stamp = reader.stamp().applied;
+            self.refresh();
+            tokio::select! {
+                () = token.cancelled() => return,
+                _ = reader.changed(stamp) => {}
+            }
+            tokio::time::sleep_until(next).await;
+        }
+    }
+}
+
+/// Resolves when the log says something new about deployments.
+pub async fn deployments_changed(reader: &dyn Reader, mut after: Revision, seen: Option<Revision>) {
+    loop {
+        after = reader.changed(after).await;
+        if Some(reader.read(deployments::changed)) != seen {
+            return;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,195 @@
+//! How an ingress reaches an instance: directly on its own node, and else through the node that runs it, by the connection
+//! between members. So instances listen where only their own machine reaches them.
+//!
+//! The node that connects names the instance in one line, `APP/RELEASE/ORDINAL`, with `/PORT` after it for another port of its
+//! container than the one that it serves on. The other one answers with one byte once the instance has taken the connection,
+//! and closes it where that fails.
+
+use onward_node::{Members, Reader, Stream};
+use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::instances::{self, Active, Ordinal};
+use onward_statemachine::deployments::{self, releases};
+use onward_statemachine::{NodeId, system};
+use std::collections::HashMap;
+use std::io::{self, ErrorKind};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+
+/// What the service between members is called.
+const SERVICE: &str = "apps";
+/// How long an instance may take to accept a connection.
+pub const CONNECT: Duration = Duration::from_secs(2);
+/// The longest line that names an instance: the name of an app and two numbers.
+const LINE_BYTES_MAX: u64 = 128;
+const CONNECTED: u8 = 1;
+
+/// The way from this node to the instances of all nodes.
+#[derive(Clone)]
+pub struct Reach {
+    node: NodeId,
+    members: Arc<dyn Members>,
+    reader: Arc<dyn Reader>,
+    under_way: Arc<UnderWay>,
+}
+
+/// Connections to published ports of instances, as far as this node has a part in them: what is drained waits for these.
+#[derive(Debug, Default)]
+struct UnderWay(Mutex<HashMap<(Name, Ordinal), usize>>);
+
+/// A connection under way.
+pub struct Counted {
+    under_way: Arc<UnderWay>,
+    key: (Name, Ordinal),
+}
+
+impl UnderWay {
+    fn lock(&self) -> MutexGuard<'_, HashMap<(Name, Ordinal), usize>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn count(self: &Arc<Self>, app: &Name, ordinal: Ordinal) -> Counted {
+        let key = (app.clone(), ordinal);
+        *self.lock().entry(key.clone()).or_default() += 1;
+        Counted {
+            under_way: Arc::clone(self),
+            key,
+        }
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        let mut all = self.under_way.lock();
+        if let Some(count) = all.get_mut(&self.key) {
+            *count -= 1;
+            if *count == 0 {
+                all.remove(&self.key);
+            }
+        }
+    }
+}
+
+impl Reach {
+    /// Opens the way for the other nodes, too.
+    pub fn new(node: NodeId, members: Arc<dyn Members>, reader: Arc<dyn Reader>) -> Self {
+        let here = Arc::clone(&reader);
+        let under_way = Arc::<UnderWay>::default();
+        let counts = Arc::clone(&under_way);
+        members.serve(
+            SERVICE,
+            Arc::new(move |stream| {
+                let (reader, counts) = (Arc::clone(&here), Arc::clone(&counts));
+                Box::pin(async move {
+                    if let Err(error) = pass(stream, node, &*reader, &counts).await {
+                        tracing::debug!(%error, "a connection of another node to an instance ended");
+                    }
+                })
+            }),
+        );
+        Reach {
+            node,
+            members,
+            reader,
+            under_way,
+        }
+    }
+
+    /// Counts a connection to a published port until the guard is dropped.
+    pub fn count(&self, app: &Name, ordinal: Ordinal) -> Counted {
+        self.under_way.count(app, ordinal)
+    }
+
+    /// The connections to published ports of an instance that this node has a part in.
+    pub fn under_way(&self, app: &Name, ordinal: Ordinal) -> usize {
+        let all = self.under_way.lock();
+        all.get(&(app.clone(), ordinal)).copied().unwrap_or_default()
+    }
+
+    pub async fn connect(&self, app: &Name, active: &Active) -> io::Result<Stream> {
+        self.connect_to(app, active, None).await
+    }
+
+    /// Connects to this port of its container, or to the one that it serves on.
+    pub async fn connect_to(&self, app: &Name, active: &Active, port: Option<u16>) -> io::Result<Stream> {
+        // Nodes of earlier releases serve no such connections, and their instances listen where others reach them.
+        let through_node = active.node != self.node
+            && self.reader.read(system::gate).feature_level >= deployments::FEATURE_LEVEL;
+        if !through_node {
+            return Ok(Box::new(
+                dial(&active.address, port.unwrap_or(active.port)).await?,
+            ));
+        }
+        let connecting = async {
+            let mut stream = self.members.connect(active.node, SERVICE).await?;
+            let port = port.map(|port| format!("/{port}")).unwrap_or_default();
+            let line = format!("{app}/{}/{}{port}\n", active.release, active.ordinal);
+            stream.write_all(line.as_bytes()).await?;
+            stream.flush().await?;
+            match stream.read_u8().await {
+                Ok(CONNECTED) => Ok(stream),
+                _ => Err(io::Error::other(format!(
+                    "node {} has no connection to it",
+                    active.node
+                ))),
+            }
+        };
+        within(2 * CONNECT, connecting).await
+    }
+}
+
+async fn within<T>(time: Duration, connecting: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let connected = tokio::time::timeout(time, connecting).await;
+    connected.map_err(|_| io::Error::from(ErrorKind::TimedOut))?
+}
+
+async fn dial(host: &str, port: u16) -> io::Result<TcpStream> {
+    let stream = within(CONNECT, TcpStream::connect((host, port))).await?;
+    crate::notice_loss(&stream)?;
+    Ok(stream)
+}
+
+/// Serves a connection of another node to an instance of this one.
+async fn pass(
+    stream: Stream,
+    node: NodeId,
+    reader: &dyn Reader,
+    under_way: &Arc<UnderWay>,
+) -> io::Result<()> {
+    let mut stream = BufReader::new(stream);
+    let mut line = String::new();
+    let naming = async { (&mut stream).take(LINE_BYTES_MAX).read_line(&mut line).await };
+    within(CONNECT, naming).await?;
+    let found = named(line.trim_end()).and_then(|(app, release, ordinal, port)| {
+        let (row, declared) = reader.read(|view| {
+            let row = instances::instance(view, &app, release, ordinal)?;
+            Ok((row, apps::get(view, &app)?))
+        });
+        let published =
+            |port: &u16| declared.is_some_and(|app| app.spec.ports.values().any(|to| *to == Some(*port)));
+        let here = row.filter(|row| row.node == node && !row.state.is_end());
+        let process = here.and_then(|row| row.process)?;
+        let port = match port {
+            Some(port) => Some(port).filter(published)?,
+            None => process.port,
+        };
+        Some((process.address, port, under_way.count(&app, ordinal)))
+    });
+    let (address, port, _counted) =
+        found.ok_or_else(|| io::Error::other(format!("no instance `{}` runs here", line.trim_end())))?;
+    let mut instance = dial(&address, port).await?;
+    stream.write_all(&[CONNECTED]).await?;
+    stream.flush().await?;
+    tokio::io::copy_bidirectional(&mut stream, &mut instance).await?;
+    Ok(())
+}
+
+fn named(line: &str) -> Option<(Name, releases::Number, Ordinal, Option<u16>)> {
+    let mut parts = line.split('/');
+    let app = Name(parts.next()?.to_owned());
+    let release = releases::Number(parts.next()?.parse().ok()?);
+    let ordinal = Ordinal(parts.next()?.parse().ok()?);
+    let port = parts.next().map(str::parse).transpose().ok()?;
+    parts.next().is_none().then_some((app, release, ordinal, port))
+}

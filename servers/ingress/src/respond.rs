@@ -1,0 +1,46 @@
+//! Answers of the ingress itself: short, and with what is wrong.
+
+use crate::upstream::Body;
+use bytes::Bytes;
+use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
+use http_body_util::{BodyExt, Empty, Full};
+
+/// An error of the ingress: a problem document for clients that accept JSON, a line of text for others.
+pub(crate) fn problem(status: StatusCode, accepts: &HeaderMap, detail: &str) -> Response<Body> {
+    let json = accepts
+        .get_all(header::ACCEPT)
+        .iter()
+        .filter_map(|value| value.to_str().ok())
+        .any(|value| value.contains("json"));
+    let title = status.canonical_reason().unwrap_or("Error");
+    let (kind, text) = if json {
+        let document = serde_json::json!({"title": title, "status": status.as_u16(), "detail": detail});
+        ("application/problem+json", document.to_string())
+    } else {
+        (
+            "text/plain; charset=utf-8",
+            format!("{} {title}: {detail}\n", status.as_u16()),
+        )
+    };
+    let body = Full::new(Bytes::from(text))
+        .map_err(|never| match never {})
+        .boxed();
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
+    headers.insert(header::SERVER, HeaderValue::from_static("onward-ingress"));
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    if status == StatusCode::SERVICE_UNAVAILABLE {
+        headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+    }
+    response
+}
+
+/// What the ingress itself says to `OPTIONS`: it has no methods of its own, and hands on all but `CONNECT`.
+pub(crate) fn allowed() -> Response<Body> {
+    let mut response = Response::new(Empty::new().map_err(|never| match never {}).boxed());
+    let methods = HeaderValue::from_static("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS, TRACE");
+    response.headers_mut().insert(header::ALLOW, methods);
+    response
+}

@@ -1,0 +1,226 @@
+//! TFTP for firmware that loads over nothing else: the files of the cluster below `boot/`, read only.
+//!
+//! RFC 1350 with the options of RFC 2347 to 2349 and RFC 7440. Each transfer has a port of its own.
+//!
+//! Limit: [`TRANSFERS_MAX`] at once. A further one takes the place of a transfer of the client that has the most, so that no
+//! client keeps the others out; where each has one, it is told to come again.
+
+mod packet;
+mod transfer;
+
+use onward_access::Networks;
+use onward_node::{Files, NodeContext, Task, is_default_taken};
+use onward_servers_boot::allowance::Allowance;
+use onward_servers_boot::progress::{Seen, note};
+use onward_statemachine::files;
+use onward_statemachine::machines::progress::Stage;
+use packet::{Opening, Options, error};
+use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use tokio::net::UdpSocket;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+/// Where files lie that machines load without credentials.
+pub const FOLDER: &str = "boot/";
+/// The most transfers at once.
+const TRANSFERS_MAX: usize = 1024;
+/// The codes of RFC 1350 for errors.
+const OTHER: u16 = 0;
+const NOT_FOUND: u16 = 1;
+const NOT_ALLOWED: u16 = 2;
+
+/// Files for firmware, by TFTP.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Config {
+    /// Where it is served: `0.0.0.0:69` for clients of all interfaces.
+    pub listen: SocketAddr,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 7469));
+        Config { listen }
+    }
+}
+
+/// A server that has its port and answers nobody yet.
+pub struct Bound(UdpSocket);
+
+/// Takes the port; `None` where another server of this machine has the default one. To be called within a tokio runtime.
+pub fn bind(config: &Config) -> io::Result<Option<Bound>> {
+    let socket = match std::net::UdpSocket::bind(config.listen) {
+        Ok(socket) => socket,
+        Err(error) if is_default_taken(&error, config.listen, Config::default().listen) => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    socket.set_nonblocking(true)?;
+    Ok(Some(Bound(UdpSocket::from_std(socket)?)))
+}
+
+impl Bound {
+    /// Serves the clients in `networks` until `stop`.
+    pub async fn run(
+        self,
+        context: NodeContext,
+        files: Arc<dyn Files>,
+        networks: Networks,
+        stop: CancellationToken,
+    ) {
+        let listen = self.0.local_addr().ok();
+        let task = context.tasks.add("tftp", listen.into_iter().collect());
+        task.set("answers");
+        let server = Arc::new(Server {
+            context,
+            files,
+            address: listen.map_or(IpAddr::from(Ipv4Addr::UNSPECIFIED), |listen| listen.ip()),
+            task,
+            networks,
+            allowance: Allowance::default(),
+        });
+        stop.run_until_cancelled(server.serve(&self.0)).await;
+    }
+}
+
+struct Server {
+    context: NodeContext,
+    files: Arc<dyn Files>,
+    /// Where transfers come from.
+    address: IpAddr,
+    task: Task,
+    networks: Networks,
+    allowance: Allowance,
+}
+
+impl Server {
+    async fn serve(self: Arc<Self>, socket: &UdpSocket) {
+        let mut bytes = [0; 2048];
+        let mut transfers = Transfers::default();
+        loop {
+            let (length, client) = match socket.recv_from(&mut bytes).await {
+                Ok(received) => received,
+                Err(error) => {
+                    self.task.failed(format_args!("receiving: {error}"));
+                    continue;
+                }
+            };
+            let refuse = |code, why: &str| {
+                let packet = error(code, why);
+                async move { drop(socket.send_to(&packet, client).await) }
+            };
+            let (file, options) = match Opening::read(&bytes[..length]) {
+                Opening::Read { file, options } => (file, options),
+                Opening::Write => {
+                    refuse(NOT_ALLOWED, "files are read only here").await;
+                    continue;
+                }
+                Opening::Other => continue,
+            };
+            if !self.networks.allow(client.ip()) {
+                refuse(NOT_ALLOWED, "boot.networks: not for this address").await;
+                continue;
+            }
+            if !transfers.make_room(TRANSFERS_MAX) {
+                refuse(OTHER, "too many transfers are under way: ask again").await;
+                continue;
+            }
+            let server = Arc::clone(&self);
+            let transfer = tokio::spawn(async move {
+                match server.transfer(client, &file, &options).await {
+                    Ok(size) => tracing::info!(%client, file, size, "TFTP: sent"),
+                    Err(why) => tracing::warn!(%client, file, why, "TFTP: not sent"),
+                }
+            });
+            transfers.add(client.ip(), transfer);
+        }
+    }
+
+    /// Sends a file, and answers with its size.
+    async fn transfer(&self, client: SocketAddr, file: &str, options: &Options) -> Result<u64, String> {
+        let text = |error: io::Error| error.to_string();
+        // Another port, which names the transfer.
+        let socket = UdpSocket::bind((self.address, 0)).await.map_err(text)?;
+        socket.connect(client).await.map_err(text)?;
+        let refuse = async |code, why: String| {
+            let _ = socket.send(&error(code, &why)).await;
+            Err(why)
+        };
+        let name = format!("{FOLDER}{}", file.trim_start_matches('/'));
+        let found = self.context.reader.read(|view| files::get(view, &name));
+        let Some(found) = found else {
+            return refuse(
+                NOT_FOUND,
+                format!("there is no file {name}: onward file put {name}"),
+            )
+            .await;
+        };
+        let opened = match self.files.path(found.digest).await {
+            Ok(path) => tokio::fs::File::open(path).await.map_err(text),
+            Err(error) => Err(error.to_string()),
+        };
+        let content = match opened {
+            Ok(content) => tokio::io::BufReader::with_capacity(1 << 16, content),
+            Err(why) => return refuse(OTHER, why).await,
+        };
+        let sent = transfer::send(&socket, content, found.size, options).await;
+        sent.map_err(|error| error.to_string())?;
+        let seen = Seen {
+            text: name,
+            address: Some(client.ip()),
+            ..Seen::default()
+        };
+        note(&self.context, &self.allowance, Stage::File, seen);
+        Ok(found.size)
+    }
+}
+
+/// The transfers that are under way, by client, the oldest first.
+#[derive(Default)]
+struct Transfers(HashMap<IpAddr, Vec<JoinHandle<()>>>);
+
+impl Transfers {
+    fn add(&mut self, client: IpAddr, transfer: JoinHandle<()>) {
+        self.0.entry(client).or_default().push(transfer);
+    }
+
+    /// Whether a further transfer fits below `limit`, if need be in the place of one that is ended for it.
+    fn make_room(&mut self, limit: usize) -> bool {
+        self.0.retain(|_, transfers| {
+            transfers.retain(|transfer| !transfer.is_finished());
+            !transfers.is_empty()
+        });
+        if self.0.values().map(Vec::len).sum::<usize>() < limit {
+            return true;
+        }
+        match self.0.values_mut().max_by_key(|transfers| transfers.len()) {
+            Some(transfers) if transfers.len() > 1 => {
+                transfers.remove(0).abort();
+                true
+            }
+            _ => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_client_with_many_silent_transfers_keeps_nobody_out() {
+        let mut transfers = Transfers::default();
+        let admitted = [1, 1, 1, 2, 3, 4].map(|client| {
+            let fits = transfers.make_room(3);
+            if fits {
+                transfers.add([10, 0, 0, client].into(), tokio::spawn(std::future::pending()));
+            }
+            fits
+        });
+        assert_eq!(admitted, [true, true, true, true, true, false]);
+        assert!(transfers.0.values().all(|transfers| transfers.len() == 1));
+    }
+}

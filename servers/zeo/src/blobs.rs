@@ -1,0 +1,102 @@
+//! Blobs on their way: to the members while a client sends them, and to a client that wants one.
+
+use bytes::Bytes;
+use onward_node::{Announced, FilePieces, FileStore, Reader};
+use onward_statemachine::Command;
+use onward_statemachine::files::{self, Digest};
+use onward_statemachine::objects::{self, Blob, Oid, Storage, Tid};
+use std::sync::Arc;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+/// How many pieces wait for the disk before the client does.
+const PIECES: usize = 16;
+
+/// A blob that a client sends.
+pub struct Incoming {
+    pieces: mpsc::Sender<Bytes>,
+    kept: JoinHandle<Result<(Digest, u64), String>>,
+}
+
+impl Incoming {
+    pub fn begin(files: Arc<dyn FileStore>) -> Self {
+        let (pieces, mut coming) = mpsc::channel::<Bytes>(PIECES);
+        let kept = tokio::spawn(async move {
+            let upload = files.receive(Announced::default()).await;
+            let mut upload = upload.map_err(|error| error.to_string())?;
+            while let Some(piece) = coming.recv().await {
+                upload.write(piece).await.map_err(|error| error.to_string())?;
+            }
+            // Once this is answered, a majority of the members has all of it on disk.
+            upload.finish().await.map_err(|error| error.to_string())
+        });
+        Incoming { pieces, kept }
+    }
+
+    /// Where to send the next piece. If nobody takes it, the end says why.
+    pub fn pieces(&self) -> mpsc::Sender<Bytes> {
+        self.pieces.clone()
+    }
+
+    /// Waits until the blob is kept.
+    pub async fn end(self) -> Result<Blob, String> {
+        drop(self.pieces);
+        let kept = self.kept.await.map_err(|error| error.to_string())?;
+        kept.map(|(digest, size)| Blob { digest, size })
+    }
+}
+
+/// A blob that a client is sent.
+pub struct Outgoing {
+    pub oid: Oid,
+    pub tid: Tid,
+    pieces: Box<dyn FilePieces>,
+}
+
+impl Outgoing {
+    pub async fn begin(files: &Arc<dyn FileStore>, oid: Oid, tid: Tid, blob: Blob) -> Result<Self, String> {
+        let pieces = files.read(blob.digest, 0).await;
+        let pieces = pieces.map_err(|error| error.to_string())?;
+        Ok(Outgoing { oid, tid, pieces })
+    }
+
+    pub async fn next(&mut self) -> Result<Option<Bytes>, String> {
+        self.pieces
+            .next()
+            .await
+            .transpose()
+            .map_err(|error| error.to_string())
+    }
+}
+
+/// What has the cluster keep blobs for a storage.
+pub fn holds(storage: Storage, blobs: &[(Oid, Blob)]) -> Vec<files::Command> {
+    let hold = |(_, Blob { digest, size }): &(Oid, Blob)| files::Command::Hold {
+        holder: objects::blob_holder(storage, *digest),
+        digest: *digest,
+        size: *size,
+        quota: None,
+    };
+    blobs.iter().map(hold).collect()
+}
+
+/// What lets go of the blobs that nothing refers to any more.
+pub fn releases(reader: &dyn Reader) -> Vec<Command> {
+    let unused = reader.read(|view| {
+        let mut unused = Vec::new();
+        for holder in files::holders(view, objects::BLOB_HOLDERS)? {
+            if let Some((storage, digest)) = objects::held_blob(&holder)
+                && !objects::is_blob_used(view, storage, digest)?
+            {
+                unused.push((holder, storage, digest));
+            }
+        }
+        Ok(unused)
+    });
+    let release = |(holder, storage, digest)| {
+        // The first of them refuses both if somebody has come to need it meanwhile.
+        let forget = Command::Objects(objects::Command::ForgetBlob { storage, digest });
+        Command::Batch(vec![forget, Command::Files(files::Command::Release { holder })])
+    };
+    unused.into_iter().map(release).collect()
+}

@@ -1,0 +1,136 @@
+//! What was committed lately in a storage, for all clients of this node that have its objects in their caches.
+
+use onward_node::Reader;
+use onward_statemachine::Revision;
+use onward_statemachine::objects::{self, Oid, Storage, Tid};
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::watch;
+
+/// The most transactions that are kept in memory, and that are read at a time.
+const RECENT_MAX: usize = 1000;
+
+/// A committed transaction: its tid, and what it wrote.
+pub type Written = (Tid, Arc<[Oid]>);
+
+pub struct Feed {
+    pub storage: Storage,
+    reader: Arc<dyn Reader>,
+    recent: Mutex<Recent>,
+    news: watch::Sender<News>,
+}
+
+/// What clients have to be told of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct News {
+    /// The last transaction that is known here.
+    pub last: Tid,
+    /// How many packs ended since this node serves the storage: its size has changed then.
+    pub packs: u64,
+}
+
+#[derive(Default)]
+struct Recent {
+    /// Up to which revision of the log the storage was looked at.
+    seen: Revision,
+    last: Tid,
+    /// What came after this transaction is there.
+    floor: Tid,
+    written: VecDeque<Written>,
+    is_packing: bool,
+}
+
+impl Feed {
+    pub fn new(storage: Storage, reader: Arc<dyn Reader>) -> Self {
+        Feed {
+            storage,
+            reader,
+            recent: Mutex::default(),
+            news: watch::Sender::new(News {
+                last: Tid::NONE,
+                packs: 0,
+            }),
+        }
+    }
+
+    /// Begins anew with what there is now, for the first client after a time without any.
+    pub fn restart(&self) {
+        let head = self.reader.read(|view| objects::head(view, self.storage));
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        *recent = Recent {
+            last: head.tid,
+            floor: head.tid,
+            ..Recent::default()
+        };
+    }
+
+    /// Tells of what happens from now on.
+    pub fn watch(&self) -> watch::Receiver<News> {
+        self.news.subscribe()
+    }
+
+    pub fn packs(&self) -> u64 {
+        self.news.borrow().packs
+    }
+
+    /// The last transaction that this node has applied.
+    pub fn last(&self) -> Tid {
+        self.catch_up().last
+    }
+
+    fn catch_up(&self) -> MutexGuard<'_, Recent> {
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let applied = self.reader.stamp().applied;
+        if applied <= recent.seen {
+            return recent;
+        }
+        let before = recent.last;
+        loop {
+            let last = recent.last;
+            let next = |view: &dyn onward_statemachine::View| {
+                objects::writes_after(view, self.storage, last, RECENT_MAX)
+            };
+            let written = self.reader.read(next);
+            let is_all = written.len() < RECENT_MAX;
+            for (tid, oids) in written {
+                recent.last = tid;
+                recent.written.push_back((tid, oids.into()));
+            }
+            while recent.written.len() > RECENT_MAX {
+                recent.floor = recent.written.pop_front().map_or(recent.floor, |(tid, _)| tid);
+            }
+            if is_all {
+                break;
+            }
+        }
+        recent.seen = applied;
+        let about = self.reader.read(|view| objects::about(view, self.storage));
+        let was_packing = recent.is_packing;
+        recent.is_packing = about.is_some_and(|about| about.pack.is_some());
+        let has_packed = was_packing && !recent.is_packing;
+        if recent.last > before || has_packed {
+            self.news.send_modify(|news| {
+                news.last = recent.last;
+                news.packs += u64::from(has_packed);
+            });
+        }
+        recent
+    }
+
+    /// What was committed after `tid`, oldest first, at most `limit` transactions.
+    pub fn after(&self, tid: Tid, limit: usize) -> Vec<Written> {
+        let recent = self.catch_up();
+        if tid >= recent.floor {
+            let first = recent.written.partition_point(|(other, _)| *other <= tid);
+            return recent.written.iter().skip(first).take(limit).cloned().collect();
+        }
+        drop(recent);
+        let written = self
+            .reader
+            .read(|view| objects::writes_after(view, self.storage, tid, limit));
+        written
+            .into_iter()
+            .map(|(tid, oids)| (tid, oids.into()))
+            .collect()
+    }
+}

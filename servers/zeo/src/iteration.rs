@@ -1,0 +1,139 @@
+//! Walks over all transactions of a storage, which clients take step by step.
+
+use crate::bytes::{bytes, oid, tid as tid_value};
+use crate::history::{extension, status};
+use crate::raised::Raised;
+use onward_node::Reader;
+use onward_statemachine::Order;
+use onward_statemachine::objects::{self, Oid, Storage, Tid};
+use onward_zodb::Value;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Default)]
+pub struct Iterators {
+    all: BTreeMap<i64, Walk>,
+    next: i64,
+}
+
+enum Walk {
+    Transactions {
+        /// The last one that was handed out, or that comes before the first.
+        after: Option<Tid>,
+        stop: Tid,
+    },
+    Records {
+        tid: Tid,
+        oids: std::vec::IntoIter<Oid>,
+    },
+}
+
+fn gone() -> Raised {
+    Raised::key_error("there is no such iterator, or it is at its end")
+}
+
+impl Iterators {
+    fn add(&mut self, walk: Walk) -> Value {
+        let id = self.next;
+        self.next += 1;
+        self.all.insert(id, walk);
+        Value::Int(id)
+    }
+
+    /// Over the transactions from `start` to `stop`, which belong to them.
+    pub fn start(&mut self, start: Option<Tid>, stop: Tid) -> Value {
+        let after = start.and_then(|start| start.0.checked_sub(1)).map(Tid);
+        self.add(Walk::Transactions { after, stop })
+    }
+
+    pub fn next(
+        &mut self,
+        reader: &Arc<dyn Reader>,
+        storage: Storage,
+        id: Option<i64>,
+    ) -> Result<Value, Raised> {
+        let id = id.ok_or_else(gone)?;
+        let Some(Walk::Transactions { after, stop }) = self.all.get_mut(&id) else {
+            return Err(gone());
+        };
+        let next = reader.read(|view| {
+            let mut page = objects::transactions(view, storage, *after, Order::Ascending, 1)?;
+            let Some((tid, transaction)) = page.items.pop() else {
+                return Ok(None);
+            };
+            Ok(Some((tid, transaction, status(view, storage, tid)?)))
+        });
+        let Some((tid, transaction, status)) = next.filter(|(tid, ..)| *tid <= *stop) else {
+            self.all.remove(&id);
+            return Ok(Value::None);
+        };
+        *after = Some(tid);
+        let metadata = transaction.metadata;
+        Ok(Value::Tuple(vec![
+            tid_value(tid),
+            Value::Text(status.to_owned()),
+            bytes(metadata.user),
+            bytes(metadata.description),
+            Value::Dict(extension(&metadata.extension)),
+        ]))
+    }
+
+    /// Over what the transaction wrote that was handed out last.
+    pub fn records(
+        &mut self,
+        reader: &Arc<dyn Reader>,
+        storage: Storage,
+        id: Option<i64>,
+        tid: Tid,
+    ) -> Result<Value, Raised> {
+        match id.and_then(|id| self.all.get(&id)) {
+            Some(Walk::Transactions { after, .. }) if *after == Some(tid) => {}
+            Some(_) => {
+                return Err(Raised::storage_error(format!(
+                    "Out-of-order request for record iterator for transaction {tid}"
+                )));
+            }
+            None => return Err(gone()),
+        }
+        let writes = reader.read(|view| objects::written(view, storage, tid));
+        let oids = writes.unwrap_or_default().into_iter();
+        Ok(self.add(Walk::Records { tid, oids }))
+    }
+
+    pub fn next_record(
+        &mut self,
+        reader: &Arc<dyn Reader>,
+        storage: Storage,
+        id: Option<i64>,
+    ) -> Result<Value, Raised> {
+        let id = id.ok_or_else(gone)?;
+        let Some(Walk::Records { tid, oids }) = self.all.get_mut(&id) else {
+            return Err(gone());
+        };
+        let Some(next) = oids.next() else {
+            self.all.remove(&id);
+            return Ok(Value::None);
+        };
+        let tid = *tid;
+        let (data, same) = reader.read(|view| {
+            let same = objects::holds(view, storage, next, tid)?.and_then(|holds| holds.same());
+            Ok((objects::load_serial(view, storage, next, tid)?, same))
+        });
+        Ok(Value::Tuple(vec![
+            oid(next),
+            tid_value(tid),
+            data.map_or(Value::None, bytes),
+            same.map_or(Value::None, tid_value),
+        ]))
+    }
+
+    pub fn forget(&mut self, ids: Value) {
+        if let Value::List(ids) | Value::Tuple(ids) = ids {
+            for id in ids {
+                if let Value::Int(id) = id {
+                    self.all.remove(&id);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! Commands for the log, for as long as it takes: a client's connection outlives a change of leaders.
+
+use onward_node::{NodeContext, Proposal, ProposeError};
+use onward_statemachine::objects::{self, Refusal};
+use onward_statemachine::{Actor, Command, Outcome, Refusal as AnyRefusal, Reply, Revision, files};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a command is tried before its client learns that it cannot be done now.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// How long one try may take, in ms.
+const TRY_MS: u64 = 10_000;
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Why a command was not done.
+#[derive(Debug, thiserror::Error)]
+pub enum NotDone {
+    #[error(transparent)]
+    Refused(Refusal),
+    #[error("{0}")]
+    Other(String),
+}
+
+/// What the log answered: the revision, and what the area tells.
+pub type Done = (Revision, Option<objects::Reply>);
+
+/// Puts a command of this area into the log, and waits until this node has applied it. It is done once, however often it is sent.
+pub async fn propose(
+    context: &NodeContext,
+    actor: &Actor,
+    command: objects::Command,
+) -> Result<Done, NotDone> {
+    propose_any(context, actor, Command::Objects(command)).await
+}
+
+/// The same after commands for files, in one batch.
+pub async fn propose_with(
+    context: &NodeContext,
+    actor: &Actor,
+    files: Vec<files::Command>,
+    command: objects::Command,
+) -> Result<Done, NotDone> {
+    if files.is_empty() {
+        return propose(context, actor, command).await;
+    }
+    let files = files.into_iter().map(Command::Files);
+    let all = files.chain([Command::Objects(command)]).collect();
+    propose_any(context, actor, Command::Batch(all)).await
+}
+
+async fn propose_any(context: &NodeContext, actor: &Actor, command: Command) -> Result<Done, NotDone> {
+    let mut proposal = Proposal::new(actor.clone(), command);
+    let until = Instant::now() + PATIENCE;
+    let outcome = loop {
+        match context.proposer.propose(proposal.clone(), TRY_MS).await {
+            Ok(outcome) => break outcome,
+            Err(error) if Instant::now() > until => return Err(NotDone::Other(error.to_string())),
+            Err(ProposeError::Unknown(id)) => proposal.command_id = Some(id),
+            Err(ProposeError::NoLeader | ProposeError::Overloaded { .. }) => tokio::time::sleep(PAUSE).await,
+            Err(error) => return Err(NotDone::Other(error.to_string())),
+        }
+    };
+    let (revision, reply) = match outcome {
+        Outcome::Accepted { revision, reply } => (revision, reply),
+        Outcome::Refused { refusal, .. } => return Err(refused(refusal)),
+    };
+    applied(context, revision).await;
+    let last = match reply {
+        Reply::Batch(mut replies) => replies.pop(),
+        reply => Some(reply),
+    };
+    match last {
+        Some(Reply::Objects(reply)) => Ok((revision, Some(reply))),
+        _ => Ok((revision, None)),
+    }
+}
+
+fn refused(refusal: AnyRefusal) -> NotDone {
+    match refusal {
+        AnyRefusal::Objects(refusal) => NotDone::Refused(refusal),
+        AnyRefusal::Batch { refusal, .. } => refused(*refusal),
+        refusal => NotDone::Other(refusal.to_string()),
+    }
+}
+
+/// Waits until this node has applied a revision, which is in the log.
+async fn applied(context: &NodeContext, revision: Revision) {
+    let mut now = context.reader.stamp().applied;
+    while now < revision {
+        now = context.reader.changed(now).await;
+    }
+}

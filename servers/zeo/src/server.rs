@@ -1,0 +1,408 @@
+//! The server: who connects, and what is left of those who went.
+
+use crate::config::Config;
+use crate::connected::Connected;
+use crate::frames::{self, Frame, Frames};
+use crate::session::{End, Session};
+use crate::storages::{Live, Served, Storages};
+use crate::tls::{self, Tls, TlsError};
+use crate::{log, packing};
+use chrono::Utc;
+use onward_access::{CertificateFiles, Required};
+use onward_node::{FileStore, Freshness, NodeContext, Programs, Role, Task, is_default_taken};
+use onward_statemachine::objects::{self, Command};
+use onward_statemachine::{Actor, NodeId, Revision};
+use onward_zodb::{Encoding, Value};
+use std::collections::BTreeSet;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// The most clients at once; further ones wait in the kernel's queue.
+const CLIENTS_MAX: usize = 16_384;
+/// How long a client may take to say which protocol it speaks, and then to say which storage it uses.
+pub const HANDSHAKE: Duration = Duration::from_secs(30);
+/// How often transactions are looked for that nobody knows any more.
+const SWEEP: Duration = Duration::from_secs(5);
+/// How long the leader waits for another node before it gives up the transactions of that node's clients.
+const LOST_MS: u64 = 1500;
+/// How long the data of a large transaction may take that is imported, in ms.
+const IMPORT_MS: u64 = 3600 * 1000;
+/// How often the leader looks.
+const LOOK: Duration = Duration::from_millis(250);
+
+/// What all connections share.
+pub struct Server {
+    pub config: Config,
+    pub context: NodeContext,
+    pub node: NodeId,
+    pub storages: Storages,
+    pub live: Arc<Live>,
+    pub files: Arc<dyn FileStore>,
+    pub connected: Connected,
+    /// When it started, as C's `ctime` writes it.
+    pub started: String,
+    tls: Option<Tls>,
+    /// Whether the cluster requires clients to sign in.
+    required: Required,
+}
+
+/// Why the server does not start.
+#[derive(Debug, thiserror::Error)]
+pub enum BindError {
+    #[error("zeo.listen: {listen}: {error}")]
+    Listen { listen: SocketAddr, error: io::Error },
+    #[error("zeo.certificate, zeo.key and zeo.clients: {0}")]
+    Tls(#[from] TlsError),
+    #[error("zeo.clients: needs zeo.certificate and zeo.key, since clients show certificates over TLS alone")]
+    Incomplete,
+}
+
+/// A server that has its port and answers nobody yet.
+pub struct Bound {
+    config: Config,
+    listener: Option<TcpListener>,
+    tls: Option<Tls>,
+}
+
+/// Takes the port. To be called within a tokio runtime.
+pub fn bind(config: &Config) -> Result<Bound, BindError> {
+    let clients = config.clients.as_deref();
+    let tls = match (&config.certificate, &config.key) {
+        (Some(certificate), Some(key)) => Some(tls::server(certificate, key, clients)?),
+        (None, None) if clients.is_none() => None,
+        _ => return Err(BindError::Incomplete),
+    };
+    let listener = std::net::TcpListener::bind(config.listen).and_then(|listener| {
+        listener.set_nonblocking(true)?;
+        TcpListener::from_std(listener)
+    });
+    let listener = match listener {
+        Ok(listener) => Some(listener),
+        // Nobody chose the address, and somebody else has it.
+        Err(error) if is_default_taken(&error, config.listen, Config::default().listen) => None,
+        Err(error) => {
+            let listen = config.listen;
+            return Err(BindError::Listen { listen, error });
+        }
+    };
+    Ok(Bound {
+        config: config.clone(),
+        listener,
+        tls,
+    })
+}
+
+impl Bound {
+    /// The files of its certificate, if it has one.
+    pub fn certificate(&self) -> Option<Arc<CertificateFiles>> {
+        self.tls.as_ref().map(|tls| Arc::clone(&tls.files))
+    }
+
+    /// Serves until `stop`: what runs, and who can tell of the programs that are connected.
+    pub fn start(
+        self,
+        context: NodeContext,
+        files: Arc<dyn FileStore>,
+        required: Required,
+        stop: CancellationToken,
+    ) -> (impl Future<Output = ()> + use<>, Arc<dyn Programs>) {
+        let listens = self
+            .listener
+            .as_ref()
+            .and_then(|listener| listener.local_addr().ok());
+        let task = context.tasks.add("zeo", listens.into_iter().collect());
+        let server = Arc::new(Server {
+            config: self.config,
+            node: context.cluster.status().node,
+            context,
+            storages: Storages::default(),
+            live: Arc::default(),
+            files,
+            connected: Connected::default(),
+            started: Utc::now().format("%a %b %e %H:%M:%S %Y").to_string(),
+            tls: self.tls,
+            required,
+        });
+        let running = run(Arc::clone(&server), self.listener, task, stop);
+        (running, server)
+    }
+}
+
+async fn run(server: Arc<Server>, listener: Option<TcpListener>, task: Task, stop: CancellationToken) {
+    let Some(listener) = listener else {
+        let listen = server.config.listen;
+        task.failed(format!(
+            "another program has {listen}, so programs of ZODB are not served"
+        ));
+        return;
+    };
+    let actor = Actor::new(&format!("applier:objects@{}", server.node));
+    let packs = server.context.tasks.add("packs", Vec::new());
+    let connections = TaskTracker::new();
+    tokio::select! {
+        () = stop.cancelled() => {}
+        () = Arc::clone(&server).accept(listener, &connections, &task) => {}
+        () = server.follow() => {}
+        () = server.renew_certificate() => {}
+        () = server.sweep() => {}
+        () = server.give_up_lost() => {}
+        () = packing::run(server.context.clone(), actor, &packs) => {}
+    }
+}
+
+impl Server {
+    async fn accept(self: Arc<Self>, listener: TcpListener, connections: &TaskTracker, task: &Task) {
+        let places = Arc::new(Semaphore::new(CLIENTS_MAX));
+        loop {
+            let place = Arc::clone(&places).acquire_owned().await;
+            task.set(format!(
+                "{} clients",
+                CLIENTS_MAX - places.available_permits() - 1
+            ));
+            let (stream, address) = match listener.accept().await {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    task.failed(&error);
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                    continue;
+                }
+            };
+            if let Err(why) = self.admit(address) {
+                tracing::warn!(%address, "a client is refused: {why}");
+                task.failed(format!("{address} is refused: {why}"));
+                continue;
+            }
+            let server = Arc::clone(&self);
+            connections.spawn(async move {
+                server.serve(stream, address).await;
+                drop(place);
+            });
+        }
+    }
+
+    /// Shows the certificate that lies in the files, whenever it is renewed.
+    async fn renew_certificate(&self) {
+        match &self.tls {
+            Some(tls) => Arc::clone(&tls.files).follow().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Whether somebody from there may connect. Where the cluster requires that clients sign in, those of ZEO show a certificate, or
+    /// an operator vouches for their network.
+    fn admit(&self, address: SocketAddr) -> Result<(), &'static str> {
+        if !self.config.networks.allow(address.ip()) {
+            return Err("it is not from `zeo.networks`");
+        }
+        match self.required.get() && self.config.networks.is_empty() && self.config.clients.is_none() {
+            true => Err(
+                "the cluster requires that clients sign in: set `zeo.clients`, or `zeo.networks` for those that need not",
+            ),
+            false => Ok(()),
+        }
+    }
+
+    async fn serve(self: Arc<Self>, stream: TcpStream, address: SocketAddr) {
+        // Answers are small, and somebody waits for each.
+        let _ = stream.set_nodelay(true);
+        let ended = match &self.tls {
+            None => self.talk(stream, address).await,
+            Some(tls) => match tokio::time::timeout(HANDSHAKE, tls.acceptor.accept(stream)).await {
+                Ok(Ok(stream)) => self.talk(stream, address).await,
+                Ok(Err(error)) => End::Broken(format!("TLS: {error}")),
+                Err(_) => End::Broken("TLS: nothing came".to_owned()),
+            },
+        };
+        match ended {
+            End::Closed => tracing::debug!(%address, "a client of objects has gone"),
+            End::Io(error) => tracing::debug!(%address, %error, "a client of objects is lost"),
+            end @ End::Broken(_) => {
+                tracing::warn!(%address, error = %end, "a client of objects is disconnected");
+            }
+        }
+    }
+
+    /// The server says which protocol it speaks, and the client repeats it; or it asks how the server is.
+    async fn talk(
+        self: Arc<Self>,
+        mut stream: impl AsyncRead + AsyncWrite + Unpin,
+        address: SocketAddr,
+    ) -> End {
+        let (encoding, name) = match self.config.msgpack {
+            true => (Encoding::MessagePack, b"M5"),
+            false => (Encoding::Pickle, b"Z5"),
+        };
+        let mut frames = Frames::default();
+        let greet = async {
+            let mut greeting = Vec::new();
+            frames::append(&mut greeting, |out| out.extend_from_slice(name));
+            stream.write_all(&greeting).await?;
+            loop {
+                if let Some(frame) = frames.next() {
+                    return Ok(frame);
+                }
+                if !frames.read(&mut stream).await? {
+                    return Err(End::Closed);
+                }
+            }
+        };
+        match tokio::time::timeout(HANDSHAKE, greet).await {
+            Err(_) => return End::Broken("it did not say which protocol it speaks".to_owned()),
+            Ok(Err(end)) => return end,
+            Ok(Ok(Frame::Message(answer))) if answer[..] == name[..] => {}
+            Ok(Ok(Frame::Message(answer))) if answer[..] == b"ruok"[..] => {
+                let mut out = Vec::new();
+                frames::append(&mut out, |out| {
+                    out.extend_from_slice(self.health().to_string().as_bytes());
+                });
+                return match stream.write_all(&out).await {
+                    Ok(()) => End::Closed,
+                    Err(error) => End::Io(error),
+                };
+            }
+            Ok(Ok(Frame::Message(answer))) => {
+                let answer = answer.escape_ascii();
+                let name = name.escape_ascii();
+                return End::Broken(format!(
+                    "it speaks the protocol `{answer}`, and this server `{name}`"
+                ));
+            }
+            Ok(Ok(Frame::TooLong { .. })) => return End::Broken("it speaks another protocol".to_owned()),
+        }
+        Session::new(self, address, encoding).run(stream, frames).await
+    }
+
+    /// Tells connections of transactions as this node applies them.
+    async fn follow(&self) {
+        let mut seen = self.context.reader.stamp().applied;
+        loop {
+            seen = self.context.reader.changed(seen).await;
+            for storage in self.storages.in_use() {
+                storage.last();
+            }
+        }
+    }
+
+    /// Gives up transactions of this node that no connection knows: those of clients that were there before it was restarted, and
+    /// those whose end did not reach the log.
+    async fn sweep(&self) {
+        let actor = Actor::new(&format!("applier:objects@{}", self.node));
+        // What this process has not begun is from before.
+        while self
+            .context
+            .reader
+            .barrier(Freshness::Linearizable)
+            .await
+            .is_err()
+        {
+            tokio::time::sleep(LOOK).await;
+        }
+        let mut forgotten = self.forgotten();
+        loop {
+            for (storage, transaction) in &forgotten {
+                let (storage, transaction) = (*storage, *transaction);
+                let abort = Command::Abort { storage, transaction };
+                if let Err(error) = log::propose(&self.context, &actor, abort).await {
+                    tracing::warn!(%transaction, %error, "an object transaction is not given up");
+                }
+            }
+            let before = self.forgotten();
+            tokio::time::sleep(SWEEP).await;
+            // A vote is in the log a moment before its connection knows of it.
+            forgotten = self.forgotten().intersection(&before).copied().collect();
+        }
+    }
+
+    fn forgotten(&self) -> BTreeSet<(objects::Storage, Revision)> {
+        let all = self.context.reader.read(|view| objects::owned(view, self.node));
+        all.into_iter()
+            .filter(|(_, transaction)| !self.live.has(*transaction))
+            .collect()
+    }
+
+    /// On the leader: gives up the transactions of nodes that are out of contact, so that nobody waits for their clients.
+    async fn give_up_lost(&self) {
+        let actor = Actor::new(&format!("applier:objects@{}", self.node));
+        loop {
+            tokio::time::sleep(LOOK).await;
+            let status = self.context.cluster.status();
+            if status.role != Role::Leader {
+                continue;
+            }
+            for (owner, begun) in self.context.reader.read(objects::owners) {
+                let member = status.members.iter().find(|member| member.id == owner);
+                let is_lost = match member {
+                    Some(member) => member.last_contact_ms.is_some_and(|ms| ms > LOST_MS),
+                    None if owner == objects::IMPORTER => {
+                        self.context.proposer.now().since(begun) > IMPORT_MS
+                    }
+                    None => true,
+                };
+                if owner != self.node && is_lost {
+                    let before = Revision(status.applied.0 + 1);
+                    let abandon = Command::Abandon { owner, before };
+                    match log::propose(&self.context, &actor, abandon).await {
+                        Ok(_) => {
+                            tracing::info!(node = %owner, "gave up the object transactions of a lost node");
+                        }
+                        Err(error) => {
+                            tracing::warn!(node = %owner, %error, "object transactions are not given up");
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    pub fn transaction_patience(&self) -> Option<Duration> {
+        self.config.transaction_timeout_s.map(Duration::from_secs)
+    }
+
+    fn length_and_size(&self, storage: &Served) -> [(Value, Value); 2] {
+        let storage = storage.feed.storage;
+        let (length, size) = self.context.reader.read(|view| {
+            let about = objects::about(view, storage)?;
+            Ok(about.map_or((0, 0), |about| (about.oids, about.bytes)))
+        });
+        [("length", length), ("size", size)].map(|(name, number)| (text(name), Value::Int(number as i64)))
+    }
+
+    /// How many objects there are, and how large they are together.
+    pub fn sizes(&self, storage: &Served) -> Value {
+        Value::Dict(self.length_and_size(storage).into())
+    }
+
+    /// What a client learns of the storage when it connects.
+    pub fn info(&self, storage: &Served) -> Value {
+        let interface = |name: &str| Value::Tuple(vec![text("ZODB.interfaces"), text(name)]);
+        let interfaces = [
+            "IStorage",
+            "IStorageRestoreable",
+            "IStorageIteration",
+            "IStorageUndoable",
+            "IStorageCurrentRecordIteration",
+            "IExternalGC",
+            "IBlobStorage",
+            "IBlobStorageRestoreable",
+        ];
+        let mut fields = self.length_and_size(storage).to_vec();
+        fields.extend([
+            (text("name"), text(&storage.name)),
+            (text("supportsUndo"), Value::Bool(true)),
+            (text("supports_record_iternext"), Value::Bool(true)),
+            (text("interfaces"), Value::Tuple(interfaces.map(interface).into())),
+        ]);
+        Value::Dict(fields)
+    }
+}
+
+pub fn text(text: &str) -> Value {
+    Value::Text(text.to_owned())
+}

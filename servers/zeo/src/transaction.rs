@@ -1,0 +1,383 @@
+//! A transaction of a client, from its first message to its commit.
+//!
+//! What it writes is collected here. Data beyond a limit go to the log before the vote, a part at a time, so that others' commands
+//! come between them. The vote takes the rest. Once it is settled without conflicts, the transaction belongs to the cluster: it can
+//! be committed whoever leads.
+
+use crate::log::{NotDone, propose, propose_with};
+use crate::raised::Raised;
+use crate::storages::Live;
+use crate::{blobs, bytes};
+use onward_node::NodeContext;
+use onward_statemachine::objects::{
+    self, Ballot, Command, Conflict, Failure, Load, Oid, Op, Phase, Piece, Place, Refusal, Reply, Storage,
+    Tid, Verdict,
+};
+use onward_statemachine::{Actor, Fault, NodeId, Revision, View};
+use onward_zodb::Value;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// How much of the data go to the log at a time, in bytes.
+const PART_BYTES: usize = 1 << 20;
+
+/// What transactions are made with.
+#[derive(Clone)]
+pub struct Log {
+    pub context: NodeContext,
+    pub actor: Actor,
+    pub node: NodeId,
+    pub storage: Storage,
+    pub live: Arc<Live>,
+}
+
+pub struct Transaction {
+    /// What its client calls it.
+    pub id: Value,
+    ballot: Ballot,
+    /// Data that are not in the log yet.
+    pieces: Vec<Piece>,
+    bytes: usize,
+    /// The number of the next data.
+    next: u32,
+    total: u64,
+    ops: usize,
+    /// The revision that it began with in the log.
+    pub began: Option<Revision>,
+    /// What went wrong before the vote, which tells the client.
+    pub failed: Option<Raised>,
+    pub is_ready: bool,
+    /// Whether its last vote found conflicts.
+    pub had_conflicts: bool,
+}
+
+/// What a vote came to, for the client.
+pub struct Voted {
+    pub began: Option<Revision>,
+    pub answer: Result<Settled, Raised>,
+}
+
+pub enum Settled {
+    /// These were written by taking back what others did.
+    Ready(Vec<objects::Oid>),
+    /// Each with the data that the client wanted to write.
+    Conflicts(Vec<(Conflict, Vec<u8>)>),
+}
+
+impl Transaction {
+    pub fn new(id: Value, metadata: objects::Metadata, tid: Option<Tid>) -> Self {
+        Transaction {
+            id,
+            ballot: Ballot {
+                metadata,
+                tid,
+                ops: Vec::new(),
+                blobs: Vec::new(),
+            },
+            pieces: Vec::new(),
+            bytes: 0,
+            next: 0,
+            total: 0,
+            ops: 0,
+            began: None,
+            failed: None,
+            is_ready: false,
+            had_conflicts: false,
+        }
+    }
+
+    /// Adds something that it does. What is over a limit fails it at once, and its client learns that from the vote.
+    pub fn add(&mut self, op: Op) {
+        self.ops += 1;
+        if self.ops > objects::OPS_MAX {
+            let (length, max) = (self.ops, objects::OPS_MAX);
+            let part = objects::Part::Writes;
+            self.fail(&Refusal::PartLength { part, length, max });
+        }
+        if self.failed.is_none() {
+            self.ballot.ops.push(op);
+        }
+    }
+
+    /// Adds a file that belongs to an object which it stores.
+    pub fn add_blob(&mut self, oid: objects::Oid, blob: objects::Blob) {
+        self.ballot.blobs.push((oid, blob));
+    }
+
+    /// Takes data, and answers with their number.
+    pub fn take(&mut self, data: &[u8]) -> u32 {
+        let length = data.len() as u64;
+        self.total += length;
+        if length > objects::RECORD_BYTES_MAX {
+            self.fail(&Refusal::RecordLength { length });
+        } else if self.total > objects::TRANSACTION_BYTES_MAX {
+            self.fail(&Refusal::TransactionLength { length: self.total });
+        }
+        let number = self.next;
+        if self.failed.is_none() {
+            self.next += 1;
+            self.bytes += data.len();
+            let mut parts = data.chunks(PART_BYTES);
+            let first = parts.next().unwrap_or_default();
+            for part in std::iter::once(first).chain(parts) {
+                self.pieces.push(Piece {
+                    data: number,
+                    bytes: part.to_vec(),
+                });
+            }
+        }
+        number
+    }
+
+    pub fn fail(&mut self, refusal: &Refusal) {
+        self.failed.get_or_insert_with(|| refusal.into());
+        self.pieces.clear();
+        self.bytes = 0;
+        self.ballot.ops.clear();
+    }
+
+    /// A command with the first of the data, where there are too many to wait for the vote.
+    pub fn part(&mut self, log: &Log) -> Option<Command> {
+        (self.bytes > PART_BYTES).then(|| Command::Store {
+            storage: log.storage,
+            transaction: self.began,
+            owner: log.node,
+            pieces: self.first_pieces(),
+        })
+    }
+
+    fn first_pieces(&mut self) -> Vec<Piece> {
+        let mut bytes = 0;
+        let fits = |piece: &&Piece| {
+            let is_first = bytes == 0;
+            bytes += piece.bytes.len();
+            is_first || bytes <= 2 * PART_BYTES
+        };
+        let count = self.pieces.iter().take_while(fits).count();
+        let rest = self.pieces.split_off(count);
+        let pieces = std::mem::replace(&mut self.pieces, rest);
+        self.bytes -= pieces.iter().map(|piece| piece.bytes.len()).sum::<usize>();
+        pieces
+    }
+
+    /// The command that votes with all that is left.
+    pub fn vote(&mut self, log: &Log) -> Command {
+        let (ops, blobs) = (
+            std::mem::take(&mut self.ballot.ops),
+            std::mem::take(&mut self.ballot.blobs),
+        );
+        let Ballot { metadata, tid, .. } = self.ballot.clone();
+        self.bytes = 0;
+        Command::Vote {
+            storage: log.storage,
+            transaction: self.began,
+            owner: log.node,
+            pieces: std::mem::take(&mut self.pieces),
+            ballot: Ballot {
+                metadata,
+                tid,
+                ops,
+                blobs,
+            },
+        }
+    }
+}
+
+impl Log {
+    /// Sends a part of the data ahead of the vote; answers with the revision that the transaction began with.
+    pub async fn store(&self, command: Command) -> Result<Revision, Raised> {
+        match propose(&self.context, &self.actor, command).await {
+            Ok((_, Some(Reply::Stored { transaction }))) => {
+                self.live.begin(transaction);
+                Ok(transaction)
+            }
+            Ok((_, reply)) => Err(Raised::storage_error(format!("unexpected: {reply:?}"))),
+            Err(error) => Err(raised(&error)),
+        }
+    }
+
+    /// Votes, and waits until the vote is settled.
+    pub async fn vote(&self, began: Option<Revision>, command: Command) -> Voted {
+        let holds = match &command {
+            Command::Vote { ballot, .. } => blobs::holds(self.storage, &ballot.blobs),
+            _ => Vec::new(),
+        };
+        let (transaction, verdict) = match propose_with(&self.context, &self.actor, holds, command).await {
+            Ok((_, Some(Reply::Voted { transaction, verdict }))) => (transaction, verdict),
+            Ok((_, reply)) => {
+                let answer = Err(Raised::storage_error(format!("unexpected: {reply:?}")));
+                return Voted { began, answer };
+            }
+            Err(error) => {
+                let answer = Err(raised(&error));
+                return Voted { began, answer };
+            }
+        };
+        self.live.begin(transaction);
+        let verdict = match verdict {
+            Verdict::Waiting => self.settled(transaction).await,
+            verdict => verdict,
+        };
+        let answer = match verdict {
+            Verdict::Ready { undone } => Ok(Settled::Ready(undone)),
+            Verdict::Failed(failure) => Err((&failure).into()),
+            Verdict::Conflicts(conflicts) => self.mergeable(transaction, conflicts).map(Settled::Conflicts),
+            Verdict::Waiting => Err(Raised::lost()),
+        };
+        Voted {
+            began: Some(transaction),
+            answer,
+        }
+    }
+
+    /// Waits for others that have objects of the transaction; `Waiting` if it was given up meanwhile.
+    async fn settled(&self, transaction: Revision) -> Verdict {
+        let mut seen = self.context.reader.stamp().applied;
+        loop {
+            let row = self
+                .context
+                .reader
+                .read(|view| objects::pending(view, self.storage, transaction));
+            match row.map(|row| row.phase) {
+                Some(Phase::Waiting(_)) => seen = self.context.reader.changed(seen).await,
+                Some(phase) => return (&phase).into(),
+                None => return Verdict::Waiting,
+            }
+        }
+    }
+
+    /// Conflicts with the data that the client wanted to write, or that undoing would put back. An application may want to see that
+    /// it cannot undo something, so of the latter only those go to the client that it can merge for certain.
+    fn mergeable(
+        &self,
+        transaction: Revision,
+        conflicts: Vec<Conflict>,
+    ) -> Result<Vec<(Conflict, Vec<u8>)>, Raised> {
+        let wanted = self
+            .context
+            .reader
+            .read(|view| self.wanted(view, transaction, conflicts));
+        let unmerged = wanted
+            .iter()
+            .filter(|wanted| wanted.is_undone && !merges(&wanted.data));
+        let changed: Vec<_> = unmerged.map(|wanted| wanted.conflict.oid).collect();
+        match changed.is_empty() {
+            true => Ok(wanted
+                .into_iter()
+                .map(|Wanted { conflict, data, .. }| (conflict, data))
+                .collect()),
+            false => Err((&Failure::ChangedSince(changed)).into()),
+        }
+    }
+
+    fn wanted(
+        &self,
+        view: &dyn View,
+        transaction: Revision,
+        conflicts: Vec<Conflict>,
+    ) -> Result<Vec<Wanted>, Fault> {
+        let Some(row) = objects::pending(view, self.storage, transaction)? else {
+            return Ok(Vec::new());
+        };
+        let parts: HashMap<u32, u32> = row
+            .stored
+            .iter()
+            .map(|stored| (stored.data, stored.parts))
+            .collect();
+        // The last one counts.
+        let stored: HashMap<Oid, Place> = row
+            .ballot
+            .ops
+            .iter()
+            .filter_map(|op| match *op {
+                Op::Store { oid, data, .. } => {
+                    let parts = *parts.get(&data)?;
+                    Some((
+                        oid,
+                        Place::Stored {
+                            transaction,
+                            data,
+                            parts,
+                        },
+                    ))
+                }
+                _ => None,
+            })
+            .collect();
+        let wanted = |conflict: Conflict| {
+            let Conflict { oid, expected, .. } = conflict;
+            let data = match stored.get(&oid) {
+                Some(place) => objects::bytes(view, self.storage, oid, *place)?,
+                None => match objects::load_before(view, self.storage, oid, expected)? {
+                    Load::Found { bytes, .. } => bytes,
+                    Load::Unknown | Load::NotYet | Load::Deleted { .. } => Vec::new(),
+                },
+            };
+            let is_undone = !stored.contains_key(&oid);
+            Ok(Wanted {
+                conflict,
+                data,
+                is_undone,
+            })
+        };
+        conflicts.into_iter().map(wanted).collect()
+    }
+
+    pub async fn finish(&self, transaction: Revision) -> Result<Tid, Raised> {
+        let finish = Command::Finish {
+            storage: self.storage,
+            transaction,
+        };
+        match propose(&self.context, &self.actor, finish).await {
+            Ok((_, Some(Reply::Committed { tid }))) => {
+                self.live.end(transaction);
+                Ok(tid)
+            }
+            Ok((_, reply)) => Err(Raised::storage_error(format!("unexpected: {reply:?}"))),
+            Err(error) => Err(raised(&error)),
+        }
+    }
+
+    /// Gives a transaction up. What this does not reach is given up later, because nobody knows it any more.
+    pub async fn abort(self, transaction: Revision) {
+        let abort = Command::Abort {
+            storage: self.storage,
+            transaction,
+        };
+        if let Err(error) = propose(&self.context, &self.actor, abort).await {
+            tracing::debug!(%transaction, %error, "an object transaction is not given up yet");
+        }
+        self.live.end(transaction);
+    }
+}
+
+/// The data that are in conflict with what is there.
+struct Wanted {
+    conflict: Conflict,
+    data: Vec<u8>,
+    /// Whether undoing would put them back.
+    is_undone: bool,
+}
+
+/// Whether every client can merge changes of such an object: the classes of BTrees, which ZODB cannot do without.
+fn merges(record: &[u8]) -> bool {
+    onward_zodb::records::class_name(record).is_ok_and(|name| name.starts_with("BTrees."))
+}
+
+fn raised(error: &NotDone) -> Raised {
+    match error {
+        NotDone::Refused(refusal) => refusal.into(),
+        NotDone::Other(why) => Raised::storage_error(why),
+    }
+}
+
+/// A conflict as a client resolves it.
+pub fn conflict(conflict: &Conflict, data: Vec<u8>) -> Value {
+    let text = |name: &str| Value::Text(name.to_owned());
+    let serials = Value::Tuple(vec![bytes::tid(conflict.actual), bytes::tid(conflict.expected)]);
+    Value::Dict(vec![
+        (text("oid"), bytes::oid(conflict.oid)),
+        (text("serials"), serials),
+        (text("data"), bytes::bytes(data)),
+    ])
+}

@@ -1,0 +1,45 @@
+//! The routes that take no credentials: boot documents, boot files, and DNS over HTTPS. Their clients are told apart by address.
+
+use super::doh;
+use axum::Router;
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::middleware::{self, Next};
+use axum::response::IntoResponse;
+use onward_access::Networks;
+use onward_api::{Dependencies, Peer};
+use onward_node::NodeContext;
+use onward_servers_boot as boot;
+use onward_servers_dns::Queries;
+
+/// All of these routes; those for machines answer the clients in `boot_networks` only.
+pub fn router(
+    context: &NodeContext,
+    api: &Dependencies,
+    boot_networks: Networks,
+    queries: Queries,
+) -> Router {
+    let documents = onward_api::guard_past_documents(api.clone(), boot::router(context.clone()));
+    let machines = documents.merge(onward_api::boot_files(api.clone()));
+    open_to(boot_networks, machines).merge(doh::router(queries))
+}
+
+fn open_to(networks: Networks, router: Router) -> Router {
+    let check = move |mut request: Request, next: Next| {
+        let address = request.extensions().get::<Peer>().and_then(Peer::address);
+        let is_allowed = address.is_none_or(|address| networks.allow(address));
+        if let Some(address) = address {
+            request.extensions_mut().insert(boot::Client(address));
+        }
+        if onward_api::is_browser(request.headers()) {
+            request.extensions_mut().insert(boot::Looks);
+        }
+        async move {
+            match is_allowed {
+                true => next.run(request).await,
+                false => (StatusCode::FORBIDDEN, "boot.networks: not for this address\n").into_response(),
+            }
+        }
+    };
+    router.layer(middleware::from_fn(check))
+}
