@@ -7,7 +7,10 @@ use crate::config::{self, Config, Flags, template};
 use crate::ports::PORTS;
 use anyhow::bail;
 use onward_access::{FirstKey, Keys};
+use onward_node::NodeContext;
+use onward_statemachine::system;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 /// Refuses a start that would found a cluster which nobody asked for.
 ///
@@ -70,6 +73,24 @@ fn is_loopback(address: &str) -> bool {
         Err(_) => authority.rsplit_once(':').map_or(authority, |(host, _)| host),
     };
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+}
+
+/// Holds the servers of a node that is a cluster by itself back until it has raised its feature level, so that no request is
+/// decided by the rules of an earlier one. Several members raise it once each has said which release it runs.
+pub async fn reach_newest_level(context: &NodeContext) {
+    /// A node that cannot write has to serve all the same, to say why.
+    const DEADLINE: Duration = Duration::from_secs(5);
+    let status = context.cluster.status();
+    if !matches!(&status.members[..], [only] if only.id == status.node) {
+        return;
+    }
+    let raised = async {
+        let mut applied = status.applied;
+        while context.reader.read(system::gate).feature_level < status.feature_level_max {
+            applied = context.reader.changed(applied).await;
+        }
+    };
+    let _ = tokio::time::timeout(DEADLINE, raised).await;
 }
 
 #[cfg(test)]

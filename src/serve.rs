@@ -127,6 +127,7 @@ impl Server {
             tasks: Tasks::new(std::time::Instant::now),
             secrets: keys.as_ref().map(|keys| opener(keys, &node)),
         };
+        founding::reach_newest_level(&context).await;
         let peers = context.tasks.add("peer", vec![peer_address]);
         peers.set("serves");
         let starting = servers::Node {

@@ -12,7 +12,7 @@ use crate::machines::{assets, boots, ipam, netboot, power, progress, reboots, re
 use crate::server::routes::Routes;
 use crate::services::{catalog, kv};
 use crate::wire::Expect;
-use crate::{access, cluster, deployments, files, objects, secrets, server, system};
+use crate::{access, cluster, compat, deployments, files, objects, secrets, server, system};
 use onward_statemachine as log;
 use serde_json::Value;
 
@@ -86,16 +86,16 @@ commands! {
     KvTxn(kv::wire::Txn): Kv;
     /// Registers machines, by what the first release knew of them.
     #[serde(skip_deserializing)]
-    MachineRegister(registry::wire::Register): Registry;
+    MachineRegister(compat::machines::Register): Registry;
     /// Registers machines.
     #[serde(rename = "machine_register")]
-    MachineRegisterFull(registry::wire::FullRegister): Registry;
+    MachineRegisterFull(registry::wire::Register): Registry;
     /// Has a machine, and has it so, by what the first release knew of one.
     #[serde(skip_deserializing)]
-    MachineDeclare(registry::wire::Declare): Registry;
+    MachineDeclare(compat::machines::Declare): Registry;
     /// Has a machine, and has it so.
     #[serde(rename = "machine_declare")]
-    MachineDeclareFull(registry::wire::FullDeclare): Registry;
+    MachineDeclareFull(registry::wire::Declare): Registry;
     /// Sets and removes labels of a machine.
     MachineSetLabels(registry::wire::SetLabels): Registry;
     /// Takes a machine to a state.
@@ -128,10 +128,10 @@ commands! {
     ObjectsAllocate(objects::wire::Allocate): Objects;
     /// Declares an app, by what the first release knew of one.
     #[serde(skip_deserializing)]
-    AppSet(apps::wire::Set): Apps;
+    AppSet(compat::apps::Set): Apps;
     /// Declares an app.
     #[serde(rename = "app_set")]
-    AppSetFull(apps::wire::FullSet): Apps;
+    AppSetFull(apps::wire::Set): Apps;
     /// Lets an app go.
     AppDelete(apps::wire::AppName): Apps by apps::delete;
     /// Lets an app run.
@@ -232,7 +232,7 @@ kinds! {
     /// The address plan.
     AddressPlan "address_plan": ipam::wire::AddressPlan;
     /// A machine.
-    Machine "machine": registry::wire::FullSpec;
+    Machine "machine": registry::wire::Spec;
     /// A boot template.
     BootTemplate "boot_template": netboot::wire::Spec;
     /// An instance of a service.

@@ -19,6 +19,7 @@ mod access;
 mod areas;
 pub mod client;
 mod cluster;
+mod compat;
 mod deployments;
 mod dispatch;
 mod dns;

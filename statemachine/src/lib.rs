@@ -18,6 +18,7 @@ pub mod access;
 pub mod apply;
 mod areas;
 pub mod check;
+pub mod compat;
 mod core;
 pub mod deployments;
 mod dispatch;

@@ -78,7 +78,7 @@ async fn site_with(logs: Arc<dyn Logs>) -> Site {
     for number in [1, 2] {
         let inputs = builds::Inputs {
             commit: apps::Commit::parse(&number.to_string().repeat(40)).expect("a commit"),
-            command: None,
+            recipe: builds::Recipe::Tree,
             env: Default::default(),
         };
         let (app, node, number) = (app.clone(), NodeId(number), builds::Number(number));

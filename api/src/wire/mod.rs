@@ -15,14 +15,13 @@ pub(crate) mod text;
 pub use crate::access::wire as access;
 pub use crate::areas::{Command, Event};
 pub use crate::cluster::{backups::wire as backup, members::wire as members, status::wire as cluster};
-pub use crate::deployments::apps::wire as apps;
+pub use crate::compat::{apps, machines};
 pub use crate::deployments::instances::wire::{AppCancel, AppDeploy, AppRestart, AppRollback};
 pub use crate::dns::zones::wire as zones;
 pub use crate::files::wire as files;
 pub use crate::machines::{
     assets::wire as assets, boots::wire as boots, ipam::wire as ipam, leases::wire as leases,
     netboot::wire as netboot, power::wire as power, progress::wire as progress, reboots::wire as reboots,
-    registry::wire as machines,
 };
 pub use crate::objects::storages::wire as storages;
 pub use crate::objects::wire as objects;
@@ -31,6 +30,12 @@ pub use crate::services::{catalog::wire as catalog, kv::wire as kv};
 pub use crate::system::wire::SystemEvent;
 pub use batch::{Batch, Expect, Results};
 pub use event::{Entry, JournalPage};
+
+/// Today's declarations of apps and machines. They gain fields; those of [`apps`] and [`machines`] never do.
+pub mod latest {
+    pub use crate::deployments::apps::wire as apps;
+    pub use crate::machines::registry::wire as machines;
+}
 
 /// Where the data of apps are.
 pub mod app_data {

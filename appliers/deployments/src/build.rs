@@ -16,7 +16,7 @@ use crate::{archive, environment};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use onward_node::FilesError;
-use onward_statemachine::deployments::builds::Inputs;
+use onward_statemachine::deployments::builds::{Inputs, Recipe};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::process::ExitStatusExt;
@@ -311,7 +311,9 @@ impl Builds {
             "giving {} to the user that builds",
             work.display()
         )))?;
-        if let Some(command) = inputs.command.as_ref().filter(|_| is_source) {
+        if let Recipe::Shell(command) = &inputs.recipe
+            && is_source
+        {
             self.run(work, command, inputs, env, user).await?;
         }
         Ok(())
@@ -467,9 +469,10 @@ mod tests {
         let counter = scratch.path().join("count");
         let inputs = |command: String| Inputs {
             commit: commit.clone(),
-            command: Some(command),
-            env: BTreeMap::from([("WHAT".to_owned(), "made".to_owned())]),
+            recipe: Recipe::Shell(command),
+            env: BTreeMap::new(),
         };
+        let env = BTreeMap::from([("WHAT".to_owned(), "made".to_owned())]);
         let good = inputs(format!(
             "echo x >>{}; echo $WHAT-$(cat a) >out; pwd >where",
             counter.display()
@@ -479,7 +482,7 @@ mod tests {
                 .make(
                     Origin::Repository(&git, &repository.url()),
                     &good,
-                    &good.env,
+                    &env,
                     &User::own(),
                 )
                 .await
@@ -496,7 +499,7 @@ mod tests {
             .make(
                 Origin::Repository(&git, &repository.url()),
                 &bad,
-                &bad.env,
+                &env,
                 &User::own(),
             )
             .await
@@ -533,7 +536,7 @@ mod tests {
             .make(
                 Origin::Repository(&git, &repository.url()),
                 &daemon,
-                &daemon.env,
+                &env,
                 &User::own(),
             )
             .await

@@ -55,8 +55,8 @@ ThreadingHTTPServer((os.environ["HOST"], int(os.environ["PORT"])), Handler).serv
 /// An app that runs [`SERVER`] from a repository, at host `web.test`.
 pub(crate) fn spec(repository: &Repository) -> Spec {
     Spec {
-        source: Source {
-            repository: repository.url(),
+        source: Source::Repository {
+            url: repository.url(),
             reference: "main".into(),
         },
         build: None,

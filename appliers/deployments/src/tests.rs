@@ -140,7 +140,7 @@ async fn changed_environment_is_a_new_release_of_the_same_build() {
     let node = bed.start().await;
     let first = bed.deploy("web").await;
     bed.until_step("web", first, Step::Done).await;
-    let env = [("GREETING".to_owned(), "hello".to_owned())].into();
+    let env = [("GREETING".to_owned(), apps::EnvValue::Plain("hello".to_owned()))].into();
     bed.declare("web", Spec { env, ..declared }).await;
     let second = bed.deploy("web").await;
     bed.until_step("web", second, Step::Done).await;

@@ -6,7 +6,7 @@ use super::tables;
 use crate::documents;
 use crate::shell::{Failure, Result, Session, commands, examples, pair, unique};
 use clap::Args;
-use onward_api::wire::apps::{FullSpec, Protocol, PublishedPort, Route};
+use onward_api::wire::latest::apps::{Protocol, PublishedPort, Route, Spec};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -378,7 +378,7 @@ fn published(text: &str) -> std::result::Result<PublishedPort, String> {
 }
 
 /// The declaration that the arguments make; what they do not say is as in a manifest that does not say it.
-fn spec(arguments: Set) -> Result<FullSpec> {
+fn spec(arguments: Set) -> Result<Spec> {
     let jobs = arguments.job.chunks(3).filter_map(|job| match job {
         [name, schedule, run] => Some((name.clone(), json!({"schedule": schedule, "run": run}))),
         _ => None,

@@ -4,7 +4,7 @@ use super::reason::brief;
 use crate::shell::{Cell, Details, Table, Tone, age, exact, joined};
 use onward_api::wire::Time;
 use onward_api::wire::app_data::Data;
-use onward_api::wire::apps::{App, FullSpec, PublishedPort, Route};
+use onward_api::wire::latest::apps::{App, PublishedPort, Route, Spec};
 use onward_api::wire::rollouts::{Build, Instance, Release};
 
 pub(super) fn apps(apps: &[App], now: Time) -> Table {
@@ -139,7 +139,7 @@ pub(super) fn details(app: &App) -> Details {
 }
 
 /// What few apps say of themselves; empty where this one does not.
-fn special(spec: &FullSpec) -> [(&'static str, String); 10] {
+fn special(spec: &Spec) -> [(&'static str, String); 10] {
     let text = |value: &Option<String>| value.clone().unwrap_or_default();
     let port = |port: &PublishedPort| match port.port {
         Some(to) => format!("{}:{to}", port.listen),

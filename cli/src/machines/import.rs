@@ -7,7 +7,7 @@ use clap::Args;
 use encoding_rs::Encoding;
 use onward_api::client::Error;
 use onward_api::wire::ipam::AddressPlan;
-use onward_api::wire::machines::{FullRegister, FullSpec, Placements};
+use onward_api::wire::latest::machines::{Placements, Register, Spec};
 use onward_api::wire::{self, Stamped};
 use std::path::{Path, PathBuf};
 
@@ -94,7 +94,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
         .iter()
         .map(|machine| (machine.serial.clone(), machine.line))
         .collect();
-    let specs: Vec<FullSpec> = machines.into_iter().map(FullSpec::from).collect();
+    let specs: Vec<Spec> = machines.into_iter().map(Spec::from).collect();
     let placed = register_all(session, specs).await.map_err(|error| {
         let Some(problem) = error.problem().cloned() else {
             return Failure::from(error);
@@ -140,7 +140,7 @@ async fn plan(session: &Session<'_>) -> Result<Option<AddressPlan>> {
 /// Registers machines, all of them or none, however many there are.
 async fn register_all(
     session: &Session<'_>,
-    mut specs: Vec<FullSpec>,
+    mut specs: Vec<Spec>,
 ) -> std::result::Result<Stamped<Placements>, Error> {
     if specs.len() <= REGISTER_MAX {
         return session.client.machine_register(specs).await;
@@ -148,9 +148,7 @@ async fn register_all(
     let mut commands = Vec::new();
     while !specs.is_empty() {
         let rest = specs.split_off(specs.len().min(REGISTER_MAX));
-        commands.push(wire::Command::MachineRegisterFull(FullRegister {
-            machines: specs,
-        }));
+        commands.push(wire::Command::MachineRegisterFull(Register { machines: specs }));
         specs = rest;
     }
     let done = session.client.batch(&wire::Batch { commands }).await?;

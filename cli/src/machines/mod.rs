@@ -18,8 +18,8 @@ use crate::shell::{
 };
 use clap::Args;
 use onward_api::wire::Time;
-use onward_api::wire::machines::{
-    Bmc, BmcSpec, FullSpec, Labels, Machine, Placement, Reason, Spec, StateChange,
+use onward_api::wire::latest::machines::{
+    Bmc, BmcSpec, Labels, Machine, Placement, Reason, Spec, StateChange,
 };
 use std::net::IpAddr;
 
@@ -269,15 +269,11 @@ async fn list(session: &mut Session<'_>, arguments: List) -> Result {
 
 async fn register(session: &mut Session<'_>, arguments: Register) -> Result {
     let address = arguments.bmc_address;
-    let spec = Spec {
-        serial: arguments.serial,
-        rack: arguments.rack,
-        index: arguments.index,
-        role: arguments.role,
-        labels: unique("label", arguments.label)?,
-        macs: arguments.mac,
-        bmc: arguments.bmc_kind.map(|kind| BmcSpec { kind, address }),
-    };
+    let mut spec = Spec::new(arguments.serial, arguments.rack, arguments.role);
+    spec.index = arguments.index;
+    spec.labels = unique("label", arguments.label)?;
+    spec.macs = arguments.mac;
+    spec.bmc = arguments.bmc_kind.map(|kind| BmcSpec { kind, address });
     let placed = session.client.machine_register(vec![spec]).await?;
     session
         .output
@@ -309,15 +305,11 @@ async fn note(session: &mut Session<'_>, arguments: Note) -> Result {
         kind: bmc.kind,
         address: bmc.address.filter(|_| !bmc.planned),
     };
-    let mut spec = FullSpec::from(Spec {
-        serial: machine.serial,
-        rack: machine.rack,
-        index: Some(machine.index),
-        role: machine.role,
-        labels: machine.labels,
-        macs: machine.macs,
-        bmc: machine.bmc.map(declared),
-    });
+    let mut spec = Spec::new(machine.serial, machine.rack, machine.role);
+    spec.index = Some(machine.index);
+    spec.labels = machine.labels;
+    spec.macs = machine.macs;
+    spec.bmc = machine.bmc.map(declared);
     spec.notes = Some(notes);
     let done = session
         .client

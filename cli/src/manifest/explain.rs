@@ -2,7 +2,7 @@
 
 use crate::documents::told;
 use onward_api::wire::manifest::{App, Pair, ServiceInstance};
-use onward_api::wire::{ipam, machines, netboot, zones};
+use onward_api::wire::{ipam, latest, netboot, zones};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ pub(super) fn field(kind: &str, value: &Value) -> Option<(Vec<String>, String)> 
     value.as_object_mut()?.remove("kind");
     match kind {
         "address_plan" => error::<ipam::AddressPlan>(value),
-        "machine" => error::<machines::FullSpec>(value),
+        "machine" => error::<latest::machines::Spec>(value),
         "boot_template" => error::<netboot::Spec>(value),
         "service_instance" | "service" => error::<ServiceInstance>(value),
         "zone" => error::<zones::Spec>(value),

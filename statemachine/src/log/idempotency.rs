@@ -7,8 +7,9 @@
 //! the same id is no duplicate, and is refused. From [`TOKEN_FEATURE_LEVEL`] on, so is the command of another token: a
 //! checksum can be met on purpose, and the first answer may have what only its token may read.
 
-use crate::areas::{Command, Refusal as AnyRefusal, Reply};
-use crate::core::{CommandId, Fault, Millis, Range, Revision, Table, Txn, View, codec};
+use crate::areas::Command;
+use crate::compat::replies::ReplyRow;
+use crate::core::{CommandId, Fault, Millis, Range, Table, Txn, View, codec};
 use crate::keys;
 use crate::log::Outcome;
 use crate::log::system::{self, Clock, Refusal};
@@ -26,7 +27,7 @@ pub const WINDOW_MS: u64 = 15 * 60 * 1000;
 /// The most rows that one entry sweeps.
 const SWEEP_ROWS_MAX: usize = 65_536;
 
-pub(crate) const REPLIES: Table<u128, Kept> = Table::new(keys::REPLIES, "replies");
+pub(crate) const REPLIES: Table<u128, ReplyRow> = Table::new(keys::REPLIES, "replies");
 
 /// Which command it is, as a checksum of its encoding. That is the same in every release, and however a caller spelt it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,55 +45,13 @@ impl Checksum {
     }
 }
 
-/// What is kept of a command. The first two are an [`Outcome`], as rows below [`FEATURE_LEVEL`] have it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Kept {
-    Accepted {
-        revision: Revision,
-        reply: Reply,
-    },
-    Refused {
-        revision: Revision,
-        refusal: AnyRefusal,
-    },
-    Known {
-        command: Checksum,
-        outcome: Outcome,
-    },
-    /// The same, with the token that it came with; empty where it came with none.
-    Own {
-        command: Checksum,
-        token: String,
-        outcome: Outcome,
-    },
-}
-
-impl Kept {
-    /// Whether it may be of this command, which came with that token.
-    pub(crate) fn is_of(&self, asked: Checksum, by: &str) -> bool {
-        match self {
-            Kept::Own { command, token, .. } => *command == asked && token == by,
-            Kept::Known { command, .. } => *command == asked,
-            Kept::Accepted { .. } | Kept::Refused { .. } => true,
-        }
-    }
-
-    pub(crate) fn into_outcome(self) -> Outcome {
-        match self {
-            Kept::Accepted { revision, reply } => Outcome::Accepted { revision, reply },
-            Kept::Refused { revision, refusal } => Outcome::Refused { revision, refusal },
-            Kept::Known { outcome, .. } | Kept::Own { outcome, .. } => outcome,
-        }
-    }
-}
-
 /// The outcome of an earlier proposal under this id, for a caller that knows that it was the same command.
 pub fn outcome(view: &dyn View, id: CommandId) -> Result<Option<Outcome>, Fault> {
-    Ok(find(view, id)?.map(Kept::into_outcome))
+    Ok(find(view, id)?.map(ReplyRow::into_outcome))
 }
 
 /// What is kept of an earlier proposal under this id.
-pub(crate) fn find(view: &dyn View, id: CommandId) -> Result<Option<Kept>, Fault> {
+pub(crate) fn find(view: &dyn View, id: CommandId) -> Result<Option<ReplyRow>, Fault> {
     REPLIES.get(view, &id.0.as_u128())
 }
 
@@ -124,16 +83,7 @@ pub(crate) fn keep(
     outcome: Outcome,
 ) -> Result<Outcome, Fault> {
     let level = system::gate(txn)?.feature_level;
-    let kept = match outcome {
-        outcome if level >= TOKEN_FEATURE_LEVEL => Kept::Own {
-            command,
-            token,
-            outcome,
-        },
-        outcome if level >= FEATURE_LEVEL => Kept::Known { command, outcome },
-        Outcome::Accepted { revision, reply } => Kept::Accepted { revision, reply },
-        Outcome::Refused { revision, refusal } => Kept::Refused { revision, refusal },
-    };
+    let kept = ReplyRow::new(level, command, token, outcome);
     REPLIES.put(txn, &id.0.as_u128(), &kept);
     Ok(kept.into_outcome())
 }
@@ -162,6 +112,7 @@ pub(crate) fn sweep(txn: &mut Txn<'_>, clock: &mut Clock) -> Result<(), Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Refusal as AnyRefusal, Reply, Revision};
 
     #[test]
     fn rows_without_a_checksum_are_outcomes() {
@@ -177,7 +128,7 @@ mod tests {
         ];
         for outcome in outcomes {
             let stored = codec::encode(&outcome);
-            let kept: Kept = codec::decode(&stored).expect("decodes");
+            let kept: ReplyRow = codec::decode(&stored).expect("decodes");
             assert_eq!(codec::encode(&kept), stored, "the same bytes both ways");
             assert!(kept.is_of(Checksum(1), ""));
             assert_eq!(kept.into_outcome(), outcome);

@@ -4,7 +4,7 @@
 //! directory, and with the recovery key that operators keep, by which a backup is opened. So neither the log nor a backup
 //! has anything that can be read without one of these.
 //!
-//! An environment refers to a secret by its name ([`reference()`]); whoever runs the program opens it, and says so in the log.
+//! An environment refers to a secret by its name; whoever runs the program opens it, and says so in the log.
 //!
 //! Servers work with some themselves: settings name them, of which each server tells the log, and keys of DNS; and servers keep
 //! some that they made, whose names begin with [`KEPT`].
@@ -16,7 +16,6 @@ mod check;
 mod command;
 mod event;
 mod query;
-mod reference;
 mod types;
 
 pub(crate) use check::check;
@@ -25,6 +24,5 @@ pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use query::is_kept;
 pub use query::{all, get, list, of_servers, sealing_key, used_by_servers};
-pub use reference::{reference, referred};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -1,6 +1,6 @@
 //! Apps, for clients.
 
-use super::wire::{App, FullSpec};
+use super::wire::{App, Spec};
 use crate::client::{Answer, Call, Client, Done, List, Paging};
 use crate::deployments::app_path;
 use http::Method;
@@ -17,10 +17,10 @@ impl Client {
         self.read(Call::get(app_path(app, "")?)).await
     }
 
-    /// Declares an app, all of it, by a [`Spec`](super::wire::Spec) or a [`FullSpec`].
+    /// Declares an app, all of it, by a [`Spec`].
     pub async fn app_set<S>(&self, app: &str, spec: &S, expect: Option<u64>) -> Done
     where
-        S: Clone + Into<FullSpec>,
+        S: Clone + Into<Spec>,
     {
         let call = Call::write(Method::PUT, app_path(app, "")?);
         self.call(call.json(&spec.clone().into()).if_match(expect)).await

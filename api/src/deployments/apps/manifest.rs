@@ -1,6 +1,6 @@
 //! Apps in manifests.
 
-use super::wire::FullSpec;
+use super::wire::Spec;
 use crate::server::access;
 use crate::server::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::wire::Invalid;
@@ -18,12 +18,12 @@ pub struct App {
     /// The app's name: a DNS label, at most 63 characters.
     pub name: String,
     /// All that is declared of it.
-    pub spec: FullSpec,
+    pub spec: Spec,
 }
 
 impl App {
     fn new(name: Name, spec: apps::Spec) -> Self {
-        let mut spec = FullSpec::from(spec);
+        let mut spec = Spec::from(spec);
         // The source says the same, and whoever edits the one should not have to edit the other.
         (spec.image, spec.archive) = (None, None);
         App { name: name.0, spec }

@@ -2,7 +2,6 @@
 
 mod client;
 pub(crate) mod condition;
-mod full;
 pub(crate) mod manifest;
 mod routes;
 mod spec;

@@ -1,6 +1,6 @@
 //! `/v1/apps`: what is declared of apps.
 
-use super::wire::{App as WireApp, FullSpec};
+use super::wire::{App as WireApp, Spec};
 use crate::deployments::missing;
 use crate::server::access::{Allow, Kind, Verb};
 use crate::server::answer::{Answer, page};
@@ -39,7 +39,7 @@ pub(crate) fn routes(routes: Routes) -> Routes {
                 .query::<Read>()
                 .answer::<WireApp>(),
         )
-        .put(path, set, declared.body::<FullSpec>().done())
+        .put(path, set, declared.body::<Spec>().done())
         .delete(
             path,
             delete,
@@ -112,7 +112,7 @@ async fn set(
     app: App,
     Path(name): Path<String>,
     Conditional { call, expect }: Conditional,
-    Json(spec): Json<FullSpec>,
+    Json(spec): Json<Spec>,
 ) -> Answer {
     let command = apps::Command::Set {
         name: Name(name),

@@ -1,19 +1,40 @@
-//! The declaration of an app that programs of the first release write out, field by field.
+//! All that can be declared of an app.
 
-use super::full::{FullSpec, Health, Protocol, Route, Source, drain_ms, stop_grace_ms};
-use super::wire::FullSet;
+use crate::deployments::jobs::wire as jobs;
 use crate::wire::Invalid;
-use onward_statemachine::deployments::apps;
+use onward_statemachine::compat;
+use onward_statemachine::deployments::apps::{self, Env, EnvValue};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use utoipa::ToSchema;
 
-/// What every app can have declared of it. These fields stay the only ones, so that programs that name them all compile;
-/// [`FullSpec`] has the others, too.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// All that can be declared of an app, but its name. It grows: begin with the default.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
+#[schema(as = AppSpec)]
 pub struct Spec {
-    /// Where its source is.
+    /// The Git repository and the ref that a deploy builds. Of an app with an `image` or an `archive` it says the same, and may
+    /// be left out.
+    #[serde(default)]
+    #[schema(required = true)]
     pub source: Source,
+    /// The image that the app runs in a container: `NAME[:TAG]`, or `NAME@sha256:DIGEST`. A deploy takes what the tag means then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    /// The file of the cluster that has the source of the app, instead of a repository: a tar archive, plain or compressed by
+    /// gzip. A deploy takes what it has then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<String>,
+    /// The file in the source tree that makes the image of the app: `Dockerfile`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dockerfile: Option<String>,
+    /// The image that the source is built and run on, in `/app`, without a Dockerfile: `node:22`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base_image: Option<String>,
+    /// The port that the image listens on, which `$PORT` says, too; the first one that it exposes if not said.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
     /// Shell text that builds it in its source tree; without one the tree is run as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<String>,
@@ -24,71 +45,465 @@ pub struct Spec {
         deserialize_with = "crate::wire::text::map"
     )]
     pub build_env: BTreeMap<String, String>,
-    /// Shell text that runs it in the built tree. It listens on the port that `$PORT` says.
+    /// What each copy may take at most, in a container.
+    #[serde(default, skip_serializing_if = "Resources::is_empty")]
+    pub resources: Resources,
+    /// Folders of the image that last, by name: `uploads: /var/www/uploads`. They stay on their node, as `$DATA_DIR` does.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub volumes: BTreeMap<String, String>,
+    /// How many copies of the app run, over the nodes: 1 to 100. A change takes effect without a deploy.
+    #[serde(default = "one", skip_serializing_if = "is_one")]
+    pub replicas: u32,
+    /// Whether two instances never run at once: a deploy stops the old one before it starts the new one, and what is lost is
+    /// started elsewhere only when it has ended for certain. For an app with `volumes` this is so unless it says `false`. A change
+    /// takes effect with the next start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub single: Option<bool>,
+    /// Whether deploys wait once the first copy has switched, until this is `false`. A change takes effect at once.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
+    /// On which nodes the app runs; on any without it. A change takes effect at once.
+    #[serde(default, skip_serializing_if = "Placement::is_empty")]
+    pub placement: Placement,
+    /// Ports for other protocols than HTTP, on which every node listens. A change takes effect at once.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ports: Vec<PublishedPort>,
+    /// Shell text that runs once before the first instance of a new release starts, with all that it would have: migrations.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<String>,
+    /// What the app runs at times, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub jobs: BTreeMap<String, jobs::Spec>,
+    /// The folder that the ingress serves itself, of what is built or of the image that the Dockerfile makes; nothing runs then.
+    #[serde(default, rename = "static", skip_serializing_if = "Option::is_none")]
+    pub static_folder: Option<String>,
+    /// Whether paths without a file lead to its `index.html`, for single-page apps.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub spa: bool,
+    /// Shell text that runs it in the built tree. It listens on the port that `$PORT` says. An image runs its own command if
+    /// this is empty.
+    #[serde(default)]
+    #[schema(required = true)]
     pub run: String,
-    /// What the app speaks on `$PORT`.
+    /// What the app speaks on `$PORT`; `http` if not said.
     #[serde(default)]
     pub protocol: Protocol,
-    /// The environment of the running app.
+    /// The environment of the running app: at most 256 variables and 64 KiB.
     #[serde(
         default,
         skip_serializing_if = "BTreeMap::is_empty",
         deserialize_with = "crate::wire::text::map"
     )]
     pub env: BTreeMap<String, String>,
-    /// The hosts and paths that the ingress sends to the app.
+    /// The hosts and paths that the ingress sends to the app, at most 64.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Route>,
     /// When an instance counts as healthy.
     #[serde(default)]
     pub health: Health,
-    /// How long an instance may take to end after SIGTERM, in ms.
+    /// How long an instance may take to end after SIGTERM, in ms: 0 to 600000, 10000 if not said.
     #[serde(default = "stop_grace_ms")]
     pub stop_grace_ms: u64,
     /// How long requests under way may take after the route was switched, in ms.
     #[serde(default = "drain_ms")]
     pub drain_ms: u64,
+    /// Variables of `env` that get the value of a secret, with its name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub secrets: BTreeMap<String, String>,
+    /// Variables of `build_env` that get the value of a secret, with its name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub build_secrets: BTreeMap<String, String>,
 }
 
-impl From<Spec> for FullSpec {
-    fn from(spec: Spec) -> Self {
-        FullSpec {
-            source: spec.source,
-            build: spec.build,
-            build_env: spec.build_env,
-            run: spec.run,
-            protocol: spec.protocol,
-            env: spec.env,
-            routes: spec.routes,
-            health: spec.health,
-            stop_grace_ms: spec.stop_grace_ms,
-            drain_ms: spec.drain_ms,
-            ..FullSpec::default()
+impl Default for Spec {
+    fn default() -> Self {
+        Spec {
+            source: Source::default(),
+            image: None,
+            archive: None,
+            dockerfile: None,
+            base_image: None,
+            port: None,
+            build: None,
+            build_env: BTreeMap::new(),
+            resources: Resources::default(),
+            volumes: BTreeMap::new(),
+            replicas: one(),
+            single: None,
+            paused: false,
+            placement: Placement::default(),
+            ports: Vec::new(),
+            before: None,
+            jobs: BTreeMap::new(),
+            static_folder: None,
+            spa: false,
+            run: String::new(),
+            protocol: Protocol::default(),
+            env: BTreeMap::new(),
+            routes: Vec::new(),
+            health: Health::default(),
+            stop_grace_ms: stop_grace_ms(),
+            drain_ms: drain_ms(),
+            secrets: BTreeMap::new(),
+            build_secrets: BTreeMap::new(),
         }
     }
 }
 
-/// Declares an app in a batch; [`FullSet`] has all that can be declared.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Set {
-    /// The app's name.
-    pub name: String,
-    /// What is declared of the app.
-    pub spec: Spec,
-    /// Only if the app's `modified` is this; 0 for "does not exist".
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expect_revision: Option<u64>,
+fn one() -> u32 {
+    1
 }
 
-impl TryFrom<Set> for apps::Command {
-    type Error = Invalid;
-    fn try_from(set: Set) -> Result<Self, Invalid> {
-        FullSet {
-            name: set.name,
-            spec: set.spec.into(),
-            expect_revision: set.expect_revision,
+#[allow(clippy::trivially_copy_pass_by_ref)] // serde gives a reference
+fn is_one(count: &u32) -> bool {
+    *count == 1
+}
+
+pub(crate) fn stop_grace_ms() -> u64 {
+    apps::STOP_GRACE_MS_DEFAULT
+}
+
+pub(crate) fn drain_ms() -> u64 {
+    apps::DRAIN_MS_DEFAULT
+}
+
+/// Where source comes from.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Source {
+    /// `https://`, `ssh://`, `git://` or `file://` URL, `user@host:path`, or an absolute path; never with a password.
+    pub repository: String,
+    /// The branch, tag, full ref name or commit that is deployed when none is named.
+    #[serde(rename = "ref")]
+    pub reference: String,
+}
+
+/// What a container may take at most; nothing is limited that is not said.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = AppResources)]
+pub struct Resources {
+    /// Memory, in MiB: 6 at least. One that takes more is ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_mib: Option<u32>,
+    /// Time on processors, in thousandths of one: 1500 for one and a half.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_milli: Option<u32>,
+}
+
+impl Resources {
+    /// Whether nothing is limited.
+    pub fn is_empty(&self) -> bool {
+        *self == Resources::default()
+    }
+}
+
+/// A port of an app, whatever it speaks there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PublishedPort {
+    /// Where every node listens, at the address of its ingress.
+    pub listen: u16,
+    /// The port in the container; the one that the app serves on without it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
+}
+
+/// On which nodes an app runs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = AppPlacement)]
+pub struct Placement {
+    /// The labels that a node has to have, as machines are selected: `gpu`, `zone in (a, b)`, `!old`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub selector: String,
+    /// The label of nodes over whose values the copies are spread: `rack`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spread: Option<String>,
+}
+
+impl Placement {
+    /// Whether any node will do.
+    pub fn is_empty(&self) -> bool {
+        *self == Placement::default()
+    }
+}
+
+/// What an app speaks on its port.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Protocol {
+    /// HTTP/1.1; the ingress can route to it.
+    #[default]
+    Http,
+    /// Anything over TCP; it has no routes.
+    Tcp,
+}
+
+/// Requests for this host, and for paths below this prefix, go to one app.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Route {
+    /// A DNS name in lower case, without a port: `shop.example.org`.
+    pub host: String,
+    /// `/`, or `/segment...`; it covers whole segments only.
+    #[serde(default = "root")]
+    pub path: String,
+}
+
+fn root() -> String {
+    "/".to_owned()
+}
+
+/// When an instance counts as healthy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = AppHealth)]
+pub struct Health {
+    /// It answers GET of this path with 2xx or 3xx; without it, it takes a connection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http_path: Option<String>,
+    /// The time between two probes, in ms: 20 to 60000, 250 if not said.
+    #[serde(default = "interval_ms")]
+    pub interval_ms: u64,
+    /// How long one probe may take, in ms: 20 to 60000, 2000 if not said.
+    #[serde(default = "timeout_ms")]
+    pub timeout_ms: u64,
+    /// How long after its start an instance must have answered, in ms.
+    #[serde(default = "deadline_ms")]
+    pub deadline_ms: u64,
+}
+
+fn interval_ms() -> u64 {
+    apps::Health::default().interval_ms
+}
+
+fn timeout_ms() -> u64 {
+    apps::Health::default().timeout_ms
+}
+
+fn deadline_ms() -> u64 {
+    apps::Health::default().deadline_ms
+}
+
+impl Default for Health {
+    fn default() -> Self {
+        apps::Health::default().into()
+    }
+}
+
+impl From<apps::Health> for Health {
+    fn from(health: apps::Health) -> Self {
+        Health {
+            http_path: match health.probe {
+                apps::Probe::Tcp => None,
+                apps::Probe::Http { path } => Some(path),
+            },
+            interval_ms: health.interval_ms,
+            timeout_ms: health.timeout_ms,
+            deadline_ms: health.deadline_ms,
         }
-        .try_into()
+    }
+}
+
+impl From<Health> for apps::Health {
+    fn from(health: Health) -> Self {
+        apps::Health {
+            probe: match health.http_path {
+                None => apps::Probe::Tcp,
+                Some(path) => apps::Probe::Http { path },
+            },
+            interval_ms: health.interval_ms,
+            timeout_ms: health.timeout_ms,
+            deadline_ms: health.deadline_ms,
+        }
+    }
+}
+
+impl From<apps::Protocol> for Protocol {
+    fn from(protocol: apps::Protocol) -> Self {
+        match protocol {
+            apps::Protocol::Http => Protocol::Http,
+            apps::Protocol::Tcp => Protocol::Tcp,
+        }
+    }
+}
+
+impl From<apps::Route> for Route {
+    fn from(route: apps::Route) -> Self {
+        Route {
+            host: route.host,
+            path: route.path,
+        }
+    }
+}
+
+/// The environment as the log has it: secrets stand among the other variables.
+fn with_secrets(
+    field: &str,
+    env: BTreeMap<String, String>,
+    secrets: BTreeMap<String, String>,
+) -> Result<Env, Invalid> {
+    let plain = env.into_iter().map(|(name, text)| (name, EnvValue::Plain(text)));
+    let mut all: BTreeMap<_, _> = plain.collect();
+    for (name, secret) in secrets {
+        if all.insert(name.clone(), EnvValue::Secret(secret)).is_some() {
+            let rule = "it has a plain value, too: give it one of them";
+            return Err(Invalid::new(format!("{field}.{name}"), rule));
+        }
+    }
+    Ok(all)
+}
+
+/// Splits an environment into plain values and names of secrets.
+fn without_secrets(env: Env) -> (BTreeMap<String, String>, BTreeMap<String, String>) {
+    let (mut plain, mut secrets) = (BTreeMap::new(), BTreeMap::new());
+    for (variable, value) in env {
+        match value {
+            EnvValue::Plain(text) => plain.insert(variable, text),
+            EnvValue::Secret(name) => secrets.insert(variable, name),
+        };
+    }
+    (plain, secrets)
+}
+
+impl TryFrom<Spec> for apps::Spec {
+    type Error = Invalid;
+    fn try_from(spec: Spec) -> Result<Self, Invalid> {
+        let route = |route: Route| apps::Route {
+            host: route.host,
+            path: route.path,
+        };
+        let mut routes: Vec<_> = spec.routes.into_iter().map(route).collect();
+        routes.sort();
+        routes.dedup();
+        let named = compat::Source {
+            repository: spec.source.repository,
+            reference: spec.source.reference,
+        };
+        let other = match (spec.image.as_deref(), spec.archive.as_deref()) {
+            (Some(_), Some(_)) => {
+                let rule = "the app has an image, and so no source: leave out one of them";
+                return Err(Invalid::new("archive", rule));
+            }
+            (Some(image), None) => Some(apps::Source::of_image(image)),
+            (None, archive) => archive.map(apps::Source::of_archive),
+        };
+        let source = match other {
+            None if named == compat::Source::default() => {
+                let rule = "an app has a `source` to build, an `archive` of it, or an `image`";
+                return Err(Invalid::new("source", rule));
+            }
+            None => named.into(),
+            Some(other) if named.repository.is_empty() || named == other.clone().into() => other,
+            Some(_) => {
+                let rule = "the app has an image or an archive, and so no repository: leave out one of them";
+                return Err(Invalid::new("source", rule));
+            }
+        };
+        let mut ports = BTreeMap::new();
+        for PublishedPort { listen, port } in spec.ports {
+            if ports.insert(listen, port).is_some() {
+                return Err(Invalid::new("ports", format!("{listen} is there twice")));
+            }
+        }
+        let spa = spec.spa;
+        let site = spec.static_folder.map(|folder| apps::Site { folder, spa });
+        if spa && site.is_none() {
+            let rule = "it is for static sites: name the folder of one in `static`";
+            return Err(Invalid::new("spa", rule));
+        }
+        Ok(apps::Spec {
+            source,
+            build: spec.build,
+            build_env: with_secrets("build_secrets", spec.build_env, spec.build_secrets)?,
+            run: spec.run,
+            protocol: match spec.protocol {
+                Protocol::Http => apps::Protocol::Http,
+                Protocol::Tcp => apps::Protocol::Tcp,
+            },
+            env: with_secrets("secrets", spec.env, spec.secrets)?,
+            routes,
+            health: spec.health.into(),
+            stop_grace_ms: spec.stop_grace_ms,
+            drain_ms: spec.drain_ms,
+            container: apps::Container {
+                dockerfile: spec.dockerfile,
+                base_image: spec.base_image,
+                port: spec.port,
+                memory_mib: spec.resources.memory_mib,
+                cpu_milli: spec.resources.cpu_milli,
+                volumes: spec.volumes,
+            },
+            replicas: spec.replicas,
+            single: spec.single,
+            paused: spec.paused,
+            before: spec.before,
+            jobs: jobs::to_log(spec.jobs)?,
+            site,
+            ports,
+            placement: apps::Placement {
+                selector: spec.placement.selector,
+                spread: spec.placement.spread,
+            },
+        })
+    }
+}
+
+impl From<apps::Spec> for Spec {
+    fn from(spec: apps::Spec) -> Self {
+        let compat::Source {
+            repository,
+            reference,
+        } = spec.source.clone().into();
+        let (env, secrets) = without_secrets(spec.env);
+        let (build_env, build_secrets) = without_secrets(spec.build_env);
+        let (static_folder, spa) = match spec.site {
+            Some(site) => (Some(site.folder), site.spa),
+            None => (None, false),
+        };
+        Spec {
+            image: spec.source.full_image(),
+            archive: spec.source.archive().map(str::to_owned),
+            dockerfile: spec.container.dockerfile,
+            base_image: spec.container.base_image,
+            port: spec.container.port,
+            volumes: spec.container.volumes,
+            resources: Resources {
+                memory_mib: spec.container.memory_mib,
+                cpu_milli: spec.container.cpu_milli,
+            },
+            replicas: spec.replicas,
+            single: spec.single,
+            paused: spec.paused,
+            before: spec.before,
+            jobs: jobs::from_log(spec.jobs),
+            static_folder,
+            spa,
+            ports: spec
+                .ports
+                .into_iter()
+                .map(|(listen, port)| PublishedPort { listen, port })
+                .collect(),
+            placement: Placement {
+                selector: spec.placement.selector,
+                spread: spec.placement.spread,
+            },
+            source: Source {
+                repository,
+                reference,
+            },
+            build: spec.build,
+            build_env,
+            run: spec.run,
+            protocol: spec.protocol.into(),
+            env,
+            routes: spec.routes.into_iter().map(Route::from).collect(),
+            health: spec.health.into(),
+            stop_grace_ms: spec.stop_grace_ms,
+            drain_ms: spec.drain_ms,
+            secrets,
+            build_secrets,
+        }
     }
 }

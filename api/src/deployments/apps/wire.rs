@@ -1,7 +1,6 @@
 //! Apps: what is declared of them.
 
-pub use super::full::*;
-pub use super::spec::{Set, Spec};
+pub use super::spec::*;
 use crate::deployments::data::Data;
 use crate::deployments::instances::wire::Serving;
 use crate::deployments::nodes::Offer;
@@ -19,7 +18,7 @@ pub struct App {
     pub name: String,
     /// What was last declared of the app.
     #[serde(deserialize_with = "known::fields")]
-    pub spec: FullSpec,
+    pub spec: Spec,
     /// Whether the app is to run; false after `stop`.
     pub running: bool,
     /// Whether it was deleted, and goes once nothing of it runs.
@@ -88,19 +87,19 @@ impl From<(apps::Name, apps::App, Option<instances::Serving>)> for App {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = SetApp)]
-pub struct FullSet {
+pub struct Set {
     /// The app's name: a DNS label, at most 63 characters.
     pub name: String,
     /// All that is declared of the app.
-    pub spec: FullSpec,
+    pub spec: Spec,
     /// Only if the app's `modified` is this; 0 for "does not exist".
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect_revision: Option<u64>,
 }
 
-impl TryFrom<FullSet> for apps::Command {
+impl TryFrom<Set> for apps::Command {
     type Error = Invalid;
-    fn try_from(set: FullSet) -> Result<Self, Invalid> {
+    fn try_from(set: Set) -> Result<Self, Invalid> {
         Ok(apps::Command::Set {
             name: apps::Name(set.name),
             spec: Box::new(set.spec.try_into()?),
@@ -137,7 +136,7 @@ pub enum Event {
         app: String,
         /// All that is declared of the app from now on.
         #[serde(deserialize_with = "known::fields")]
-        spec: Box<FullSpec>,
+        spec: Box<Spec>,
     },
     /// It is to go.
     Deleted {

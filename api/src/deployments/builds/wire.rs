@@ -51,12 +51,16 @@ impl Build {
             app: app.0.clone(),
             build: number.0,
             commit: build.inputs.commit.to_string(),
-            command: build
+            command: match build.inputs.recipe {
+                builds::Recipe::Tree => None,
+                recipe => Some(recipe.to_string()),
+            },
+            env: build
                 .inputs
-                .command
-                .as_ref()
-                .map(|_| build.inputs.recipe().to_string()),
-            env: build.inputs.env,
+                .env
+                .into_iter()
+                .map(|(name, value)| (name, value.into()))
+                .collect(),
             state: state.to_owned(),
             node,
             reason,

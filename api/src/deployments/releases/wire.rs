@@ -1,6 +1,6 @@
 //! Releases.
 
-use crate::deployments::apps::wire::FullSpec;
+use crate::deployments::apps::wire::Spec;
 use crate::wire::{Time, known, time};
 use onward_statemachine::deployments::{apps, releases};
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ pub struct Release {
     pub reference: String,
     /// What was declared of the app when the rollout was asked for.
     #[serde(deserialize_with = "known::fields")]
-    pub spec: FullSpec,
+    pub spec: Spec,
     /// The generation of the app that declared it.
     pub generation: u64,
     /// The rollout that made it.

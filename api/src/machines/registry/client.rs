@@ -1,6 +1,6 @@
 //! Machines, for clients.
 
-use super::wire::{FullRegister, FullSpec, Labels, Machine, Placements, Reason, StateChange};
+use super::wire::{Labels, Machine, Placements, Reason, Register, Spec, StateChange};
 use crate::client::path::segment;
 use crate::client::{Answer, Call, Client, Done, Error, List, Paging};
 use http::Method;
@@ -28,19 +28,19 @@ impl Client {
         self.read(call).await
     }
 
-    /// Registers machines, all of them or none, by a [`Spec`](super::wire::Spec) or a [`FullSpec`] each.
-    pub async fn machine_register<S: Into<FullSpec>>(&self, machines: Vec<S>) -> Answer<Placements> {
+    /// Registers machines, all of them or none, by a [`Spec`] each.
+    pub async fn machine_register<S: Into<Spec>>(&self, machines: Vec<S>) -> Answer<Placements> {
         let machines = machines.into_iter().map(S::into).collect();
         let call = Call::write(Method::POST, "/v1/machines");
-        self.call(call.json(&FullRegister { machines })).await
+        self.call(call.json(&Register { machines })).await
     }
 
-    /// Has a machine, and has it so: as a [`Spec`](super::wire::Spec) or a [`FullSpec`] says.
+    /// Has a machine, and has it so: as a [`Spec`] says.
     pub async fn machine_declare<S>(&self, machine: &S, expect: Option<u64>) -> Done
     where
-        S: Clone + Into<FullSpec>,
+        S: Clone + Into<Spec>,
     {
-        let machine: FullSpec = machine.clone().into();
+        let machine: Spec = machine.clone().into();
         let call = Call::write(Method::PUT, machine_path(&machine.serial, "")?);
         self.call(call.json(&machine).if_match(expect)).await
     }

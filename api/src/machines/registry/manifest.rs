@@ -1,13 +1,13 @@
 //! Machines in manifests.
 
-use super::wire::{FullSpec, declare, register};
+use super::wire::{Spec, declare, register};
 use crate::server::access;
 use crate::server::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::wire::Invalid;
 use onward_statemachine::machines::registry::{self, Notes, REGISTER_MAX, Selector};
 use onward_statemachine::{Command, Fault, Revision, View};
 
-impl Kind for FullSpec {
+impl Kind for Spec {
     /// Without notes, a machine keeps those that it has.
     type Wanted = (registry::Spec, Option<Notes>);
     const OF: access::Kind = access::Kind::Machine;
@@ -30,7 +30,7 @@ impl Kind for FullSpec {
         Ok(machine.map(|machine| ((machine.spec(), notes).into(), machine.modified)))
     }
     fn shown((spec, notes): &Self::Wanted, present: Option<&Self>) -> Self {
-        let mut shown = FullSpec::from((spec.clone(), notes.clone().unwrap_or_default()));
+        let mut shown = Spec::from((spec.clone(), notes.clone().unwrap_or_default()));
         if let Some(present) = present {
             shown.index = shown.index.or(present.index);
             if notes.is_none() {
@@ -60,7 +60,7 @@ impl Kind for FullSpec {
             let mut notes = registry::notes_of(view, &listing.items)?;
             found.extend(listing.items.iter().map(|machine| {
                 let notes = notes.remove(&machine.serial).unwrap_or_default();
-                FullSpec::from((machine.spec(), notes))
+                Spec::from((machine.spec(), notes))
             }));
             after = listing.next;
             if after.is_none() {

@@ -3,7 +3,6 @@
 mod client;
 mod manifest;
 mod routes;
-mod spec;
 pub mod wire;
 
 use crate::areas::Subject;

@@ -1,8 +1,7 @@
 //! `/v1/machines`.
 
 use super::wire::{
-    FullRegister, FullSpec, Labels, Machine, Placement, Placements, Reason, StateChange,
-    declare as declaration,
+    Labels, Machine, Placement, Placements, Reason, Register, Spec, StateChange, declare as declaration,
 };
 use crate::machines::same_name;
 use crate::server::access::{Allow, Kind, Verb};
@@ -45,7 +44,7 @@ pub(crate) fn routes(routes: Routes) -> Routes {
                 Allow::Some(Verb::Write, Kind::Machine),
             )
             .writes()
-            .body::<FullRegister>()
+            .body::<Register>()
             .answer::<Placements>(),
         )
         .get(
@@ -68,7 +67,7 @@ pub(crate) fn routes(routes: Routes) -> Routes {
                 Allow::Named(Verb::Write, Kind::Machine),
             )
             .writes_if_match()
-            .body::<FullSpec>()
+            .body::<Spec>()
             .done(),
         )
         .delete(
@@ -226,7 +225,7 @@ async fn get(app: App, Path(serial): Path<String>, Params(read): Params<Read>) -
     found.answer()
 }
 
-async fn register(app: App, call: Call, LargeJson(register): LargeJson<FullRegister>) -> Answer {
+async fn register(app: App, call: Call, LargeJson(register): LargeJson<Register>) -> Answer {
     let done = app
         .propose(call, AnyCommand::Registry(register.try_into()?))
         .await?;
@@ -243,7 +242,7 @@ async fn declare(
     app: App,
     Path(serial): Path<String>,
     Conditional { call, expect }: Conditional,
-    Json(spec): Json<FullSpec>,
+    Json(spec): Json<Spec>,
 ) -> Answer {
     same_name("serial", &serial, &spec.serial)?;
     let command = declaration(spec.parts()?, expect);

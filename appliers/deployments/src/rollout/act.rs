@@ -14,7 +14,7 @@ use crate::logs::without_output;
 use crate::user::{User, UserError, Users};
 use onward_node::{Cluster, Files, Proposal, ProposeError, Proposer, Reader, Secrets, Unsealed};
 use onward_servers_ingress::Ingress;
-use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::apps::{self, Env, EnvValue, Name};
 use onward_statemachine::deployments::instances::{
     self, Command, Ending, Fence, Instance, Progress, Rollout, Step,
 };
@@ -328,31 +328,36 @@ impl Worker {
     /// An environment with the values of the secrets that it refers to. The log says first who is given them.
     pub(crate) async fn unsealed(
         &self,
-        env: &BTreeMap<String, String>,
+        env: &Env,
         reader: String,
     ) -> Result<BTreeMap<String, String>, Failure> {
         let passing = |reason: String| Failure {
             reason,
             permanent: false,
         };
-        let named = |value: &String| secrets::referred(value).map(str::to_owned);
-        let names: BTreeSet<String> = env.values().filter_map(named).collect();
-        if names.is_empty() {
-            return Ok(env.clone());
-        }
-        let secrets = self.secrets.as_ref();
-        let secrets =
-            secrets.ok_or_else(|| passing("this server has no keys to open secrets with".to_owned()))?;
-        let read = secrets.read(names.into_iter().collect(), reader).await;
-        let values = read.map_err(passing)?;
-        let mut unsealed = env.clone();
-        for value in unsealed.values_mut() {
-            let Some(name) = named(value) else { continue };
-            let text = values.get(&name).cloned().and_then(Unsealed::into_text);
-            *value = text
-                .ok_or_else(|| passing(format!("secret `{name}` is no text, as an environment takes it")))?;
-        }
-        Ok(unsealed)
+        let names: BTreeSet<_> = env
+            .values()
+            .filter_map(EnvValue::secret)
+            .map(str::to_owned)
+            .collect();
+        let values = match &self.secrets {
+            _ if names.is_empty() => BTreeMap::new(),
+            Some(secrets) => secrets
+                .read(Vec::from_iter(names), reader)
+                .await
+                .map_err(passing)?,
+            None => return Err(passing("this server has no keys to open secrets with".to_owned())),
+        };
+        let text = |value: &EnvValue| match value {
+            EnvValue::Plain(text) => Ok(text.clone()),
+            EnvValue::Secret(name) => {
+                let text = values.get(name).cloned().and_then(Unsealed::into_text);
+                text.ok_or_else(|| passing(format!("secret `{name}` is no text, as an environment takes it")))
+            }
+        };
+        env.iter()
+            .map(|(variable, value)| Ok((variable.clone(), text(value)?)))
+            .collect()
     }
 
     /// Whom builds and apps belong to.

@@ -191,10 +191,10 @@ impl Worker {
 
     /// What a ref of a source means now.
     async fn resolve(&self, app: &Name, source: &Source, reference: &str) -> Result<Commit, Failure> {
-        match (source.image(), source.archive()) {
-            (Some(image), _) => Ok(self.images.resolve(image, reference).await?),
-            (None, Some(name)) => Ok(apps::commit_of(self.archived(app, name, reference)?)),
-            (None, None) => Ok(self.git.resolve(&source.repository, reference).await?),
+        match source {
+            Source::Image { name, .. } => Ok(self.images.resolve(name, reference).await?),
+            Source::Archive { file, .. } => Ok(apps::commit_of(self.archived(app, file, reference)?)),
+            Source::Repository { url, .. } => Ok(self.git.resolve(url, reference).await?),
         }
     }
 
@@ -206,10 +206,10 @@ impl Worker {
         commit: &Commit,
         reference: &str,
     ) -> Result<(), Failure> {
-        match (source.image(), source.archive()) {
-            (Some(_), _) => Ok(()),
-            (None, Some(name)) => self.keep_archive(app, name, commit).await,
-            (None, None) => Ok(self.git.fetch(&source.repository, commit, reference).await?),
+        match source {
+            Source::Image { .. } => Ok(()),
+            Source::Archive { file, .. } => self.keep_archive(app, file, commit).await,
+            Source::Repository { url, .. } => Ok(self.git.fetch(url, commit, reference).await?),
         }
     }
 
@@ -221,18 +221,9 @@ impl Worker {
         reference: &str,
         inputs: &Inputs,
     ) -> Result<Made, Failure> {
-        let (image, dockerfile) = match inputs.recipe() {
-            Recipe::Tree | Recipe::Shell(_) => {
-                let tree = self.make_tree(app, source, reference, inputs).await?;
-                return Ok(Made::Tree(tree));
-            }
-            Recipe::Pull { image } => (image, None),
-            Recipe::Dockerfile { path } => ("", Some(Dockerfile::At(path.to_owned()))),
-            Recipe::Within { image, command } => {
-                let arguments = inputs.env.keys();
-                ("", Some(Dockerfile::within(image, command, arguments)))
-            }
-        };
+        if matches!(inputs.recipe, Recipe::Tree | Recipe::Shell(_)) {
+            return Ok(Made::Tree(self.make_tree(app, source, reference, inputs).await?));
+        }
         let (build, log) = (Builds::name(inputs), self.builds.log_file(inputs));
         if let Some(id) = self.images.of_build(&build).await.map_err(BuildError::from)? {
             return Ok(Made::Image(id));
@@ -240,17 +231,31 @@ impl Worker {
         if let Some(id) = self.fetch_image(app, inputs, &build).await {
             return Ok(Made::Image(id));
         }
-        let Some(dockerfile) = dockerfile else {
-            let fetched = self.images.fetch(image, &inputs.commit, &build, &log);
-            return Ok(Made::Image(fetched.await?));
+        let dockerfile = match &inputs.recipe {
+            Recipe::Dockerfile { path } => Dockerfile::At(path.clone()),
+            Recipe::Within { image, command } => {
+                Dockerfile::within(image, command.as_deref(), inputs.env.keys())
+            }
+            Recipe::Pull { image } => {
+                return Ok(Made::Image(
+                    self.images.fetch(image, &inputs.commit, &build, &log).await?,
+                ));
+            }
+            recipe => {
+                return Err(Failure {
+                    reason: format!("`{recipe}` makes no image"),
+                    permanent: true,
+                });
+            }
         };
         let bare = Inputs {
             commit: inputs.commit.clone(),
-            command: None,
+            recipe: Recipe::Tree,
             env: BTreeMap::new(),
         };
         let tree = self.make_tree(app, source, reference, &bare).await?;
-        let made = self.images.make(&tree, &dockerfile, &inputs.env, &build, &log);
+        let env = self.unsealed(&inputs.env, format!("build of app/{app}")).await?;
+        let made = self.images.make(&tree, &dockerfile, &env, &build, &log);
         Ok(Made::Image(made.await?))
     }
 
@@ -264,22 +269,27 @@ impl Worker {
         if self.builds.has(inputs) {
             return Ok(self.builds.tree(inputs));
         }
-        if inputs.command.is_some()
+        if inputs.recipe != Recipe::Tree
             && let Some(tree) = self.fetch_tree(app, inputs).await
         {
             return Ok(tree);
         }
-        let archive = match source.archive() {
-            Some(name) => Some(self.archive(app, name, &inputs.commit).await?),
-            None => {
-                let fetched = self.git.fetch(&source.repository, &inputs.commit, reference);
-                fetched.await?;
-                None
+        let archive;
+        let origin = match source {
+            Source::Repository { url, .. } => {
+                self.git.fetch(url, &inputs.commit, reference).await?;
+                Origin::Repository(&self.git, url)
             }
-        };
-        let origin = match &archive {
-            Some(file) => Origin::Archive(file),
-            None => Origin::Repository(&self.git, &source.repository),
+            Source::Archive { file, .. } => {
+                archive = self.archive(app, file, &inputs.commit).await?;
+                Origin::Archive(&archive)
+            }
+            Source::Image { name, .. } => {
+                return Err(Failure {
+                    reason: format!("image `{name}` has no source tree"),
+                    permanent: true,
+                });
+            }
         };
         let user = self.user().await?;
         let env = self.unsealed(&inputs.env, format!("build of app/{app}")).await?;

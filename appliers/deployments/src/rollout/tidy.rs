@@ -38,7 +38,13 @@ pub(crate) async fn tidy(worker: Arc<Worker>, task: Task) {
             continue;
         }
         let apps = worker.reader.read(|view| apps::list(view, None, usize::MAX));
-        let repositories = apps.items.into_iter().map(|(_, app)| app.spec.source.repository);
+        let repositories = apps
+            .items
+            .into_iter()
+            .filter_map(|(_, app)| match app.spec.source {
+                apps::Source::Repository { url, .. } => Some(url),
+                _ => None,
+            });
         worker.git.keep_only(&repositories.collect()).await;
         worker.builds.keep_only(|| worker.reader.read(needed)).await;
         worker.forget_runs().await;

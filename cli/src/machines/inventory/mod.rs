@@ -17,7 +17,7 @@ use crate::documents;
 use crate::shell::{Failure, Result, text};
 use encoding_rs::Encoding;
 use onward_api::wire::ipam::AddressPlan;
-use onward_api::wire::machines::{BmcSpec, FullSpec, Spec};
+use onward_api::wire::latest::machines::{BmcSpec, Spec};
 use std::collections::BTreeMap;
 use std::path::Path;
 use table::{Row, Table};
@@ -409,18 +409,14 @@ impl Columns {
     }
 }
 
-impl From<Machine> for FullSpec {
+impl From<Machine> for Spec {
     fn from(machine: Machine) -> Self {
         let bmc = machine.bmc.map(|Bmc { kind, address }| BmcSpec { kind, address });
-        let mut spec = FullSpec::from(Spec {
-            serial: machine.serial,
-            rack: machine.rack,
-            index: machine.index,
-            role: machine.role,
-            labels: machine.labels,
-            macs: machine.macs,
-            bmc,
-        });
+        let mut spec = Spec::new(machine.serial, machine.rack, machine.role);
+        spec.index = machine.index;
+        spec.labels = machine.labels;
+        spec.macs = machine.macs;
+        spec.bmc = bmc;
         spec.notes = machine.notes;
         spec
     }

@@ -1,31 +1,9 @@
 //! Apps whose source is an archive among the files of the cluster, which needs no repository.
-//!
-//! An archive is a source as a repository is one: `cluster://NAME`, with the digest of its content for a commit.
 
-use super::types::Source;
+use super::source::LATEST;
 use super::{Commit, Name, Refusal};
 use crate::core::{Fault, View};
 use crate::files::{self, Digest};
-
-/// What the repository of an app begins with whose source is an archive.
-const SCHEME: &str = "cluster://";
-/// The ref that means what the file has now.
-const LATEST: &str = "latest";
-
-impl Source {
-    /// The source in a file of the cluster, as it is at a deploy.
-    pub fn of_archive(name: &str) -> Self {
-        Source {
-            repository: format!("{SCHEME}{name}"),
-            reference: LATEST.to_owned(),
-        }
-    }
-
-    /// The name of the file that has the source.
-    pub fn archive(&self) -> Option<&str> {
-        self.repository.strip_prefix(SCHEME)
-    }
-}
 
 /// Checks what is deployed of an archive: what its file has now, or content by its digest.
 pub(super) fn check_reference(reference: &str) -> Result<(), Refusal> {

@@ -1,12 +1,12 @@
-use super::stored;
 use super::types::*;
 use super::validate::check_spec;
 use super::{Event, query};
 use crate::access::{Kind, Needs, Objects, Verb};
+use crate::compat::app_spec;
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, Properties, Revision, Stop, View, check_label,
 };
-use crate::deployments::{self, builds, instances, releases};
+use crate::deployments::{builds, instances, releases};
 use crate::log::system::{self, FEATURE_LEVEL_OLDEST};
 use crate::secrets;
 use serde::{Deserialize, Serialize};
@@ -56,16 +56,8 @@ impl Properties for Command {
 
     fn feature_level(&self) -> u32 {
         match self {
-            Command::Set { spec, .. }
-                if spec.source.image().is_some()
-                    || spec.source.archive().is_some()
-                    || stored::Spec::from(spec.as_ref().clone()).has_grown() =>
-            {
-                deployments::FEATURE_LEVEL
-            }
-            Command::Set { spec, .. } if spec.secrets().next().is_some() => secrets::FEATURE_LEVEL,
-            Command::Set { .. }
-            | Command::Delete { .. }
+            Command::Set { spec, .. } => app_spec::feature_level(spec),
+            Command::Delete { .. }
             | Command::Start { .. }
             | Command::Stop { .. }
             | Command::Remove { .. } => FEATURE_LEVEL_OLDEST,

@@ -1,21 +1,14 @@
 //! Apps that run in containers: of an image from a registry, or of one that a Dockerfile in their source makes.
-//!
-//! An image is a source as a repository is one: `docker://NAME`, with a tag for its ref, and its digest for a commit.
 
-use super::types::{PATH_BYTES_MAX, PORTS_MAX, Source, Spec};
-use super::{Commit, Refusal};
+use super::types::{PATH_BYTES_MAX, PORTS_MAX, Spec};
+use super::{Commit, Refusal, Source};
 use crate::core::{check_label, check_length};
 use crate::deployments::builds::{Inputs, Recipe};
-use crate::secrets;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What the repository of an app begins with whose source is an image.
-const SCHEME: &str = "docker://";
 /// What names an image by its digest.
 const DIGEST: &str = "sha256:";
-/// The tag of an image whose name has none.
-const LATEST: &str = "latest";
 /// The longest name of an image, without its tag, in bytes.
 const NAME_BYTES_MAX: usize = 255;
 /// The longest tag, in bytes.
@@ -43,49 +36,17 @@ pub struct Container {
     pub volumes: BTreeMap<String, String>,
 }
 
-impl Source {
-    /// The source of an image as people name it: `NAME[:TAG][@sha256:DIGEST]`, of which the digest counts for more.
-    pub fn of_image(image: &str) -> Self {
-        let (named, digest) = match image.split_once('@') {
-            Some((named, digest)) => (named, Some(digest)),
-            None => (image, None),
-        };
-        // The colon before a slash is that of a port.
-        let (name, tag) = match named.rsplit_once(':') {
-            Some((name, tag)) if !tag.contains('/') => (name, tag),
-            _ => (named, LATEST),
-        };
-        Source {
-            repository: format!("{SCHEME}{name}"),
-            reference: digest.unwrap_or(tag).to_owned(),
-        }
+/// Checks the tag or digest of an image.
+pub(super) fn check_reference(reference: &str) -> Result<(), Refusal> {
+    if is_tag(reference) || digest(reference).is_some() {
+        return Ok(());
     }
-
-    /// The name of the image that the app runs, without its tag.
-    pub fn image(&self) -> Option<&str> {
-        self.repository.strip_prefix(SCHEME)
-    }
-
-    /// The same with what is deployed when nothing else is named.
-    pub fn full_image(&self) -> Option<String> {
-        let name = self.image()?;
-        Some(at(name, &self.reference))
-    }
-
-    /// Checks a ref of this source: a tag or digest of an image, the digest of an archive, a branch, tag or commit of a
-    /// repository.
-    pub fn check_reference(&self, reference: &str) -> Result<(), Refusal> {
-        match self.image() {
-            None if self.archive().is_some() => super::archive::check_reference(reference),
-            None => super::check_reference(reference),
-            Some(_) if is_tag(reference) || digest(reference).is_some() => Ok(()),
-            Some(_) => Err(Refusal::Image {
-                image: reference.to_owned(),
-                rule: "a tag has letters, digits, `_`, `-` and `.`, and a digest is `sha256:` with 64 hexadecimal digits"
-                    .to_owned(),
-            }),
-        }
-    }
+    let rule =
+        "a tag has letters, digits, `_`, `-` and `.`, and a digest is `sha256:` with 64 hexadecimal digits";
+    Err(Refusal::Image {
+        image: reference.to_owned(),
+        rule: rule.to_owned(),
+    })
 }
 
 impl Spec {
@@ -102,27 +63,22 @@ impl Spec {
         !self.is_contained() && !serves_files
     }
 
-    /// What its build depends on.
+    /// The inputs of its build at a commit.
     pub fn inputs(&self, commit: Commit) -> Inputs {
-        if let Some(image) = &self.container.base_image {
-            let command = self.build.as_deref();
-            return Inputs {
-                commit,
-                command: Recipe::Within { image, command }.to_command(),
-                env: self.build_env.clone(),
-            };
-        }
-        let recipe = match (self.source.image(), &self.container.dockerfile, &self.build) {
-            (Some(image), ..) => Recipe::Pull { image },
-            (None, Some(path), _) => Recipe::Dockerfile { path },
-            (None, None, Some(command)) => Recipe::Shell(command),
-            (None, None, None) => Recipe::Tree,
+        let Container {
+            base_image,
+            dockerfile,
+            ..
+        } = &self.container;
+        let command = self.build.clone();
+        let recipe = match (base_image.clone(), &self.source, dockerfile.clone()) {
+            (Some(image), ..) => Recipe::Within { image, command },
+            (None, Source::Image { name, .. }, _) => Recipe::Pull { image: name.clone() },
+            (None, _, Some(path)) => Recipe::Dockerfile { path },
+            (None, _, None) => command.map_or(Recipe::Tree, Recipe::Shell),
         };
-        Inputs {
-            commit,
-            command: recipe.to_command(),
-            env: self.build_env.clone(),
-        }
+        let env = self.build_env.clone();
+        Inputs { commit, recipe, env }
     }
 }
 
@@ -177,11 +133,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
                 "it is a path within the source, such as `Dockerfile` or `deploy/Dockerfile`",
             );
         }
-        if spec
-            .build_env
-            .values()
-            .any(|value| secrets::referred(value).is_some())
-        {
+        if spec.build_env.values().any(|value| value.secret().is_some()) {
             return refuse(
                 "build_secrets",
                 "a Dockerfile keeps what it is given in the history of its image: give the secret to the app that runs",
@@ -235,7 +187,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
 fn check_base_image(spec: &Spec, image: &str) -> Result<(), Refusal> {
     let source = Source::of_image(image);
     check_name(source.image().unwrap_or_default())?;
-    source.check_reference(&source.reference)?;
+    source.check_reference(source.reference())?;
     if spec.container.dockerfile.is_some() {
         return refuse(
             "base_image",
@@ -245,8 +197,8 @@ fn check_base_image(spec: &Spec, image: &str) -> Result<(), Refusal> {
     if spec.run.is_empty() && spec.site.is_none() {
         return refuse("run", "the base image does not know the app: say what runs it");
     }
-    let secret = |value: &String| secrets::referred(value).is_some();
-    match spec.build_env.values().any(secret) {
+
+    match spec.build_env.values().any(|value| value.secret().is_some()) {
         true => refuse(
             "build_secrets",
             "an image keeps what it is built with in its history: give the secret to the app that runs",
@@ -369,7 +321,7 @@ mod tests {
                 "{image}"
             );
             assert_eq!(check_name(name), Ok(()), "{image}");
-            assert_eq!(source.check_reference(&source.reference), Ok(()), "{image}");
+            assert_eq!(source.check_reference(source.reference()), Ok(()), "{image}");
         }
         for image in ["Nginx", "", "a//b", "-a", "a b", "ho_st.test:x/a", "a/../b"] {
             assert!(check_name(image).is_err(), "{image}");

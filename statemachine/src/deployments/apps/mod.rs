@@ -17,7 +17,7 @@ mod container;
 mod event;
 mod query;
 mod site;
-mod stored;
+mod source;
 mod types;
 mod validate;
 
@@ -30,6 +30,7 @@ pub(crate) use event::evolve;
 pub(crate) use query::routes;
 pub use query::{get, list, route_owner};
 pub use site::Site;
+pub use source::Source;
 pub(crate) use types::TABLES;
 pub use types::*;
 pub use validate::{check_reference, check_repository};

@@ -3,7 +3,7 @@
 use super::types::{Protocol, Spec};
 use super::{PATH_BYTES_MAX, Refusal};
 use crate::core::check_length;
-use crate::deployments::builds::Inputs;
+use crate::deployments::builds::{Inputs, Recipe};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,9 +17,11 @@ pub struct Site {
 impl Site {
     /// What stands for the files that are taken out of the image which `inputs` make.
     pub fn inputs(&self, inputs: &Inputs) -> Inputs {
-        let made_by = inputs.command.as_deref().unwrap_or_default();
         Inputs {
-            command: Some(format!("static {}\0{made_by}", self.folder)),
+            recipe: Recipe::Extract {
+                folder: self.folder.clone(),
+                image: Box::new(inputs.recipe.clone()),
+            },
             ..inputs.clone()
         }
     }

@@ -1,10 +1,11 @@
 use super::container::Container;
 use super::site::Site;
-use super::stored;
+use super::source::Source;
+use crate::compat::app_spec;
 use crate::core::{Fault, Generation, Key, Millis, Revision, Table, Tables};
 use crate::deployments::jobs::Job;
+use crate::keys;
 use crate::machines::registry::Selector;
-use crate::{keys, secrets};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -70,20 +71,19 @@ pub struct App {
 
 /// What is declared of an app, and what a release keeps of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "stored::Spec", into = "stored::Spec")]
+#[serde(from = "app_spec::Spec", into = "app_spec::Spec")]
 pub struct Spec {
     pub source: Source,
     /// Shell text that builds it in its source tree; without one the tree is run as it is.
     pub build: Option<String>,
-    /// The environment of the build, and of nothing else: a change here means a new build. Here and in `env`, a value may be the
-    /// [`secrets::reference`] to a secret.
-    pub build_env: BTreeMap<String, String>,
+    /// The environment of the build, and of nothing else: a change here means a new build.
+    pub build_env: Env,
     /// Shell text that runs it in the built tree. An image runs its own command where this is empty.
     pub run: String,
     /// What it speaks on the port that it is told to listen on.
     pub protocol: Protocol,
     /// The environment of the running app; a change here needs no new build.
-    pub env: BTreeMap<String, String>,
+    pub env: Env,
     /// What the ingress sends to it; sorted, none twice.
     pub routes: Vec<Route>,
     /// When an instance counts as healthy.
@@ -123,7 +123,7 @@ impl Spec {
     /// The environment variables that get the values of secrets, of builds and of the running app, with the names of those.
     pub fn secrets(&self) -> impl Iterator<Item = (&str, &str)> {
         let all = self.build_env.iter().chain(&self.env);
-        all.filter_map(|(variable, value)| Some((variable.as_str(), secrets::referred(value)?)))
+        all.filter_map(|(variable, value)| Some((variable.as_str(), value.secret()?)))
     }
 }
 
@@ -144,13 +144,26 @@ impl Placement {
     }
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Source {
-    /// `https://`, `ssh://`, `git://` or `file://` URL, `user@host:path`, or an absolute path; never with a password. Or an image,
-    /// `docker://NAME`; or a file of the cluster, `cluster://NAME`.
-    pub repository: String,
-    /// The branch, tag, full ref name or commit that is deployed when none is named; the tag or digest of an image.
-    pub reference: String,
+/// Environment variables by name.
+pub type Env = BTreeMap<String, EnvValue>;
+
+/// The value of an environment variable.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub enum EnvValue {
+    Plain(String),
+    /// The value of the secret with this name.
+    Secret(String),
+}
+
+impl EnvValue {
+    /// The name of the secret, unless the value is plain.
+    pub fn secret(&self) -> Option<&str> {
+        match self {
+            EnvValue::Plain(_) => None,
+            EnvValue::Secret(name) => Some(name),
+        }
+    }
 }
 
 /// What an app speaks on its port.

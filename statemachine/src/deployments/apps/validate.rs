@@ -1,13 +1,11 @@
 //! The shape of a declaration: every rule that looks at nothing but the declaration itself.
 
-use super::Refusal;
-use super::container;
-use super::site;
 use super::types::*;
+use super::{Refusal, Source, container, site};
 use crate::core::{check_label, check_label_key, check_length};
 use crate::deployments::jobs::{JOBS_MAX, Job, SCHEDULE_BYTES_MAX};
 use crate::machines::registry::Selector;
-use crate::{deployments, files, secrets};
+use crate::{compat, deployments, files, secrets};
 use std::collections::BTreeMap;
 
 /// Names that every instance is given by the node that runs it.
@@ -19,13 +17,15 @@ const ENV_NAME_BYTES_MAX: usize = 128;
 pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refusal> {
     let with_secrets = level >= secrets::FEATURE_LEVEL;
     let source = &spec.source;
-    match source.archive() {
-        _ if level < deployments::FEATURE_LEVEL => check_repository(&source.repository)?,
-        Some(name) => files::check_name(name)?,
-        None if source.image().is_some() => {}
-        None => check_repository(&source.repository)?,
+    match source {
+        Source::Repository { url, .. } => check_repository(url)?,
+        _ if level < deployments::FEATURE_LEVEL => {
+            check_repository(&compat::Source::from(source.clone()).repository)?;
+        }
+        Source::Archive { file, .. } => files::check_name(file)?,
+        Source::Image { .. } => {}
     }
-    spec.source.check_reference(&spec.source.reference)?;
+    source.check_reference(source.reference())?;
     container::check(spec)?;
     site::check(spec)?;
     check_placement(&spec.placement)?;
@@ -212,13 +212,17 @@ fn check_jobs(jobs: &BTreeMap<String, Job>) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn check_env(field: &'static str, env: &BTreeMap<String, String>, with_secrets: bool) -> Result<(), Refusal> {
+fn check_env(field: &'static str, env: &Env, with_secrets: bool) -> Result<(), Refusal> {
     let field = field.to_owned();
     if env.len() > ENV_ENTRIES_MAX {
         let count = env.len();
         return Err(Refusal::EnvEntries { field, count });
     }
-    let bytes = env.iter().map(|(name, value)| name.len() + value.len()).sum();
+    let stored_bytes = |value: &EnvValue| String::from(value.clone()).len();
+    let bytes = env
+        .iter()
+        .map(|(name, value)| name.len() + stored_bytes(value))
+        .sum();
     if bytes > ENV_BYTES_MAX {
         return Err(Refusal::EnvBytes { field, bytes });
     }
@@ -234,8 +238,11 @@ fn check_env(field: &'static str, env: &BTreeMap<String, String>, with_secrets: 
         if ENV_RESERVED.contains(&name.as_str()) || name.starts_with(ENV_RESERVED_PREFIX) {
             return Err(Refusal::EnvReserved { field, name });
         }
-        let is_secret = with_secrets && secrets::referred(value).is_some();
-        if value.contains('\0') && !is_secret {
+        let is_valid = match value {
+            EnvValue::Plain(text) => !text.contains('\0'),
+            EnvValue::Secret(secret) => with_secrets && !secret.contains('\0'),
+        };
+        if !is_valid {
             return Err(Refusal::EnvValue { field, name });
         }
     }

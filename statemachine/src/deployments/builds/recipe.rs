@@ -1,116 +1,42 @@
-//! What a build does. [`Inputs`] have it as a text: the shell command, or what no command can be, since it begins with a
-//! zero byte. So builds of earlier releases keep their bytes.
+//! The recipes of builds.
 
-use super::Inputs;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
-const PULL: &str = "\0pull ";
-const DOCKERFILE: &str = "\0dockerfile ";
-const WITHIN: &str = "\0within ";
-
 /// How the files of a release are made.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Recipe<'a> {
+#[derive(Debug, Clone, Eq, Serialize, Deserialize)]
+#[serde(from = "Option<String>", into = "Option<String>")]
+pub enum Recipe {
     /// The source tree is run as it is.
     Tree,
     /// Shell text, in the source tree.
-    Shell(&'a str),
+    Shell(String),
     /// An image is fetched, at the digest that stands for the commit.
-    Pull { image: &'a str },
+    Pull { image: String },
     /// An image is made of the source tree.
-    Dockerfile { path: &'a str },
+    Dockerfile { path: String },
     /// The source tree is put on top of an image, and the shell text runs in there.
-    Within {
-        image: &'a str,
-        command: Option<&'a str>,
-    },
-}
-
-impl Recipe<'_> {
-    pub fn to_command(self) -> Option<String> {
-        match self {
-            Recipe::Tree => None,
-            Recipe::Shell(command) => Some(command.to_owned()),
-            Recipe::Pull { image } => Some(format!("{PULL}{image}")),
-            Recipe::Dockerfile { path } => Some(format!("{DOCKERFILE}{path}")),
-            Recipe::Within { image, command } => {
-                let command = command.map(|command| format!(" {command}")).unwrap_or_default();
-                Some(format!("{WITHIN}{image}{command}"))
-            }
-        }
-    }
-}
-
-impl Inputs {
-    pub fn recipe(&self) -> Recipe<'_> {
-        let Some(command) = &self.command else {
-            return Recipe::Tree;
-        };
-        if let Some(image) = command.strip_prefix(PULL) {
-            return Recipe::Pull { image };
-        }
-        if let Some(rest) = command.strip_prefix(WITHIN) {
-            return match rest.split_once(' ') {
-                Some((image, command)) => Recipe::Within {
-                    image,
-                    command: Some(command),
-                },
-                None => Recipe::Within {
-                    image: rest,
-                    command: None,
-                },
-            };
-        }
-        match command.strip_prefix(DOCKERFILE) {
-            Some(path) => Recipe::Dockerfile { path },
-            None => Recipe::Shell(command),
-        }
-    }
+    Within { image: String, command: Option<String> },
+    /// The folder of a static site is copied out of the image that another recipe makes. Each node does so; the log has no such build.
+    Extract { folder: String, image: Box<Recipe> },
 }
 
 /// As people would type it.
-impl fmt::Display for Recipe<'_> {
+impl fmt::Display for Recipe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Recipe::Tree => Ok(()),
             Recipe::Shell(command) => f.write_str(command),
             Recipe::Pull { image } => write!(f, "docker pull {image}"),
             Recipe::Dockerfile { path } => write!(f, "docker build --file {path} ."),
+            Recipe::Extract { folder, image } => write!(f, "copy {folder} out of: {image}"),
             Recipe::Within { image, command } => {
-                write!(f, "{} (in {image})", command.unwrap_or("copy the source"))
+                write!(
+                    f,
+                    "{} (in {image})",
+                    command.as_deref().unwrap_or("copy the source")
+                )
             }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::deployments::apps::Commit;
-
-    #[test]
-    fn recipes_return_from_their_text() {
-        for recipe in [
-            Recipe::Tree,
-            Recipe::Shell("make"),
-            Recipe::Shell("pull x"),
-            Recipe::Pull { image: "nginx" },
-            Recipe::Dockerfile { path: "Dockerfile" },
-            Recipe::Within {
-                image: "node:22",
-                command: Some("npm ci && npm run build"),
-            },
-            Recipe::Within {
-                image: "node:22",
-                command: None,
-            },
-        ] {
-            let inputs = Inputs {
-                commit: Commit::parse(&"0".repeat(64)).expect("64 digits"),
-                command: recipe.to_command(),
-                env: Default::default(),
-            };
-            assert_eq!(inputs.recipe(), recipe);
         }
     }
 }

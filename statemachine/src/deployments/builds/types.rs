@@ -1,8 +1,8 @@
+use super::Recipe;
 use crate::core::{Millis, NodeId, Revision, Table, Tables};
-use crate::deployments::apps::{Commit, Name};
+use crate::deployments::apps::{Commit, Env, Name};
 use crate::keys;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// The most builds of an app that are kept.
 pub const KEPT_MAX: u64 = 100;
@@ -19,10 +19,10 @@ crate::deployments::number!(
 pub struct Inputs {
     /// The source, at this commit.
     pub commit: Commit,
-    /// What is done with it, as [`Recipe`](super::Recipe) says.
-    pub command: Option<String>,
-    /// The environment of that.
-    pub env: BTreeMap<String, String>,
+    #[serde(rename = "command")]
+    pub recipe: Recipe,
+    /// The environment of the build.
+    pub env: Env,
 }
 
 /// A build.

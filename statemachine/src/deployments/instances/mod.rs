@@ -30,7 +30,6 @@
 mod check;
 mod command;
 mod condition;
-mod copies;
 mod event;
 mod query;
 mod report;

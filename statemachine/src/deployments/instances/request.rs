@@ -16,7 +16,7 @@ pub(super) fn deploy(
     reference: Option<&str>,
 ) -> Decision<Event, Refusal, Reply> {
     let app = running(view, name)?;
-    let reference = reference.unwrap_or(&app.spec.source.reference);
+    let reference = reference.unwrap_or(app.spec.source.reference());
     let checked = app.spec.source.check_reference(reference);
     checked.map_err(|refusal| Stop::Refuse(Refusal::Reference(refusal)))?;
     if let Some(reason) = nowhere(view, &app.spec)? {

@@ -1,4 +1,4 @@
-use super::copies;
+use crate::compat::copies;
 use crate::core::{Actor, Generation, Millis, NodeId, Revision, Table, Tables};
 use crate::deployments::apps::{Commit, Name, Protocol, Route, Spec};
 use crate::deployments::{builds, releases};

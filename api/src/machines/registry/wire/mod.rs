@@ -2,7 +2,6 @@
 
 mod event;
 
-pub use super::spec::{Declare, Register, Spec};
 use crate::machines::ipam::wire::Address;
 use crate::machines::progress::wire::Progress;
 use crate::wire::{Invalid, Time, time};
@@ -20,7 +19,7 @@ use utoipa::ToSchema;
 #[serde(deny_unknown_fields)]
 #[schema(as = MachineSpec)]
 #[non_exhaustive]
-pub struct FullSpec {
+pub struct Spec {
     /// The machine's identity: its SMBIOS serial, at most 64 bytes.
     pub serial: String,
     /// The number of its rack.
@@ -60,7 +59,17 @@ pub struct BmcSpec {
     pub address: Option<IpAddr>,
 }
 
-impl FullSpec {
+impl Spec {
+    /// A machine with the fields that every machine has.
+    pub fn new(serial: String, rack: u32, role: String) -> Self {
+        Spec {
+            serial,
+            rack,
+            role,
+            ..Spec::default()
+        }
+    }
+
     /// What is declared, and apart from it the notes.
     pub(crate) fn parts(mut self) -> Result<(registry::Spec, Option<registry::Notes>), Invalid> {
         let notes = self.notes.take();
@@ -91,15 +100,15 @@ impl FullSpec {
     }
 }
 
-impl From<registry::Spec> for FullSpec {
+impl From<registry::Spec> for Spec {
     fn from(spec: registry::Spec) -> Self {
-        FullSpec::from((spec, registry::Notes::new()))
+        Spec::from((spec, registry::Notes::new()))
     }
 }
 
-impl From<(registry::Spec, registry::Notes)> for FullSpec {
+impl From<(registry::Spec, registry::Notes)> for Spec {
     fn from((spec, notes): (registry::Spec, registry::Notes)) -> Self {
-        FullSpec {
+        Spec {
             notes: Some(notes).filter(|notes| !notes.is_empty()),
             serial: spec.serial.0,
             rack: spec.rack,
@@ -236,14 +245,14 @@ impl Machine {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = RegisterMachines)]
-pub struct FullRegister {
+pub struct Register {
     /// 1 to 4096 of them.
-    pub machines: Vec<FullSpec>,
+    pub machines: Vec<Spec>,
 }
 
-impl TryFrom<FullRegister> for registry::Command {
+impl TryFrom<Register> for registry::Command {
     type Error = Invalid;
-    fn try_from(register: FullRegister) -> Result<Self, Invalid> {
+    fn try_from(register: Register) -> Result<Self, Invalid> {
         let machines = register.machines.into_iter().enumerate().map(|(place, spec)| {
             spec.parts().map_err(|invalid| Invalid {
                 field: format!("machines[{place}].{}", invalid.field),
@@ -328,17 +337,17 @@ impl From<registry::Placement> for Placement {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = DeclareMachine)]
-pub struct FullDeclare {
+pub struct Declare {
     /// The whole declaration.
-    pub machine: FullSpec,
+    pub machine: Spec,
     /// Only if the machine's `modified` is this; 0 for "does not exist".
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect_revision: Option<u64>,
 }
 
-impl TryFrom<FullDeclare> for registry::Command {
+impl TryFrom<Declare> for registry::Command {
     type Error = Invalid;
-    fn try_from(declare: FullDeclare) -> Result<Self, Invalid> {
+    fn try_from(declare: Declare) -> Result<Self, Invalid> {
         let expect = declare.expect_revision.map(Revision);
         Ok(self::declare(declare.machine.parts()?, expect))
     }

@@ -1,6 +1,6 @@
-//! The copies of an app: the instances that its routes lead to.
+//! The stored form of the copies of an app.
 
-use super::types::Active;
+use crate::deployments::instances::Active;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// As they are stored: none and one have the bytes of an `Option`, which earlier releases wrote.
@@ -11,7 +11,7 @@ enum Stored {
     Several(Vec<Active>),
 }
 
-pub(super) fn serialize<S: Serializer>(copies: &[Active], serializer: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn serialize<S: Serializer>(copies: &[Active], serializer: S) -> Result<S::Ok, S::Error> {
     let stored = match copies {
         [] => Stored::None,
         [one] => Stored::One(one.clone()),
@@ -20,7 +20,7 @@ pub(super) fn serialize<S: Serializer>(copies: &[Active], serializer: S) -> Resu
     stored.serialize(serializer)
 }
 
-pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Active>, D::Error> {
+pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Active>, D::Error> {
     Ok(match Stored::deserialize(deserializer)? {
         Stored::None => Vec::new(),
         Stored::One(one) => vec![one],

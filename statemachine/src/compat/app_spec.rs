@@ -3,21 +3,20 @@
 //!
 //! [`FEATURE_LEVEL`]: crate::deployments::FEATURE_LEVEL
 
-use super::container::Container;
-use super::site::Site;
-use super::types::{self, Health, Placement, Route, Source};
+use crate::deployments::apps::{self, Container, Env, Health, Placement, Route, Site, Source};
 use crate::deployments::jobs::Job;
+use crate::{deployments, secrets, system};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Spec {
+pub(crate) struct Spec {
     source: Source,
     build: Option<String>,
-    build_env: BTreeMap<String, String>,
+    build_env: Env,
     run: String,
     protocol: Protocol,
-    env: BTreeMap<String, String>,
+    env: Env,
     routes: Vec<Route>,
     health: Health,
     stop_grace_ms: u64,
@@ -28,7 +27,7 @@ pub(super) struct Spec {
 enum Protocol {
     Http,
     Tcp,
-    With(types::Protocol, Vec<Field>),
+    With(apps::Protocol, Vec<Field>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -49,15 +48,20 @@ enum Field {
     Paused,
 }
 
-impl Spec {
-    /// Whether it says something that earlier releases cannot read.
-    pub(super) fn has_grown(&self) -> bool {
-        matches!(self.protocol, Protocol::With(..))
+/// The lowest feature level whose members all understand this declaration.
+pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
+    let has_fields = matches!(Spec::from(spec.clone()).protocol, Protocol::With(..));
+    if has_fields || !matches!(spec.source, Source::Repository { .. }) {
+        deployments::FEATURE_LEVEL
+    } else if spec.secrets().next().is_some() {
+        secrets::FEATURE_LEVEL
+    } else {
+        system::FEATURE_LEVEL_OLDEST
     }
 }
 
-impl From<types::Spec> for Spec {
-    fn from(spec: types::Spec) -> Self {
+impl From<apps::Spec> for Spec {
+    fn from(spec: apps::Spec) -> Self {
         let Container {
             dockerfile,
             base_image,
@@ -90,8 +94,8 @@ impl From<types::Spec> for Spec {
             run: spec.run,
             protocol: match spec.protocol {
                 protocol if !fields.is_empty() => Protocol::With(protocol, fields),
-                types::Protocol::Http => Protocol::Http,
-                types::Protocol::Tcp => Protocol::Tcp,
+                apps::Protocol::Http => Protocol::Http,
+                apps::Protocol::Tcp => Protocol::Tcp,
             },
             env: spec.env,
             routes: spec.routes,
@@ -102,11 +106,11 @@ impl From<types::Spec> for Spec {
     }
 }
 
-impl From<Spec> for types::Spec {
+impl From<Spec> for apps::Spec {
     fn from(spec: Spec) -> Self {
         let (protocol, fields) = match spec.protocol {
-            Protocol::Http => (types::Protocol::Http, Vec::new()),
-            Protocol::Tcp => (types::Protocol::Tcp, Vec::new()),
+            Protocol::Http => (apps::Protocol::Http, Vec::new()),
+            Protocol::Tcp => (apps::Protocol::Tcp, Vec::new()),
             Protocol::With(protocol, fields) => (protocol, fields),
         };
         let mut container = Container::default();
@@ -132,7 +136,7 @@ impl From<Spec> for types::Spec {
                 Field::Paused => paused = true,
             }
         }
-        types::Spec {
+        apps::Spec {
             source: spec.source,
             build: spec.build,
             build_env: spec.build_env,

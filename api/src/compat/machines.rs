@@ -1,6 +1,8 @@
 //! The declaration of a machine that programs of the first release write out, field by field.
 
-use super::wire::{BmcSpec, FullDeclare, FullRegister, FullSpec};
+pub use crate::machines::registry::wire::{
+    Declare as FullDeclare, Register as FullRegister, Spec as FullSpec, *,
+};
 use crate::wire::Invalid;
 use onward_statemachine::machines::registry;
 use serde::{Deserialize, Serialize};
