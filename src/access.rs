@@ -4,76 +4,86 @@
 //! down. Any other cluster requires it once an operator said so.
 
 use onward_access::{FirstKey, Keys, Required};
-use onward_node::{NodeContext, Proposal, Role, Task};
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::access::{Command, is_required};
-use onward_statemachine::{Actor, Command as AnyCommand, secrets};
-use std::path::{Path, PathBuf};
+use onward_statemachine::{Command as AnyCommand, secrets};
+use std::path::PathBuf;
 use std::time::Duration;
 
-/// Between two looks.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a proposal waits for an outcome.
-const DEADLINE_MS: u64 = 5_000;
+/// The time between two passes once nothing is left to do: access is never turned off.
+const SETTLED: Duration = Duration::from_secs(24 * 3600);
 
 /// Follows the log until access is required there and here.
-pub async fn run(context: NodeContext, required: Required, data_dir: PathBuf) {
-    let task = context.tasks.add("access", Vec::new());
-    loop {
-        match (context.reader.read(|view| is_required(view)), required.get()) {
-            (true, true) if has_sealing_key(&context) => {
-                task.set("is required");
-                if let Err(error) = FirstKey::delete(&data_dir) {
-                    task.failed(error);
-                }
-                return std::future::pending().await;
+pub struct Enforcement {
+    pub required: Required,
+    pub data_dir: PathBuf,
+}
+
+impl Applier for Enforcement {
+    const NAME: &'static str = "access";
+    const ACTOR: &'static str = "node:access";
+    const SCOPE: Scope = Scope::EveryNode;
+    const INTERVAL: Duration = Duration::from_secs(1);
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        if !pass.read(|view| is_required(view)) {
+            if !self.required.get() {
+                return Ok(Next::new("is open: nobody needs a token"));
             }
-            (true, true) => {
-                task.set("is required; secrets have no sealing key yet");
-                give_sealing_key(&context, &data_dir, &task).await;
+            if pass.leads() {
+                pass.propose(AnyCommand::Access(Command::Require)).await?;
             }
-            (true, false) => {
-                remember(&data_dir, &task);
-                required.set(true);
-                continue;
-            }
-            (false, true) => {
-                task.set("is required, and waits for the log to say so");
-                if context.cluster.status().role == Role::Leader {
-                    propose(&context, AnyCommand::Access(Command::Require), &task).await;
-                }
-            }
-            (false, false) => task.set("is open: nobody needs a token"),
+            return Ok(Next::new("is required, and waits for the log to say so"));
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        if !self.required.get() {
+            // From its next start on, this node requires access before it has read the log.
+            if Keys::exist(&self.data_dir)
+                && let Err(error) = Keys::require(&self.data_dir)
+            {
+                pass.failed(format_args!("after its next start, this node learns from the log again that access is required: {error}"));
+            }
+            self.required.set(true);
+        }
+        if pass.read(|view| secrets::sealing_key(view)).is_some() {
+            FirstKey::delete(&self.data_dir)?;
+            return Ok(Next::new("is required").after(SETTLED));
+        }
+        // The key that `onward init` made, if this server has it.
+        if let Some(key) = FirstKey::load(&self.data_dir)? {
+            pass.propose(AnyCommand::Secrets(key.command())).await?;
+        }
+        Ok(Next::new("is required; secrets have no sealing key yet"))
     }
 }
 
-fn has_sealing_key(context: &NodeContext) -> bool {
-    context.reader.read(|view| secrets::sealing_key(view)).is_some()
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use onward_node::testing::SingleNode;
 
-/// Gives the log the key that `onward init` made, if this server has it.
-async fn give_sealing_key(context: &NodeContext, data_dir: &Path, task: &Task) {
-    match FirstKey::load(data_dir) {
-        Ok(Some(key)) => propose(context, AnyCommand::Secrets(key.command()), task).await,
-        Ok(None) => {}
-        Err(error) => task.failed(error),
-    }
-}
+    #[tokio::test]
+    async fn the_founder_tells_the_log_and_the_others_learn_from_it() {
+        let (node, dir) = (SingleNode::newest(), tempfile::tempdir().expect("a directory"));
+        let [mut founder, mut other] = ["founder", "other"].map(|name| Enforcement {
+            required: Required::default(),
+            data_dir: dir.path().join(name),
+        });
+        node.run_once(&mut other).await.expect("a pass");
+        assert!(!other.required.get());
 
-async fn propose(context: &NodeContext, command: AnyCommand, task: &Task) {
-    let proposal = Proposal::new(Actor::new("node:access"), command);
-    if let Err(error) = context.proposer.propose(proposal, DEADLINE_MS).await {
-        task.failed(error);
-    }
-}
-
-/// Has this node require access from its next start on, before it has read the log.
-fn remember(data_dir: &Path, task: &Task) {
-    if Keys::exist(data_dir)
-        && let Err(error) = Keys::require(data_dir)
-    {
-        tracing::warn!(%error, "this node learns from the log again that access is required, after its next start");
-        task.failed(error);
+        let keys = Keys::create(&founder.data_dir).expect("the directory is new");
+        keys.vault()
+            .first_key()
+            .0
+            .save(&founder.data_dir)
+            .expect("writable");
+        founder.required.set(true);
+        for _ in 0..3 {
+            node.run_once(&mut founder).await.expect("a pass");
+        }
+        assert!(node.read(|view| secrets::sealing_key(view)).is_some());
+        assert!(FirstKey::load(&founder.data_dir).expect("readable").is_none());
+        node.run_once(&mut other).await.expect("a pass");
+        assert!(other.required.get());
     }
 }

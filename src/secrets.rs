@@ -2,18 +2,15 @@
 //! app either, whichever server runs it.
 
 use crate::config::Config;
-use onward_node::{NodeContext, Proposal, Role};
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::secrets::{Command, SERVERS_FEATURE_LEVEL, of_servers};
-use onward_statemachine::{Actor, Command as AnyCommand, NodeId, system};
+use onward_statemachine::{Command as AnyCommand, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use toml::{Table, Value};
 
-/// Between two looks, while the log does not know, and after that.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two passes once the log knows.
 const IDLE_INTERVAL: Duration = Duration::from_secs(30);
-/// How long a proposal waits for an outcome.
-const DEADLINE_MS: u64 = 5_000;
 
 /// The secrets that settings name: those that end with `_secret`, and the keys for ssh.
 pub fn named(config: &Config) -> Result<BTreeSet<String>, toml::ser::Error> {
@@ -35,36 +32,39 @@ fn collect(settings: &Table, found: &mut BTreeSet<String>) {
     }
 }
 
-/// Keeps the log in step with the settings of this server; the leader has it forget those of servers that left.
-pub async fn run(context: NodeContext, names: BTreeSet<String>) {
-    let task = context.tasks.add("secrets", Vec::new());
-    loop {
-        let status = context.cluster.status();
-        let known = context.reader.read(|view| {
-            let is_early = system::gate(view)?.feature_level < SERVERS_FEATURE_LEVEL;
-            Ok((!is_early).then_some(of_servers(view)?.named))
-        });
-        let members: BTreeSet<NodeId> = status.members.iter().map(|member| member.id).collect();
-        let leads = status.role == Role::Leader;
-        let news = known.map(|known| news(known, (status.node, &names), leads.then_some(&members)));
-        let pause = match &news {
-            Some(news) if news.is_empty() => IDLE_INTERVAL,
-            _ => LOOK_INTERVAL,
-        };
-        task.set("tells the log which secrets are those of servers");
-        for (node, names) in news.into_iter().flatten() {
-            let command = AnyCommand::Secrets(Command::Name { node, names });
-            let proposal = Proposal::new(Actor::new(&format!("node:secrets@{}", status.node)), command);
-            if let Err(error) = context.proposer.propose(proposal, DEADLINE_MS).await {
-                task.failed(error);
-            }
+/// Keeps the log in step with the secrets that this server names; the leader has it forget those of servers that left.
+pub struct ServerSecrets(pub BTreeSet<String>);
+
+impl Applier for ServerSecrets {
+    const NAME: &'static str = "secrets";
+    const ACTOR: &'static str = "node:secrets@{node}";
+    const SCOPE: Scope = Scope::EveryNode;
+    const INTERVAL: Duration = Duration::from_secs(1);
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        let next = Next::new("tells the log which secrets are those of servers");
+        if pass.status.feature_level < SERVERS_FEATURE_LEVEL {
+            return Ok(next);
         }
-        tokio::time::sleep(pause).await;
+        let members = pass.status.members.iter().map(|member| member.id).collect();
+        let changes = plan(
+            pass.read(of_servers).named,
+            (pass.status.node, &self.0),
+            pass.leads().then_some(&members),
+        );
+        if changes.is_empty() {
+            return Ok(next.after(IDLE_INTERVAL));
+        }
+        for (node, names) in changes {
+            pass.propose(AnyCommand::Secrets(Command::Name { node, names }))
+                .await?;
+        }
+        Ok(next)
     }
 }
 
 /// What the log does not know yet: the names of this server, and that others of which it knows some are no members.
-fn news(
+fn plan(
     mut known: BTreeMap<NodeId, BTreeSet<String>>,
     (node, names): (NodeId, &BTreeSet<String>),
     members: Option<&BTreeSet<NodeId>>,
@@ -82,6 +82,16 @@ fn news(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use onward_node::testing::SingleNode;
+
+    #[tokio::test]
+    async fn the_log_is_told_once() {
+        let (node, mut applier) = (SingleNode::newest(), ServerSecrets(["bmc".to_owned()].into()));
+        node.run_once(&mut applier).await.expect("a pass");
+        assert_eq!(node.read(of_servers).named[&NodeId(1)], applier.0);
+        let next = node.run_once(&mut applier).await.expect("a pass");
+        assert_eq!(next.after, Some(IDLE_INTERVAL));
+    }
 
     #[test]
     fn every_secret_of_the_settings_is_found() {
@@ -112,7 +122,7 @@ mod tests {
         let known = BTreeMap::from([(NodeId(1), names(&["bmc"])), (NodeId(2), names(&["git"]))]);
         let members = BTreeSet::from([NodeId(1), NodeId(3)]);
         let own = names(&["bmc"]);
-        let found = |names, members| news(known.clone(), (NodeId(1), names), members);
+        let found = |names, members| plan(known.clone(), (NodeId(1), names), members);
         assert_eq!(found(&own, None), []);
         assert_eq!(found(&own, Some(&members)), [(NodeId(2), names(&[]))]);
         let other = names(&["other"]);

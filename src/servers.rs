@@ -11,13 +11,17 @@ use crate::manager::Kept;
 use crate::{access, secrets};
 use anyhow::Context;
 use axum::Router;
-use onward_access::{CertificateFiles, KeyRing, Renewal, Required};
+use onward_access::{CertificateFiles, KeyRetirement, KeyRing, Renewal, Required};
 use onward_api::{Dependencies, Hosts};
-use onward_appliers_backups::{Destination, Scheduled};
+use onward_appliers_backups::{Destination, Scheduled, Scheduler};
 use onward_appliers_deployments as deployments;
+use onward_appliers_dns::{Maintenance, Notifier, SecondaryZones};
 use onward_appliers_files as files;
 use onward_appliers_machines::{power, reboots, unreachable};
-use onward_node::{Backups, FileStore, Members, NodeContext, Schedule};
+use onward_appliers_objects::{LostTransactions, Packs};
+use onward_appliers_services::Expiry;
+use onward_node::applier::{self, Applier};
+use onward_node::{Backups, FileStore, Members, Names, NodeContext, Schedule};
 use onward_servers_boot as boot;
 use onward_servers_dhcp as dhcp;
 use onward_servers_dns as dns;
@@ -90,8 +94,9 @@ impl Bound {
         let renewal = node.start_access()?;
         let schedule = node.start_backups(files.clone())?;
         let controllers = node.start_machines();
-        node.running
-            .spawn(onward_appliers_services::run(context(), stop()));
+        node.drive(Expiry::default());
+        node.drive(Packs::default());
+        node.drive(LostTransactions);
 
         let apps = self
             .deployments
@@ -119,6 +124,7 @@ impl Bound {
         }
         let (dns, queries) = self.dns.start(context(), self.dns_tls, stop());
         node.running.spawn(dns);
+        node.start_zones(&queries);
 
         let api = Dependencies {
             proposer: context().proposer,
@@ -162,35 +168,43 @@ impl Node {
             .spawn(self.stop.clone().run_until_cancelled_owned(work));
     }
 
+    fn drive(&self, applier: impl Applier) {
+        self.spawn(applier::drive(applier, self.context.clone()));
+    }
+
+    fn start_zones(&self, server: &dns::Queries) {
+        self.drive(Maintenance);
+        self.drive(SecondaryZones::new(server));
+        if !self.config.dns.notify.is_empty() {
+            self.drive(Notifier::new(self.config.dns.notify.clone(), server.own_zone()));
+        }
+    }
+
     fn start_files(&self) -> anyhow::Result<Arc<dyn FileStore>> {
         let Config { files, data_dir, .. } = &self.config;
-        let (store, keeping) = files::run(
-            files,
-            data_dir,
-            &self.context,
-            self.members.clone(),
-            self.stop.clone(),
-        )
-        .with_context(|| format!("the folder of files in {}", data_dir.display()))?;
-        self.running.spawn(keeping);
+        let (store, replication) = files::open(files, data_dir, &self.context, self.members.clone())
+            .with_context(|| format!("the folder of files in {}", data_dir.display()))?;
+        self.drive(replication);
         Ok(store)
     }
 
     fn start_access(&self) -> anyhow::Result<Option<Arc<Renewal>>> {
-        self.spawn(access::run(
-            self.context.clone(),
-            self.required.clone(),
-            self.config.data_dir.clone(),
-        ));
+        self.drive(access::Enforcement {
+            required: self.required.clone(),
+            data_dir: self.config.data_dir.clone(),
+        });
         // Without keys there are no secrets.
         let Some(keys) = self.keys.clone() else {
             return Ok(None);
         };
         let names = secrets::named(&self.config).context("the settings")?;
-        self.spawn(secrets::run(self.context.clone(), names));
-        let renewal = Renewal::serve(keys, self.members.clone(), self.context.clone());
-        self.spawn(renewal.clone().follow());
-        Ok(Some(renewal))
+        self.drive(secrets::ServerSecrets(names));
+        self.drive(KeyRetirement::new(keys.clone()));
+        Ok(Some(Renewal::serve(
+            keys,
+            self.members.clone(),
+            self.context.clone(),
+        )))
     }
 
     fn start_backups(&self, files: Arc<dyn FileStore>) -> anyhow::Result<Option<Arc<dyn Schedule>>> {
@@ -204,26 +218,26 @@ impl Node {
             self.context.clone(),
             (self.backups.clone(), files),
         );
-        self.running.spawn(scheduled.clone().run(self.stop.clone()));
+        self.drive(Scheduler::new(scheduled.clone()));
         Ok(Some(scheduled))
     }
 
     fn start_machines(&self) -> Arc<power::Controllers> {
         onward_access::use_ring();
-        let controllers = Arc::new(power::Controllers::new(
-            self.config.bmc.clone(),
-            self.context.clone(),
-        ));
-        let silent_after = Duration::from_secs(self.config.boot.silent_after_s);
-        self.running.spawn(unreachable::run(
-            silent_after,
-            self.context.clone(),
-            self.stop.clone(),
-        ));
-        self.running
-            .spawn(reboots::run(self.context.clone(), self.stop.clone()));
-        self.running
-            .spawn(power::run(controllers.clone(), self.stop.clone()));
+        let Config { bmc, boot, .. } = &self.config;
+        let controllers = Arc::new(power::Controllers::new(bmc.clone(), self.context.clone()));
+        self.drive(reboots::Reboots);
+        self.drive(power::Orders::new(controllers.clone()));
+        self.drive(power::Retirement {
+            accounts_secret: bmc.accounts_secret.clone(),
+        });
+        if bmc.silent_after_s > 0 {
+            self.drive(power::SilentControllers::new(controllers.clone()));
+        }
+        if boot.silent_after_s > 0 {
+            let after = Duration::from_secs(boot.silent_after_s);
+            self.drive(unreachable::SilentMachines { after });
+        }
         controllers
     }
 

@@ -151,6 +151,14 @@ fn the_core_imports_nothing_around_it() {
 }
 
 #[test]
+fn only_the_driver_of_appliers_asks_who_leads() {
+    only_in(
+        &["node", "raft", "api", "cli", "bench", "jepsen"],
+        &["Role::Leader"],
+    );
+}
+
+#[test]
 fn bincode_is_named_in_the_codec_only() {
     only_in(&["statemachine/src/core/codec.rs"], &["bincode"]);
 }

@@ -26,7 +26,7 @@ pub use keys::{Keys, KeysError};
 pub use networks::Networks;
 pub use opener::Opener;
 pub use pem::{NotInFile, certificates as certificates_in};
-pub use renewal::{Renewal, RenewalError};
+pub use renewal::{KeyRetirement, Renewal, RenewalError};
 pub use secret::{hash, hash_digits, new_secret};
 pub use session::{Caller, Denied, Name, Need, NotProposed, Seen, Session, Sight};
 pub use tls::{ApiTls, MemberTls};

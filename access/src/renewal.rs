@@ -8,6 +8,7 @@
 use crate::key_ring::{KeyRing, Step};
 use crate::keys::{Keys, KeysError};
 use futures::future::join_all;
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_node::{Members, NodeContext, Stream};
 use onward_statemachine::NodeId;
 use serde::{Deserialize, Serialize};
@@ -143,30 +144,54 @@ impl Renewal {
         let settled = changes.wait_for(|_| self.ring.step() == Step::Settled);
         matches!(tokio::time::timeout(SETTLE_DEADLINE, settled).await, Ok(Ok(_)))
     }
+}
 
-    /// Puts the old keys away whenever the log says that they open nothing any more.
-    pub async fn follow(self: Arc<Self>) {
-        let task = self.context.tasks.add("keys", Vec::new());
-        let (mut changes, vault) = (self.ring.changes(), self.ring.vault());
-        loop {
-            task.set("are settled");
-            let shows = changes.wait_for(|_| self.ring.step() == Step::Shows);
-            if shows.await.is_err() {
-                return;
-            }
-            task.set("are renewed; waits until the secrets are sealed for the new ones");
-            while !self.context.reader.read(|view| vault.is_renewed(view)) {
-                tokio::time::sleep(LOOK_INTERVAL).await;
-            }
-            match self.ring.settle() {
-                Ok(()) => tracing::info!("the keys of this cluster are renewed: the old ones open nothing"),
-                Err(error) => {
-                    tracing::error!(%error, "the old keys of this cluster cannot be put away");
-                    task.failed(error);
-                    tokio::time::sleep(STEP_DEADLINE).await;
-                }
-            }
+/// Puts the old keys away once the log says that they open nothing any more.
+pub struct KeyRetirement {
+    ring: KeyRing,
+    /// Whether the last pass found new keys in use beside the old ones.
+    is_renewing: bool,
+}
+
+impl KeyRetirement {
+    pub fn new(ring: KeyRing) -> Self {
+        KeyRetirement {
+            ring,
+            is_renewing: false,
         }
+    }
+}
+
+impl Applier for KeyRetirement {
+    const NAME: &'static str = "keys";
+    const ACTOR: &'static str = "node:keys@{node}";
+    const SCOPE: Scope = Scope::EveryNode;
+    const INTERVAL: Duration = STEP_DEADLINE;
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        self.is_renewing = self.ring.step() == Step::Shows;
+        if self.is_renewing {
+            if !pass.read(|view| self.ring.vault().is_renewed(view)) {
+                let state = "are renewed; waits until the secrets are sealed for the new ones";
+                return Ok(Next::new(state).after(LOOK_INTERVAL));
+            }
+            self.ring
+                .settle()
+                .map_err(|error| format!("the old keys of this cluster cannot be put away: {error}"))?;
+            self.is_renewing = false;
+            tracing::info!("the keys of this cluster are renewed: the old ones open nothing");
+        }
+        Ok(Next::new("are settled"))
+    }
+
+    async fn woken(&mut self) {
+        let mut changes = self.ring.changes();
+        // The ring holds the sender, so the wait does not fail.
+        drop(
+            changes
+                .wait_for(|_| !self.is_renewing && self.ring.step() == Step::Shows)
+                .await,
+        );
     }
 }
 

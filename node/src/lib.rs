@@ -1,6 +1,7 @@
 //! The interfaces of a running node: how to propose, how to read, what the cluster looks like. `raft/`, servers and appliers
 //! implement them, and use each other through them.
 
+pub mod applier;
 mod backups;
 mod cluster;
 mod commands;

@@ -3,10 +3,11 @@
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The longest description of an error that is kept, in characters.
 const ERROR_CHARS_MAX: usize = 500;
+const REPEAT_AFTER: Duration = Duration::from_secs(60);
 
 /// All servers and loops of a node.
 #[derive(Debug)]
@@ -32,6 +33,8 @@ struct Now {
     state: String,
     since: Instant,
     error: Option<(String, Instant)>,
+    /// When an error last counted as news.
+    news_at: Option<Instant>,
 }
 
 /// How a server or loop is.
@@ -68,6 +71,7 @@ impl Tasks {
             state: "starts".to_owned(),
             since: (self.clock)(),
             error: None,
+            news_at: None,
         };
         let task = Arc::new(Shared {
             name,
@@ -97,8 +101,20 @@ impl Task {
 
     /// Says what went wrong. Its state stays.
     pub fn failed(&self, error: impl Display) {
-        let text = error.to_string().chars().take(ERROR_CHARS_MAX).collect();
-        self.0.now().error = Some((text, (self.0.clock)()));
+        self.failed_anew(error);
+    }
+
+    /// The same; answers whether the error is another one than the last, or has not been news for [`REPEAT_AFTER`].
+    pub(crate) fn failed_anew(&self, error: impl Display) -> bool {
+        let text: String = error.to_string().chars().take(ERROR_CHARS_MAX).collect();
+        let (mut now, at) = (self.0.now(), (self.0.clock)());
+        let is_repeated = now.error.as_ref().is_some_and(|(last, _)| *last == text)
+            && now.news_at.is_some_and(|news_at| at - news_at < REPEAT_AFTER);
+        now.error = Some((text, at));
+        if !is_repeated {
+            now.news_at = Some(at);
+        }
+        !is_repeated
     }
 }
 
@@ -141,7 +157,6 @@ impl Shared {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     /// A clock that goes on by a second with each look.
     fn clock() -> Instant {

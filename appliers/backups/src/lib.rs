@@ -16,26 +16,22 @@ mod directory;
 mod files;
 mod s3;
 mod schedule_state;
+mod scheduler;
 
 use anyhow::Result;
 pub use destination::Destination;
 use destination::{Name, of_cluster, surplus};
-use onward_node::{
-    Backups, FileStore, Freshness, NodeContext, Role, Schedule, ScheduleStatus, ScheduledBackup, Task,
-};
+use onward_node::applier::Pass;
+use onward_node::{Backups, FileStore, Freshness, NodeContext, Schedule, ScheduleStatus, ScheduledBackup};
 use onward_statemachine::backup::{Part, Reader, Summary};
 use onward_statemachine::{Millis, Revision};
 use schedule_state::{ScheduleState, horizon_ms};
+pub use scheduler::Scheduler;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
-/// How often the leader asks itself whether a backup is due.
-const TICK: Duration = Duration::from_millis(500);
-/// How often the destination is looked at without a reason.
-const LOOK: Duration = Duration::from_secs(60);
 /// How long after a failure it is tried again, at the most; never longer than the interval.
 const RETRY_MAX: Duration = Duration::from_secs(60);
 /// How long the destination may take for one piece: longer than a store is tried again, which checks it.
@@ -48,7 +44,6 @@ pub struct Scheduled {
     backups: Arc<dyn Backups>,
     /// Has the content of the files in them.
     files: Arc<dyn FileStore>,
-    task: Task,
     destination: Destination,
     interval: Duration,
     keep: usize,
@@ -65,7 +60,7 @@ impl Scheduled {
         Arc::new(Scheduled {
             backups,
             files,
-            task: context.tasks.add("backups", Vec::new()),
+
             context,
             destination,
             interval: Duration::from_secs(config.interval_s),
@@ -76,71 +71,6 @@ impl Scheduled {
 
     fn state(&self) -> MutexGuard<'_, ScheduleState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Keeps to the schedule until `stop`.
-    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        // Whether this node leads, and whether it has listed the destination since. A leader that has not takes no backup:
-        // the last leader may have taken one just before.
-        let (mut leads, mut seen) = (false, false);
-        let mut closed = false;
-        let mut look_at = Instant::now();
-        let mut due_at = Instant::now();
-        loop {
-            self.task.set(match leads {
-                true => "waits until one is due",
-                false => "stands by: the leader does this",
-            });
-            if stop.run_until_cancelled(tokio::time::sleep(TICK)).await.is_none() {
-                return;
-            }
-            let status = self.context.cluster.status();
-            let led = std::mem::replace(&mut leads, status.role == Role::Leader && status.healthy);
-            if leads && !led {
-                (seen, look_at) = (false, Instant::now());
-            }
-            if Instant::now() >= look_at {
-                let look = self.look(status.cluster_id, false);
-                let Some(looked) = stop.run_until_cancelled(look).await else {
-                    return;
-                };
-                seen = looked.is_ok();
-                if seen && !closed {
-                    closed = true;
-                    stop.run_until_cancelled(self.close(status.cluster_id)).await;
-                }
-                let pause = if seen {
-                    LOOK.min(self.interval)
-                } else {
-                    self.retry()
-                };
-                look_at = Instant::now() + pause;
-                match looked {
-                    Ok(_) if leads => {}
-                    // A follower has no backup to take.
-                    Ok(_) => self.state().untaken = None,
-                    Err(error) => {
-                        let text = self.failed(&error, leads);
-                        self.state().unseen = Some(text);
-                    }
-                }
-            }
-            if !leads || !seen || Instant::now() < due_at || !self.due() {
-                continue;
-            }
-            match stop.run_until_cancelled(self.take()).await {
-                None => return,
-                Some(Ok(summary)) => {
-                    let (revision, bytes) = (summary.header.revision, summary.bytes);
-                    tracing::info!(revision, bytes, destination = %self.destination, "a scheduled backup was taken");
-                }
-                Some(Err(error)) => {
-                    due_at = Instant::now() + self.retry();
-                    let text = self.failed(&error, true);
-                    self.state().untaken = Some(text);
-                }
-            }
-        }
     }
 
     /// Closes the backups that earlier releases let others read.
@@ -158,10 +88,9 @@ impl Scheduled {
     }
 
     /// Logs and counts a failure, and returns what is to be said of it.
-    fn failed(&self, error: &anyhow::Error, counts: bool) -> String {
+    fn failed(&self, pass: &Pass, error: &anyhow::Error, counts: bool) -> String {
         let text = format!("{error:#}");
-        tracing::warn!(destination = %self.destination, error = text, "scheduled backups fail");
-        self.task.failed(&text);
+        pass.failed(&text);
         self.state().failures += u64::from(counts);
         text
     }
@@ -195,7 +124,7 @@ impl Scheduled {
     /// Takes one, stores it, and deletes what is more than is kept.
     async fn take(&self) -> Result<Summary> {
         let begun = Instant::now();
-        self.task.set("takes a backup");
+
         self.state().running = true;
         let stored = self.store().await;
         self.state().running = false;

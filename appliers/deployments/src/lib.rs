@@ -35,6 +35,7 @@ use driver::{Driver, DriverError, Drivers};
 use exchange::Exchange;
 use git::{GitError, Logins, Ssh};
 pub use lease::{COMMAND as GUARD, guard};
+use onward_node::applier::drive;
 use onward_node::{Commands, Files, Logs, Members, NodeContext, Secrets};
 use onward_servers_ingress::reach::Reach;
 use onward_servers_ingress::{Drain, Ingress, published};
@@ -194,30 +195,26 @@ impl Bound {
             users,
             folder,
             ingress: router.clone(),
-            proposer: context.proposer,
-            reader: context.reader,
-            cluster: context.cluster,
+            proposer: context.proposer.clone(),
+            reader: context.reader.clone(),
+            cluster: context.cluster.clone(),
             files,
-            secrets: context.secrets,
+            secrets: context.secrets.clone(),
         });
         let commands = Arc::new(commands::Starter(Arc::clone(&worker)));
         let drain = Drain::default();
-        let [serves, publishes, rolls, tidies] = [
-            context.tasks.add("ingress", vec![address]),
-            context.tasks.add("published ports", Vec::new()),
-            context.tasks.add("rollouts", Vec::new()),
-            context.tasks.add("cleanup", Vec::new()),
-        ];
+        let serves = context.tasks.add("ingress", vec![address]);
+        let publishes = context.tasks.add("published ports", Vec::new());
         let tasks = vec![
             tokio::spawn(router.serve(ingress, drain.clone(), serves, stop.clone())),
             tokio::spawn(async move {
                 tokio::select! {
                     () = stop.cancelled() => {}
-                    () = rollout::run(Arc::clone(&worker), rolls) => {}
+                    () = drive(rollout::Rollouts::new(Arc::clone(&worker)), context.clone()) => {}
                     () = worker.leases.keep(&worker) => {}
                     () = containers.watch() => {}
                     () = published.run(publishes) => {}
-                    () = rollout::tidy(Arc::clone(&worker), tidies) => {}
+                    () = drive(rollout::Cleanup::new(Arc::clone(&worker)), context) => {}
                 }
             }),
         ];

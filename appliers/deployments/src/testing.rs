@@ -8,8 +8,8 @@ use hyper_util::rt::TokioIo;
 use onward_node::membership::{Change, ChangeError, Changed};
 use onward_node::testing::{Alone, SingleNode};
 use onward_node::{
-    BoxFuture, Cluster, ClusterStatus, Files, FilesError, Members, Metric, NodeContext, Proposal,
-    ProposeError, Proposer, Reader, Tasks,
+    BoxFuture, Cluster, ClusterStatus, Files, FilesError, Metric, NodeContext, Proposal, ProposeError,
+    Proposer, Reader, Tasks,
 };
 use onward_statemachine::deployments::apps::{
     self, Commit, Health, Name, Probe, Protocol, Route, Source, Spec,

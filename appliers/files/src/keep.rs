@@ -4,12 +4,14 @@
 use crate::Content;
 use crate::incoming::{blocking, failed};
 use futures::{StreamExt, stream};
-use onward_node::{FilesError, Freshness, Task};
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::{FilesError, Freshness};
+use onward_statemachine::Revision;
 use onward_statemachine::files::{self, Digest, Total};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// How long changes are gathered before the folder is looked at.
 const GATHER: Duration = Duration::from_millis(500);
@@ -22,46 +24,60 @@ const FETCHES_MAX: usize = 4;
 /// How many rows are read at a time.
 const PAGE: usize = 1000;
 
-/// Never returns.
-pub(crate) async fn run(content: Arc<Content>, task: Task) {
-    let mut seen = None;
-    let mut look = Instant::now();
-    let mut tidy = Instant::now();
-    loop {
-        let applied = content.reader.stamp().applied;
-        let Total { changed, .. } = content.reader.read(files::total);
-        if seen != Some(changed) || Instant::now() >= look {
-            seen = Some(changed);
-            let left = fetch_missing(&content, &task).await;
-            look = Instant::now() + if left { RETRY } else { LOOK_INTERVAL };
-        }
-        if Instant::now() >= tidy {
-            if let Err(error) = remove_unneeded(&content).await {
-                task.failed(format_args!(
-                    "what nothing refers to could not be removed: {error}"
-                ));
-            }
-            tidy = Instant::now() + LOOK_INTERVAL;
-        }
-        task.set("waits for files");
-        sleep(GATHER).await;
-        tokio::select! {
-            _ = content.reader.changed(applied) => {}
-            () = tokio::time::sleep_until(look.min(tidy)) => {}
+/// Keeps the folder of this node as the log says.
+pub struct Replication {
+    content: Arc<Content>,
+    /// The last change of files that was fetched for.
+    changed: Option<Revision>,
+    fetch_at: Instant,
+    remove_at: Instant,
+}
+
+impl Replication {
+    pub(crate) fn new(content: Arc<Content>) -> Self {
+        Replication {
+            content,
+            changed: None,
+            fetch_at: Instant::now(),
+            remove_at: Instant::now(),
         }
     }
 }
 
+impl Applier for Replication {
+    const NAME: &'static str = "files";
+    const ACTOR: &'static str = "applier:files@{node}";
+    const SCOPE: Scope = Scope::EveryNode;
+    const INTERVAL: Duration = RETRY;
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        let Total { changed, .. } = pass.read(files::total);
+        if self.changed.replace(changed) != Some(changed) || Instant::now() >= self.fetch_at {
+            let left = fetch_missing(&self.content, pass).await;
+            self.fetch_at = Instant::now() + if left { RETRY } else { LOOK_INTERVAL };
+        }
+        if Instant::now() >= self.remove_at {
+            if let Err(error) = remove_unneeded(&self.content).await {
+                pass.failed(format_args!(
+                    "what nothing refers to could not be removed: {error}"
+                ));
+            }
+            self.remove_at = Instant::now() + LOOK_INTERVAL;
+        }
+        Ok(Next::new("waits for files").or_after_change(GATHER))
+    }
+}
+
 /// Whether some is left that could not be fetched.
-async fn fetch_missing(content: &Arc<Content>, task: &Task) -> bool {
+async fn fetch_missing(content: &Arc<Content>, pass: &Pass) -> bool {
     let missing = missing(content).await;
     content.missing.store(missing.len() as u64, Relaxed);
     let fetches = stream::iter(missing).for_each_concurrent(FETCHES_MAX, async |(digest, size)| {
         let left = content.missing.load(Relaxed);
-        task.set(format!("fetches files: {left} are not here"));
+        pass.set_state(format!("fetches files: {left} are not here"));
         match content.fetch(digest, size).await {
             Ok(()) => drop(content.missing.fetch_sub(1, Relaxed)),
-            Err(error) => task.failed(error),
+            Err(error) => pass.failed(error),
         }
     });
     fetches.await;
@@ -117,4 +133,30 @@ async fn remove_unneeded(content: &Arc<Content>) -> Result<(), FilesError> {
         tracing::debug!(%digest, removed, "nothing refers to this content");
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use onward_node::testing::{Alone, SingleNode};
+    use onward_statemachine::Command;
+
+    #[tokio::test(start_paused = true)]
+    async fn content_that_no_member_has_is_missing_until_it_is_released() {
+        let (node, dir) = (SingleNode::newest(), tempfile::tempdir().unwrap());
+        let (_, mut replication) =
+            crate::open(&Default::default(), dir.path(), &node.context(), Arc::new(Alone)).unwrap();
+        let holder = "app/web".to_owned();
+        let hold = files::Command::Hold {
+            holder: holder.clone(),
+            digest: Digest([7; 32]),
+            size: 1,
+            quota: None,
+        };
+        for (command, missing) in [(hold, 1), (files::Command::Release { holder }, 0)] {
+            node.accept(Command::Files(command));
+            node.run_once(&mut replication).await.unwrap();
+            assert_eq!(replication.content.missing.load(Relaxed), missing);
+        }
+    }
 }

@@ -21,6 +21,7 @@ mod wire;
 pub use import::{digest, import};
 
 use incoming::{Incoming, blocking};
+pub use keep::Replication;
 use onward_node::{
     Announced, BoxFuture, Cluster, FilePieces, FileStore, Files, FilesError, Members, Metric, NodeContext,
     Reader, Reading, Upload,
@@ -39,7 +40,6 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use store::Store;
-use tokio_util::sync::CancellationToken;
 
 /// How long to wait for whoever fetches the same content.
 const FETCH_PATIENCE: Duration = Duration::from_secs(3600);
@@ -72,17 +72,16 @@ pub struct Content {
     itself: std::sync::Weak<Content>,
 }
 
-/// Opens the folder of a node and keeps it until `stop`.
+/// Opens the folder of a node: the store, and the applier that keeps it.
 ///
 /// # Errors
 /// Where the folder cannot be made or read.
-pub fn run(
+pub fn open(
     config: &Config,
     data_dir: &Path,
     context: &NodeContext,
     members: Arc<dyn Members>,
-    stop: CancellationToken,
-) -> io::Result<(Arc<dyn FileStore>, impl Future<Output = ()> + Send + use<>)> {
+) -> io::Result<(Arc<dyn FileStore>, Replication)> {
     let store = Store::open(data_dir)?;
     let room = Arc::new(Room {
         dir: store.dir().to_owned(),
@@ -98,13 +97,8 @@ pub fn run(
         missing: AtomicU64::new(0),
         itself: itself.clone(),
     });
-    let task = context.tasks.add("files", Vec::new());
     members::serve(&content);
-    let keeping = keep::run(Arc::clone(&content), task);
-    let running = async move {
-        stop.run_until_cancelled(keeping).await;
-    };
-    Ok((content, running))
+    Ok((content.clone(), Replication::new(content)))
 }
 
 impl Content {

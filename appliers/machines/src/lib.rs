@@ -3,4 +3,20 @@
 
 pub mod power;
 pub mod reboots;
+#[cfg(test)]
+mod tests;
 pub mod unreachable;
+
+use onward_statemachine::Command;
+use onward_statemachine::machines::registry::{self, Machine, State};
+
+/// The command that takes a machine to a state, unless the machine has changed since it was read: it may report at this moment.
+fn set_state(machine: Machine, state: State, reason: String) -> Command {
+    tracing::warn!(serial = %machine.serial, %state, reason, "a machine changes its state");
+    Command::Registry(registry::Command::SetState {
+        serial: machine.serial,
+        state,
+        reason,
+        expect: Some(machine.modified),
+    })
+}

@@ -1,70 +1,62 @@
 //! Takes rounds of reboots forward, while this node leads: has machines rebooted, a few at a time, and sees when they are up again.
 
-use onward_node::{NodeContext, Proposal, ProposeError, Role, Task};
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::machines::power::{self, Action};
 use onward_statemachine::machines::progress::{self, Stage};
 use onward_statemachine::machines::reboots::{self, Command, Member, Plan, Round, State};
 use onward_statemachine::machines::registry::{self, Serial, State as Life};
-use onward_statemachine::{Actor, Command as AnyCommand, Fault, Millis, Revision, View};
+use onward_statemachine::{Command as AnyCommand, Fault, Millis, Revision, View};
 use std::time::Duration;
-use tokio_util::sync::CancellationToken;
 
-const TICK: Duration = Duration::from_secs(1);
-const PROPOSE_MS: u64 = 10_000;
+/// Takes the running rounds forward.
+pub struct Reboots;
 
-/// Works until `stop`.
-pub async fn run(context: NodeContext, stop: CancellationToken) {
-    let task = context.tasks.add("reboots", Vec::new());
-    let work = async {
-        loop {
-            let rounds = match context.cluster.status().role {
-                Role::Leader => context.reader.read(reboots::running),
-                _ => Vec::new(),
-            };
-            task.set(match rounds.len() {
-                0 => "waits for rounds".to_owned(),
-                count => format!("reboots machines of {count} rounds"),
-            });
-            for (number, round) in rounds {
-                if let Err(error) = take_forward(&context, number, &round).await {
-                    told(&task, number, &error);
+impl Applier for Reboots {
+    const NAME: &'static str = "reboots";
+    const ACTOR: &'static str = "applier:reboots";
+    const SCOPE: Scope = Scope::Leader;
+    const INTERVAL: Duration = Duration::from_secs(1);
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        let (rounds, now) = (pass.read(reboots::running), pass.now());
+        for (number, round) in &rounds {
+            for command in pass.read(|view| plan(view, *number, round, now)) {
+                if let AnyCommand::Reboots(Command::End {
+                    round,
+                    serial,
+                    failure,
+                }) = &command
+                {
+                    tracing::info!(round, %serial, ?failure, "a machine of a round is done");
                 }
-            }
-            tokio::time::sleep(TICK).await;
-        }
-    };
-    stop.run_until_cancelled(work).await;
-}
-
-fn told(task: &Task, number: u64, error: &ProposeError) {
-    task.failed(format_args!("round {number}: {error}"));
-}
-
-async fn take_forward(context: &NodeContext, number: u64, round: &Round) -> Result<(), ProposeError> {
-    let now = context.proposer.now();
-    let (ended, next) = context.reader.read(|view| {
-        let members = reboots::members(view, number)?;
-        let mut ended = Vec::new();
-        for (serial, member) in &members {
-            if let Member::UnderWay { since, order, .. } = member
-                && let Some(end) = outcome(view, serial, *since, *order, &round.plan, now)?
-            {
-                ended.push((serial.clone(), end));
+                pass.propose(command)
+                    .await
+                    .map_err(|error| format!("round {number}: {error}"))?;
             }
         }
-        Ok((ended, next(round, &members)))
-    });
-    for (serial, end) in ended {
-        let failure = end.err();
-        tracing::info!(round = number, %serial, ?failure, "a machine of a round is done");
-        let end = Command::End {
-            round: number,
-            serial,
-            failure,
-        };
-        propose(context, AnyCommand::Reboots(end)).await?;
+        Ok(match rounds.len() {
+            0 => Next::new("waits for rounds"),
+            count => Next::new(format!("reboots machines of {count} rounds")),
+        })
     }
-    for serial in next {
+}
+
+/// The commands that end the reboots which are over, and begin the next ones.
+fn plan(view: &dyn View, number: u64, round: &Round, now: Millis) -> Result<Vec<AnyCommand>, Fault> {
+    let members = reboots::members(view, number)?;
+    let mut commands = Vec::new();
+    for (serial, member) in &members {
+        if let Member::UnderWay { since, order, .. } = member
+            && let Some(end) = outcome(view, serial, *since, *order, &round.plan, now)?
+        {
+            commands.push(AnyCommand::Reboots(Command::End {
+                round: number,
+                serial: serial.clone(),
+                failure: end.err(),
+            }));
+        }
+    }
+    for serial in next(round, &members) {
         let order = power::Command::Order {
             serial: serial.clone(),
             action: Action::Cycle,
@@ -83,7 +75,7 @@ async fn take_forward(context: &NodeContext, number: u64, round: &Round) -> Resu
                 Life::Healthy | Life::Unhealthy | Life::Unreachable
             )
         };
-        let machine = context.reader.read(|view| registry::get(view, &serial));
+        let machine = registry::get(view, &serial)?;
         let update =
             (round.plan.update && machine.is_some_and(may_update)).then_some(AnyCommand::Registry(update));
         let begin = Command::Begin {
@@ -92,19 +84,9 @@ async fn take_forward(context: &NodeContext, number: u64, round: &Round) -> Resu
         };
         // One revision tells which order belongs to the round.
         let all = [AnyCommand::Reboots(begin), AnyCommand::Power(order)];
-        propose(
-            context,
-            AnyCommand::Batch(all.into_iter().chain(update).collect()),
-        )
-        .await?;
+        commands.push(AnyCommand::Batch(all.into_iter().chain(update).collect()));
     }
-    Ok(())
-}
-
-async fn propose(context: &NodeContext, command: AnyCommand) -> Result<(), ProposeError> {
-    let proposal = Proposal::new(Actor::new("applier:reboots"), command);
-    // What is refused was overtaken, which the next look sees.
-    context.proposer.propose(proposal, PROPOSE_MS).await.map(|_| ())
+    Ok(commands)
 }
 
 /// The machines that may begin now: of the group that is under way, or else of the first one that waits.
@@ -167,6 +149,7 @@ fn outcome(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use onward_statemachine::Actor;
 
     #[test]
     fn one_group_begins_after_the_other() {

@@ -1,6 +1,6 @@
 //! Expires instances that stopped renewing.
 //!
-//! Runs on every node and acts on the leader alone: it reads which deadlines passed and proposes to expire them. The
+//! The leader reads which deadlines passed and proposes to expire them. The
 //! state machine decides again, on log time and on the deadline as it then is, so that a proposal that comes late, twice
 //! or from a deposed leader changes nothing that a renewal has changed before.
 //!
@@ -10,12 +10,11 @@
 //!
 //! Invariant: no instance expires within its TTL of a time at which it could not renew, but for TTLs over [`GRACE_MAX`].
 
-use onward_node::{NodeContext, Proposal, Proposer, Role, Task};
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::services::catalog::{self, BULK_MAX, Due, TTL_MS_MIN};
-use onward_statemachine::{Actor, Command, Fault, Millis, View, system};
+use onward_statemachine::{Command, Fault, Millis, View, system};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
+use tokio::time::Instant;
 
 /// The longest that a new leader waits before it expires an instance with a longer TTL.
 pub const GRACE_MAX: Duration = Duration::from_secs(30);
@@ -23,8 +22,6 @@ pub const GRACE_MAX: Duration = Duration::from_secs(30);
 /// How often to look whether this node leads, and, on the leader, the longest sleep towards a deadline. No deadline is
 /// set less than this ahead, so that none is slept through.
 const LOOK: Duration = Duration::from_millis(TTL_MS_MIN);
-/// How much later than planned a sleep may end before it counts as a pause of the node.
-const PAUSE: Duration = Duration::from_secs(1);
 /// The shortest sleep, which is also how long deadlines are gathered into one command.
 const GATHER: Duration = Duration::from_millis(50);
 /// How often a look begins with the first deadline. It passes over what is left of all that were renewed since the state was last
@@ -32,127 +29,59 @@ const GATHER: Duration = Duration::from_millis(50);
 const WHOLE_LOOK: Duration = Duration::from_secs(60);
 /// How much earlier they begin, in ms: a renewal may be applied late.
 const LATE_MS: u64 = 10_000;
-/// How long a proposal may take.
-const PROPOSE_MS: u64 = 5000;
 
-/// Expires what is due, while this node leads, until `stop`.
-pub async fn run(context: NodeContext, stop: CancellationToken) {
-    let NodeContext {
-        proposer,
-        reader,
-        cluster,
-        tasks,
-        ..
-    } = context;
-    let task = tasks.add("expiry", Vec::new());
-    let node = cluster.status().node;
-    let actor = Actor::new(&format!("applier:services@{node}"));
-    let work = async {
-        let mut led = Led::default();
-        let mut clear = Clear::default();
-        loop {
-            let status = cluster.status();
-            let now = Instant::now();
-            let pause = match led.look(now, (status.role == Role::Leader).then_some(status.term)) {
-                None => {
-                    task.set("stands by: the leader does this");
-                    clear = Clear::default();
-                    LOOK
-                }
-                Some(led) => {
-                    task.set("waits for deadlines");
-                    let from = clear.begin(now);
-                    let now = proposer.now();
-                    let plan = reader.read(|view| plan(view, from, now, led));
-                    if plan.is_clear {
-                        clear.until = Millis(now.0.saturating_sub(LATE_MS));
-                    }
-                    if plan.due.is_empty() {
-                        plan.pause
-                    } else {
-                        expire(&*proposer, &actor, plan.due, &task).await
-                    }
-                }
-            };
-            led.awaits(Instant::now() + pause);
-            sleep(pause).await;
-        }
-    };
-    tokio::select! {
-        () = stop.cancelled() => {}
-        () = work => {}
-    }
-}
-
-/// Proposes to expire `due`; says how long to wait before looking again.
-async fn expire(proposer: &dyn Proposer, actor: &Actor, due: Vec<Due>, task: &Task) -> Duration {
-    let count = due.len();
-    let command = Command::Catalog(catalog::Command::Expire { due });
-    match proposer
-        .propose(Proposal::new(actor.clone(), command), PROPOSE_MS)
-        .await
-    {
-        Ok(outcome) => {
-            tracing::info!(
-                count,
-                revision = outcome.revision().0,
-                "instances missed their deadlines"
-            );
-            GATHER
-        }
-        Err(error) => {
-            // Whatever came of it, the next look starts from what is so.
-            tracing::debug!(count, %error, "expiring instances is put off");
-            task.failed(&error);
-            LOOK
-        }
-    }
-}
-
-/// How long this node has led without a pause.
+/// Expires the instances whose deadlines have passed.
 #[derive(Debug, Default)]
-struct Led {
-    /// The term, and since when.
-    reign: Option<(u64, Instant)>,
-    /// When the next look was planned.
-    next: Option<Instant>,
-}
-
-impl Led {
-    /// Takes note of a look at `now`, when this node leads in `term`; how long it has led.
-    fn look(&mut self, now: Instant, term: Option<u64>) -> Option<Duration> {
-        let paused = self.next.is_some_and(|next| now > next + PAUSE);
-        self.reign = match (term, self.reign) {
-            (Some(term), Some((before, since))) if term == before && !paused => Some((term, since)),
-            (Some(term), _) => Some((term, now)),
-            (None, _) => None,
-        };
-        self.reign.map(|(_, since)| now - since)
-    }
-
-    fn awaits(&mut self, next: Instant) {
-        self.next = Some(next);
-    }
-}
-
-/// Up to when no deadline is left.
-#[derive(Debug, Default)]
-struct Clear {
-    until: Millis,
+pub struct Expiry {
+    /// No deadline is left before this time.
+    clear_until: Millis,
     /// When that was last found out from the first deadline on.
-    looked: Option<Instant>,
+    scanned: Option<Instant>,
 }
 
-impl Clear {
+impl Applier for Expiry {
+    const NAME: &'static str = "expiry";
+    const ACTOR: &'static str = "applier:services@{node}";
+    const SCOPE: Scope = Scope::Leader;
+    const INTERVAL: Duration = LOOK;
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        let (from, now) = (self.begin(Instant::now()), pass.now());
+        let Plan { due, pause, is_clear } =
+            pass.read(|view| plan(view, from, now, pass.led_for.unwrap_or_default()));
+        if is_clear {
+            self.clear_until = Millis(now.0.saturating_sub(LATE_MS));
+        }
+        let (next, count) = (Next::new("waits for deadlines"), due.len());
+        if due.is_empty() {
+            return Ok(next.after(pause));
+        }
+        let outcome = pass
+            .propose(Command::Catalog(catalog::Command::Expire { due }))
+            .await?;
+        tracing::info!(
+            count,
+            revision = outcome.revision().0,
+            "instances missed their deadlines"
+        );
+        Ok(next.after(GATHER))
+    }
+
+    fn step_down(&mut self) {
+        *self = Self::default();
+    }
+}
+
+impl Expiry {
     /// Where a look at `now` begins.
     fn begin(&mut self, now: Instant) -> Millis {
-        if self.looked.is_none_or(|looked| now - looked >= WHOLE_LOOK) {
-            *self = Clear {
-                until: Millis(0),
-                looked: Some(now),
+        if self.scanned.is_none_or(|scanned| now - scanned >= WHOLE_LOOK) {
+            *self = Expiry {
+                clear_until: Millis(0),
+                scanned: Some(now),
             };
         }
-        self.until
+        self.clear_until
     }
 }
 
@@ -278,11 +207,11 @@ mod tests {
         };
         assert_eq!((due(10_000), due(10_001)), (vec![due_a()], vec![]));
         assert!(!plan_at(&node, 20_000, Duration::ZERO).is_clear);
-        let (mut clear, start) = (Clear::default(), Instant::now());
-        assert_eq!(clear.begin(start), Millis(0));
-        clear.until = Millis(7);
-        assert_eq!(clear.begin(start + WHOLE_LOOK / 2), Millis(7));
-        assert_eq!(clear.begin(start + WHOLE_LOOK), Millis(0));
+        let (mut expiry, start) = (Expiry::default(), Instant::now());
+        assert_eq!(expiry.begin(start), Millis(0));
+        expiry.clear_until = Millis(7);
+        assert_eq!(expiry.begin(start + WHOLE_LOOK / 2), Millis(7));
+        assert_eq!(expiry.begin(start + WHOLE_LOOK), Millis(0));
     }
 
     #[test]
@@ -351,47 +280,16 @@ mod tests {
         assert_eq!(plan.due.len(), 5);
     }
 
-    #[test]
-    fn leading_is_counted_from_election_and_from_the_last_pause() {
-        let mut led = Led::default();
-        let start = Instant::now();
-        let at = |ms| start + Duration::from_millis(ms);
-        let mut look = |ms, term| {
-            let answer = led.look(at(ms), term);
-            led.awaits(at(ms + 1000));
-            answer.map(|led| led.as_millis())
-        };
-        assert_eq!(look(0, None), None);
-        assert_eq!(look(1000, Some(1)), Some(0));
-        assert_eq!(look(2000, Some(1)), Some(1000));
-        assert_eq!(look(3900, Some(1)), Some(2900));
-        assert_eq!(look(6000, Some(1)), Some(0), "it was paused");
-        assert_eq!(
-            look(7000, Some(2)),
-            Some(0),
-            "another leader may have led between"
-        );
-        assert_eq!(look(8000, None), None);
-        assert_eq!(look(9000, Some(2)), Some(0));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn expires_on_the_leader() {
-        let node = node();
-        let token = CancellationToken::new();
-        let task = tokio::spawn(run(node.context(), token.clone()));
-        // Log time is far past the deadline; the TTL in which the instance could renew runs on paused time.
+    #[tokio::test]
+    async fn an_instance_expires_once_it_had_its_ttl_with_this_leader() {
+        let (node, mut expiry) = (node(), Expiry::default());
         node.set_now(Millis(3_600_000));
-        let reader: &dyn Reader = &*node;
-        let health = || {
-            let a = reader.read(|view| catalog::get(view, &Id::new("web", "a")));
-            a.map(|instance| instance.health)
-        };
-        sleep(Duration::from_secs(9)).await;
-        assert_eq!(health(), Some(Health::Passing));
-        sleep(Duration::from_secs(3)).await;
-        assert_eq!(health(), Some(Health::Critical));
-        token.cancel();
-        task.await.expect("it ends when cancelled");
+        for (led_s, health) in [(9, Health::Passing), (10, Health::Critical)] {
+            let mut pass = node.pass::<Expiry>();
+            pass.led_for = Some(Duration::from_secs(led_s));
+            expiry.run_once(&pass).await.expect("a pass");
+            let a = node.read(|view| catalog::get(view, &Id::new("web", "a")));
+            assert_eq!(a.map(|instance| instance.health), Some(health));
+        }
     }
 }

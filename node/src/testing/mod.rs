@@ -4,7 +4,9 @@
 //! Never in a product build: it has no log, no durability and no peers.
 
 pub mod services;
+pub mod zones;
 
+use crate::applier::{Applier, Next, Pass, PassError};
 use crate::{
     Backup, BackupError, BackupPieces, Backups, BoxFuture, Change, ChangeError, ChangeRefusal, Changed,
     Cluster, ClusterStatus, Freshness, Member, Members, Metric, NodeContext, Past, PastError, Proposal,
@@ -18,6 +20,7 @@ use onward_statemachine::{
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
+use std::time::Duration;
 
 /// A node in memory that orders and applies whatever is proposed to it. Implements [`Proposer`], [`Reader`] and
 /// [`Cluster`].
@@ -37,12 +40,44 @@ struct State {
     /// What every barrier but a local one ends with.
     unreadable: Option<ReadError>,
     waiting: Vec<Waker>,
+    /// `None` for the leader.
+    role: Option<Role>,
 }
 
 impl SingleNode {
     /// A node with nothing in it, at log time 0.
     pub fn new() -> Self {
         SingleNode::default()
+    }
+
+    /// A node at the newest feature level.
+    pub fn newest() -> Arc<Self> {
+        let node = Arc::new(SingleNode::new());
+        let level = system::FEATURE_LEVEL_MAX;
+        node.accept(Command::System(system::Command::RaiseFeatureLevel { level }));
+        node
+    }
+
+    /// Sets the role that its status shows.
+    pub fn set_role(&self, role: Role) {
+        self.state().role = Some(role);
+    }
+
+    /// A pass for an applier, on a node that has led for an hour.
+    pub fn pass<A: Applier>(self: &Arc<Self>) -> Pass {
+        let mut pass = Pass::first::<A>(self.context());
+        pass.led_for = Some(Duration::from_secs(3600));
+        pass
+    }
+
+    /// Makes one such pass.
+    pub async fn run_once<A: Applier>(self: &Arc<Self>, applier: &mut A) -> Result<Next, PassError> {
+        applier.run_once(&self.pass::<A>()).await
+    }
+
+    /// Reads one value out of its state.
+    pub fn read<T>(&self, read: impl FnOnce(&dyn View) -> Result<T, Fault>) -> T {
+        <dyn Reader>::read(self, read)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -87,6 +122,12 @@ impl SingleNode {
     pub fn accept(&self, command: Command) {
         let outcome = self.run(Proposal::new(Actor::new("test"), command));
         assert!(matches!(outcome, Ok(Outcome::Accepted { .. })), "{outcome:?}");
+    }
+
+    /// The same for a command in the JSON of the log.
+    #[track_caller]
+    pub fn accept_json(&self, command: &str) {
+        self.accept(serde_json::from_str(command).expect("a command"));
     }
 
     fn run(&self, proposal: Proposal) -> Result<Outcome, ProposeError> {
@@ -221,7 +262,7 @@ impl Cluster for SingleNode {
         ClusterStatus {
             cluster_id: uuid::Uuid::nil(),
             node: NodeId(1),
-            role: Role::Leader,
+            role: state.role.unwrap_or(Role::Leader),
             leader: state.unreadable.is_none().then_some(NodeId(1)),
             term: 1,
             last_log: applied,

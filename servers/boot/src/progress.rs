@@ -5,7 +5,7 @@ use onward_node::{NodeContext, Proposal, ProposeError};
 use onward_statemachine::apply::rehearse;
 use onward_statemachine::machines::progress::{self, Command, FEATURE_LEVEL, Stage};
 use onward_statemachine::machines::registry::{self, MacAddress, Machine, Serial, State};
-use onward_statemachine::{Actor, Event, Revision, system};
+use onward_statemachine::{Actor, Event, system};
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::Semaphore;
@@ -74,18 +74,17 @@ pub fn note(context: &NodeContext, allowance: &Allowance, stage: Stage, seen: Se
 }
 
 /// Takes a machine to a state; where that may not follow the one it is in, it stays there.
-pub async fn set_state(
+pub(crate) async fn set_state(
     context: &NodeContext,
     serial: &Serial,
     state: State,
     reason: &str,
-    expect: Option<Revision>,
 ) -> Result<(), ProposeError> {
     let command = registry::Command::SetState {
         serial: serial.clone(),
         state,
         reason: reason.to_owned(),
-        expect,
+        expect: None,
     };
     let command = onward_statemachine::Command::Registry(command);
     let proposal = Proposal::new(Actor::new("applier:machines"), command);

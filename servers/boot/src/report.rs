@@ -51,7 +51,7 @@ pub(crate) async fn report(
         None => "it reported that it is ready".to_owned(),
     };
     for state in states(&machine, stage) {
-        if let Err(error) = set_state(&node, &machine.serial, *state, &reason, None).await {
+        if let Err(error) = set_state(&node, &machine.serial, *state, &reason).await {
             return Err(Refusal::Report {
                 reason: error.to_string(),
             });

@@ -11,10 +11,9 @@ use onward_servers_boot::{Client, router};
 use onward_statemachine::machines::ipam::{self, AddressPlan, Pool};
 use onward_statemachine::machines::progress::{self, Stage};
 use onward_statemachine::machines::registry::{self, Machine, Serial, Spec, State};
-use onward_statemachine::{Actor, Command, Millis, Outcome, system};
+use onward_statemachine::{Actor, Command, Outcome, system};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
 async fn accept(node: &SingleNode, command: Command) {
@@ -106,15 +105,12 @@ async fn machines_report_and_fall_silent() {
         tokio::task::yield_now().await;
     }
 
-    let (stop, minutes) = (CancellationToken::new(), Duration::from_secs(120));
-    let now = node.now();
-    node.set_now(Millis(now.0 + 121_000));
-    let watch = tokio::spawn(unreachable::run(minutes, node.context(), stop.clone()));
-    while machine(&node).status.state != State::Unreachable {
-        tokio::task::yield_now().await;
-    }
-    stop.cancel();
-    watch.await.unwrap();
+    node.set_now(node.now().plus(121_000));
+    let after = Duration::from_secs(120);
+    node.run_once(&mut unreachable::SilentMachines { after })
+        .await
+        .unwrap();
+    assert_eq!(machine(&node).status.state, State::Unreachable);
     assert_eq!(report(&node, "10.69.0.1", "").await, StatusCode::OK);
     assert_eq!(machine(&node).status.state, State::Healthy);
 }

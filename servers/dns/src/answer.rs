@@ -175,12 +175,12 @@ pub(crate) fn push(sets: &[Rrset], mut push: impl FnMut(Record<'_>) -> Result<()
 }
 
 /// The TTL of a signature, which is that of what it covers: those of one name have several (RFC 4034, 3).
-pub(crate) fn ttl_of_signature(data: &[u8]) -> Option<u32> {
+pub fn ttl_of_signature(data: &[u8]) -> Option<u32> {
     let original = data.get(4..8)?;
     Some(u32::from_be_bytes(original.try_into().ok()?))
 }
 
-pub(crate) fn domain(name: &Name) -> Domain<Vec<u8>> {
+pub fn domain(name: &Name) -> Domain<Vec<u8>> {
     Domain::from_octets(name.wire()).expect("names in the log are as long as names may be")
 }
 
@@ -234,7 +234,7 @@ impl ComposeRecordData for Raw<'_> {
 }
 
 /// One record's data.
-pub(crate) fn one(ttl: u32, data: Vec<u8>) -> Set {
+pub fn one(ttl: u32, data: Vec<u8>) -> Set {
     Set {
         ttl,
         data: Data::new(vec![data]),

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A question, and the answers to it as they come.
-pub(crate) struct Conversation {
+pub struct Conversation {
     stream: TcpStream,
     id: u16,
     sequence: Option<ClientSequence<Known>>,
@@ -24,7 +24,7 @@ pub(crate) struct Conversation {
 
 impl Conversation {
     /// Asks for records of a type, or for a zone; `soa` is the start of authority that we have of it.
-    pub(crate) async fn ask(
+    pub async fn ask(
         server: SocketAddr,
         zone: &Name,
         kind: Rtype,
@@ -56,7 +56,7 @@ impl Conversation {
     }
 
     /// The next message, which is ours and signed if the question was.
-    pub(crate) async fn next(&mut self) -> io::Result<Message<Vec<u8>>> {
+    pub async fn next(&mut self) -> io::Result<Message<Vec<u8>>> {
         let read = async {
             let length = self.stream.read_u16().await?;
             let mut bytes = vec![0; length.into()];
@@ -79,7 +79,7 @@ impl Conversation {
     }
 
     /// Checks that nothing is missing at the end.
-    pub(crate) fn done(self) -> io::Result<()> {
+    pub fn done(self) -> io::Result<()> {
         match self.sequence {
             Some(sequence) => sequence.done().map_err(io::Error::other),
             None => Ok(()),

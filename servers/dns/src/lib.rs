@@ -22,14 +22,12 @@
 
 mod answer;
 mod cache;
-mod client;
+pub mod client;
 mod config;
 mod cookies;
-mod copies;
 mod datagrams;
-mod keeper;
 mod limits;
-mod notify;
+mod notifications;
 mod proofs;
 mod records;
 mod resolve;
@@ -44,15 +42,18 @@ mod tops;
 mod trace;
 mod transfer;
 mod transport;
-mod tsig;
+pub mod tsig;
 mod updates;
 mod zone;
 
+pub use answer::{domain, one, ttl_of_signature};
 pub use config::{Config, Flags, Server};
+pub use notifications::Notifications;
 use onward_node::{BoxFuture, Explained, Metric, Names, NodeContext, SeenQuery, is_default_taken};
 use onward_statemachine::dns::zones::Name;
 use responder::{Ends, Reply, Responder, Transport};
 use rustls::ServerConfig;
+pub use signer::apex;
 use socket::Socket;
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -61,6 +62,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
+pub use updates::{data_of, name_of};
 use zone::Zone;
 
 /// The largest answer over UDP, in bytes: what fits into one IPv6 packet on any link, so that nothing is fragmented.
@@ -74,7 +76,7 @@ pub const ANSWERS_MAX: usize = 200;
 /// The longest zone, in bytes on the wire: with it, the longest name under the zone still is one.
 pub const ZONE_BYTES_MAX: usize = 120;
 /// How long others may keep an answer, positive or negative, in seconds.
-const TTL_SECONDS: u32 = 5;
+pub const TTL_SECONDS: u32 = 5;
 
 /// Why DNS is not served.
 #[derive(Debug, thiserror::Error)]
@@ -156,27 +158,11 @@ impl Bound {
         let over_tls = self.tls.as_ref().and_then(|tls| tls.local_addr().ok());
         let addresses = [Some(self.address), over_tls].into_iter().flatten();
         let task = Arc::new(context.tasks.add("dns", addresses.collect()));
-        let responder = Arc::new(Responder::new(self.zone, &self.config, context.clone()));
+        let responder = Arc::new(Responder::new(self.zone, &self.config, context));
         let queries = Queries(Arc::clone(&responder));
-        let copies = responder.copies().run(Arc::clone(&task));
-        let notify = notify::run(
-            self.config.notify,
-            responder.own_zone(),
-            context.clone(),
-            Arc::clone(&task),
-        );
-        let keeper = keeper::run(context, Arc::clone(&task));
         let tls = self.tls.map(|listener| (listener, TlsAcceptor::from(tls)));
         let answers = transport::run(self.udp, self.tcp, tls, responder, task, stop);
-        let running = async move {
-            tokio::select! {
-                () = answers => {}
-                () = notify => {}
-                () = copies => {}
-                () = keeper => {}
-            }
-        };
-        (running, queries)
+        (answers, queries)
     }
 }
 
@@ -185,6 +171,16 @@ impl Bound {
 pub struct Queries(Arc<Responder>);
 
 impl Queries {
+    /// The keys that sign requests.
+    pub fn keys(&self) -> tsig::Keys {
+        self.0.keys.clone()
+    }
+
+    /// The zones whose primaries have told this server of a change.
+    pub fn notifications(&self) -> Arc<Notifications> {
+        Arc::clone(&self.0.notifications)
+    }
+
     /// The answer to a query over HTTPS, and for how many seconds it is valid; `None` where there is nobody to answer.
     pub async fn answer(&self, query: &[u8], client: Option<IpAddr>) -> Option<(Vec<u8>, u32)> {
         let ends = Ends { here: None, client };

@@ -4,8 +4,8 @@ use crate::answer::{self, Builder, Form, Found, Notes, Rrset, finish};
 use crate::cache::{Cache, Question, Source};
 use crate::config::Config;
 use crate::cookies::{self, Cookies};
-use crate::copies::Copies;
 use crate::limits::{Limits, Verdict};
+use crate::notifications::Notifications;
 use crate::resolve::Resolver;
 use crate::signer::Signer;
 use crate::tops::Tops;
@@ -73,10 +73,10 @@ pub(crate) struct Responder {
     cache: Cache,
     tops: Tops,
     signer: Arc<Signer>,
-    keys: Keys,
+    pub(crate) keys: Keys,
     cookies: Cookies,
     limits: Limits,
-    copies: Arc<Copies>,
+    pub(crate) notifications: Arc<Notifications>,
     resolver: Option<Resolver>,
     pub(crate) tally: Tally,
 }
@@ -110,7 +110,7 @@ impl Responder {
             turn: AtomicU64::new(RandomState::new().hash_one(0)),
             cache: Cache::default(),
             tops: Tops::default(),
-            copies: Arc::new(Copies::new(context.clone(), keys.clone())),
+            notifications: Arc::default(),
             signer,
             keys,
             cookies: Cookies::new(secret.try_into().expect("16 bytes")),
@@ -123,10 +123,6 @@ impl Responder {
 
     pub(crate) fn own_zone(&self) -> Name {
         self.zone.name().clone()
-    }
-
-    pub(crate) fn copies(&self) -> Arc<Copies> {
-        Arc::clone(&self.copies)
     }
 
     /// What becomes of `query`. Less than a header is no message, and nobody answers an answer.
@@ -384,7 +380,7 @@ impl Responder {
         if request.sequence.is_none() && !request.ends.client.is_some_and(is_from) {
             return request.reply(&Found::new(OptRcode::REFUSED));
         }
-        self.copies.refresh(&request.name);
+        self.notifications.add(request.name.clone());
         let mut found = Found::new(OptRcode::NOERROR);
         found.is_authoritative = true;
         request.reply(&found)

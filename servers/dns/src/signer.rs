@@ -134,7 +134,7 @@ impl Signer {
 }
 
 /// What a zone has at its name because it is signed: its keys, and what the zone above is to vouch for.
-pub(crate) fn apex(name: &Name, zone: &Zone) -> Sets {
+pub fn apex(name: &Name, zone: &Zone) -> Sets {
     let Some(signing) = &zone.signing else {
         return Sets::new();
     };

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// The keys that the log knows.
 #[derive(Clone)]
-pub(crate) struct Keys {
+pub struct Keys {
     reader: Arc<dyn Reader>,
     secrets: Option<Arc<dyn Secrets>>,
     signer: Arc<Signer>,
@@ -18,7 +18,7 @@ pub(crate) struct Keys {
 
 /// A key that this server can sign with.
 #[derive(Debug, Clone)]
-pub(crate) struct Known {
+pub struct Known {
     pub(crate) name: Name,
     pub(crate) row: zones::Key,
     key: Key,
@@ -44,7 +44,7 @@ impl Keys {
     }
 
     /// The key of this name, if there is one and this server has its secret.
-    pub(crate) fn find(&self, name: &Name) -> Option<Known> {
+    pub fn find(&self, name: &Name) -> Option<Known> {
         let row = self.reader.read(|view| zones::key(view, name))?;
         let (algorithm, length) = match row.hmac {
             Hmac::Sha256 => (Algorithm::Sha256, 32),

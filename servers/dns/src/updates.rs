@@ -15,7 +15,7 @@ const DEADLINE_MS: u64 = 5000;
 /// The most records of an update.
 const RECORDS_MAX: usize = 10_000;
 
-pub(crate) fn name_of(name: &impl ToLabelIter) -> Option<Name> {
+pub fn name_of(name: &impl ToLabelIter) -> Option<Name> {
     Name::from_labels(
         name.iter_labels()
             .map(|label| label.as_slice())
@@ -24,7 +24,7 @@ pub(crate) fn name_of(name: &impl ToLabelIter) -> Option<Name> {
 }
 
 /// The data of a record, with all names in full; `None` where it is not what its type has.
-pub(crate) fn data_of(record: &ParsedRecord<'_, [u8]>) -> Option<Vec<u8>> {
+pub fn data_of(record: &ParsedRecord<'_, [u8]>) -> Option<Vec<u8>> {
     let record = record
         .to_any_record::<AllRecordData<&[u8], ParsedName<&[u8]>>>()
         .ok()?;

@@ -1,8 +1,7 @@
 //! Blobs on their way: to the members while a client sends them, and to a client that wants one.
 
 use bytes::Bytes;
-use onward_node::{Announced, FilePieces, FileStore, Reader};
-use onward_statemachine::Command;
+use onward_node::{Announced, FilePieces, FileStore};
 use onward_statemachine::files::{self, Digest};
 use onward_statemachine::objects::{self, Blob, Oid, Storage, Tid};
 use std::sync::Arc;
@@ -78,25 +77,4 @@ pub fn holds(storage: Storage, blobs: &[(Oid, Blob)]) -> Vec<files::Command> {
         quota: None,
     };
     blobs.iter().map(hold).collect()
-}
-
-/// What lets go of the blobs that nothing refers to any more.
-pub fn releases(reader: &dyn Reader) -> Vec<Command> {
-    let unused = reader.read(|view| {
-        let mut unused = Vec::new();
-        for holder in files::holders(view, objects::BLOB_HOLDERS)? {
-            if let Some((storage, digest)) = objects::held_blob(&holder)
-                && !objects::is_blob_used(view, storage, digest)?
-            {
-                unused.push((holder, storage, digest));
-            }
-        }
-        Ok(unused)
-    });
-    let release = |(holder, storage, digest)| {
-        // The first of them refuses both if somebody has come to need it meanwhile.
-        let forget = Command::Objects(objects::Command::ForgetBlob { storage, digest });
-        Command::Batch(vec![forget, Command::Files(files::Command::Release { holder })])
-    };
-    unused.into_iter().map(release).collect()
 }

@@ -3,13 +3,13 @@
 use crate::config::Config;
 use crate::connected::Connected;
 use crate::frames::{self, Frame, Frames};
+use crate::log;
 use crate::session::{End, Session};
 use crate::storages::{Live, Served, Storages};
 use crate::tls::{self, Tls, TlsError};
-use crate::{log, packing};
 use chrono::Utc;
 use onward_access::{CertificateFiles, Required};
-use onward_node::{FileStore, Freshness, NodeContext, Programs, Role, Task, is_default_taken};
+use onward_node::{FileStore, Freshness, NodeContext, Programs, Task, is_default_taken};
 use onward_statemachine::objects::{self, Command};
 use onward_statemachine::{Actor, NodeId, Revision};
 use onward_zodb::{Encoding, Value};
@@ -30,11 +30,7 @@ const CLIENTS_MAX: usize = 16_384;
 pub const HANDSHAKE: Duration = Duration::from_secs(30);
 /// How often transactions are looked for that nobody knows any more.
 const SWEEP: Duration = Duration::from_secs(5);
-/// How long the leader waits for another node before it gives up the transactions of that node's clients.
-const LOST_MS: u64 = 1500;
-/// How long the data of a large transaction may take that is imported, in ms.
-const IMPORT_MS: u64 = 3600 * 1000;
-/// How often the leader looks.
+/// How long to wait for a leader before asking again.
 const LOOK: Duration = Duration::from_millis(250);
 
 /// What all connections share.
@@ -143,8 +139,6 @@ async fn run(server: Arc<Server>, listener: Option<TcpListener>, task: Task, sto
         ));
         return;
     };
-    let actor = Actor::new(&format!("applier:objects@{}", server.node));
-    let packs = server.context.tasks.add("packs", Vec::new());
     let connections = TaskTracker::new();
     tokio::select! {
         () = stop.cancelled() => {}
@@ -152,8 +146,6 @@ async fn run(server: Arc<Server>, listener: Option<TcpListener>, task: Task, sto
         () = server.follow() => {}
         () = server.renew_certificate() => {}
         () = server.sweep() => {}
-        () = server.give_up_lost() => {}
-        () = packing::run(server.context.clone(), actor, &packs) => {}
     }
 }
 
@@ -325,40 +317,6 @@ impl Server {
         all.into_iter()
             .filter(|(_, transaction)| !self.live.has(*transaction))
             .collect()
-    }
-
-    /// On the leader: gives up the transactions of nodes that are out of contact, so that nobody waits for their clients.
-    async fn give_up_lost(&self) {
-        let actor = Actor::new(&format!("applier:objects@{}", self.node));
-        loop {
-            tokio::time::sleep(LOOK).await;
-            let status = self.context.cluster.status();
-            if status.role != Role::Leader {
-                continue;
-            }
-            for (owner, begun) in self.context.reader.read(objects::owners) {
-                let member = status.members.iter().find(|member| member.id == owner);
-                let is_lost = match member {
-                    Some(member) => member.last_contact_ms.is_some_and(|ms| ms > LOST_MS),
-                    None if owner == objects::IMPORTER => {
-                        self.context.proposer.now().since(begun) > IMPORT_MS
-                    }
-                    None => true,
-                };
-                if owner != self.node && is_lost {
-                    let before = Revision(status.applied.0 + 1);
-                    let abandon = Command::Abandon { owner, before };
-                    match log::propose(&self.context, &actor, abandon).await {
-                        Ok(_) => {
-                            tracing::info!(node = %owner, "gave up the object transactions of a lost node");
-                        }
-                        Err(error) => {
-                            tracing::warn!(node = %owner, %error, "object transactions are not given up");
-                        }
-                    }
-                }
-            }
-        }
     }
 
     pub fn transaction_patience(&self) -> Option<Duration> {

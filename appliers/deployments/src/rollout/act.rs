@@ -20,7 +20,7 @@ use onward_statemachine::deployments::instances::{
 };
 use onward_statemachine::deployments::releases::{self, Release};
 use onward_statemachine::deployments::{builds, data, jobs, nodes};
-use onward_statemachine::{Actor, NodeId, Outcome, Reply, secrets};
+use onward_statemachine::{Actor, NodeId, Outcome, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -16,15 +16,15 @@ mod tidy;
 
 pub(crate) use act::Worker;
 pub(crate) use jobs::output_of;
+pub(crate) use tidy::Cleanup;
 #[cfg(test)]
 pub(crate) use tidy::needed;
-pub(crate) use tidy::tidy;
 
 use act::ActError;
 use observe::Observer;
-use onward_node::{Reader, Task};
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_servers_ingress::deployments_changed;
-use onward_statemachine::Millis;
+use onward_statemachine::{Millis, Revision};
 use plan::Action;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -38,6 +38,8 @@ const TICK: Duration = Duration::from_millis(500);
 const AGAIN: Duration = Duration::from_millis(500);
 /// The most actions that are told to an operator.
 const TOLD_MAX: usize = 3;
+
+type ActionEnd = Result<(Action, Result<(), ActError>), JoinError>;
 
 /// Actions under way, and those that wait for another try.
 #[derive(Default)]
@@ -77,20 +79,19 @@ impl Running {
     }
 
     /// Takes note of one action that has ended.
-    fn ended(&mut self, ended: Result<(Action, Result<(), ActError>), JoinError>, task: &Task) {
+    fn ended(&mut self, ended: ActionEnd, pass: &Pass) {
         match ended {
             Ok((action, done)) => {
                 self.handles.remove(&action);
                 if let Err(error) = done {
-                    tracing::warn!(%action, %error, "an action has to be tried again");
-                    task.failed(format_args!("{action}: {error}"));
+                    pass.failed(format_args!("{action}: {error}"));
                     self.waiting.insert(action, Instant::now() + AGAIN);
                 }
             }
             Err(error) if error.is_cancelled() => {}
             Err(error) => {
                 tracing::error!(%error, "an action panicked");
-                task.failed(format_args!("an action panicked: {error}"));
+                pass.failed(format_args!("an action panicked: {error}"));
                 let ended = self.handles.iter().find(|(_, handle)| handle.is_finished());
                 if let Some(action) = ended.map(|(action, _)| action.clone()) {
                     self.handles.remove(&action);
@@ -114,22 +115,51 @@ impl Running {
     }
 }
 
-/// Rolls forward for as long as it is polled. Instances go on running.
-pub(crate) async fn run(worker: Arc<Worker>, task: Task) {
-    worker.clean();
-    let mut observer = Observer::default();
-    let mut running = Running::default();
-    loop {
-        let stamp = worker.reader.stamp().applied;
-        let (desired, observed) = observer.observe(&worker).await;
+/// Rolls deployments forward. Instances go on running when it is dropped.
+pub(crate) struct Rollouts {
+    worker: Arc<Worker>,
+    observer: Observer,
+    running: Running,
+    /// The last entry that was applied before the last pass.
+    applied: Revision,
+    /// The action whose end woke the applier.
+    ended: Option<ActionEnd>,
+}
+
+impl Rollouts {
+    pub(crate) fn new(worker: Arc<Worker>) -> Self {
+        worker.clean();
+        Rollouts {
+            worker,
+            observer: Observer::default(),
+            running: Running::default(),
+            applied: Revision(0),
+            ended: None,
+        }
+    }
+}
+
+impl Applier for Rollouts {
+    const NAME: &'static str = "rollouts";
+    const ACTOR: &'static str = "applier:deployments@{node}";
+    const SCOPE: Scope = Scope::EveryNode;
+    const INTERVAL: Duration = TICK;
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        if let Some(ended) = self.ended.take() {
+            self.running.ended(ended, pass);
+        }
+        self.applied = pass.status.applied;
+        let (desired, observed) = self.observer.observe(&self.worker, pass).await;
         let plan = plan::plan(desired, &observed);
-        let wake = next_wake(plan.wake_at, observed.now);
-        running.match_to(&worker, plan.actions);
-        task.set(running.state());
+        self.running.match_to(&self.worker, plan.actions);
+        Ok(Next::new(self.running.state()).after(next_wake(plan.wake_at, observed.now)))
+    }
+
+    async fn woken(&mut self) {
         tokio::select! {
-            () = tokio::time::sleep(wake) => {}
-            Some(ended) = running.tasks.join_next() => running.ended(ended, &task),
-            () = deployments_changed(&*worker.reader, stamp, observer.seen()) => {}
+            Some(ended) = self.running.tasks.join_next() => self.ended = Some(ended),
+            () = deployments_changed(&*self.worker.reader, self.applied, self.observer.seen()) => {}
         }
     }
 }

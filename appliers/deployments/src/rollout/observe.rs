@@ -5,7 +5,8 @@ use super::plan::{App, Desired, Known, Observed, Takes};
 use crate::config::DriverKind;
 use crate::data::News;
 use crate::driver::{InstanceId, Status};
-use onward_node::{ClusterStatus, Freshness, ReadError, Role};
+use onward_node::applier::Pass;
+use onward_node::{ClusterStatus, Freshness, ReadError};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{self, State};
 use onward_statemachine::deployments::nodes::Offer;
@@ -27,7 +28,6 @@ const PAGE: usize = 512;
 pub(super) struct Observer {
     desired: Desired,
     seen: Option<Revision>,
-    leads_since: Option<Instant>,
     searched: Option<Instant>,
     looked: Option<Instant>,
     /// The instances that drain, and since when this node knows.
@@ -41,14 +41,13 @@ impl Observer {
     }
 
     /// Looks at the log, where it changed, and at this node.
-    pub(super) async fn observe(&mut self, worker: &Worker) -> (&Desired, Observed) {
+    pub(super) async fn observe(&mut self, worker: &Worker, pass: &Pass) -> (&Desired, Observed) {
         let found = self.search(worker).await;
         self.read(worker);
         let news = self.news(worker);
         let status = worker.cluster.status();
-        let (leads, now) = (status.role == Role::Leader, Instant::now());
-        let since = leads.then(|| self.leads_since.unwrap_or_else(Instant::now));
-        self.leads_since = since;
+        // The search may have taken long: the members are as of now, and a later term is no longer this pass's.
+        let (leads, now) = (pass.leads() && status.term == pass.status.term, Instant::now());
         let live = || self.desired.apps.values().flat_map(|app| &app.live);
         let draining = live().filter(|(_, instance)| instance.state == State::Draining);
         let since_when = |id| *self.draining.get(id).unwrap_or(&now);
@@ -59,10 +58,7 @@ impl Observer {
             node: worker.node,
             now: worker.proposer.now(),
             leads,
-            contacts: contacts(
-                &status,
-                since.map_or(0, |since| since.elapsed().as_millis() as u64),
-            ),
+            contacts: contacts(&status, pass.led_for.unwrap_or_default().as_millis() as u64),
             lost_after_ms: worker.lost_after_ms,
             draining_ms: self
                 .draining

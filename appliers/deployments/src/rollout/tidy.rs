@@ -3,7 +3,8 @@
 
 use super::act::Worker;
 use crate::build::Needed;
-use onward_node::{Freshness, Task};
+use onward_node::Freshness;
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::deployments::{apps, builds, instances, releases};
 use onward_statemachine::{Fault, View};
 use std::sync::Arc;
@@ -15,29 +16,39 @@ const LOGS: Duration = Duration::from_secs(30);
 /// How often sources and builds are.
 const FILES: Duration = Duration::from_secs(600);
 
-/// Keeps order for as long as it is polled.
-pub(crate) async fn tidy(worker: Arc<Worker>, task: Task) {
-    let mut looked = Instant::now();
-    loop {
-        task.set("waits");
-        tokio::time::sleep(LOGS).await;
-        task.set("rotates large logs");
+/// Rotates logs, and removes sources, builds and images.
+pub(crate) struct Cleanup {
+    worker: Arc<Worker>,
+    remove_at: Instant,
+}
+
+impl Cleanup {
+    pub(crate) fn new(worker: Arc<Worker>) -> Self {
+        let remove_at = Instant::now() + FILES;
+        Cleanup { worker, remove_at }
+    }
+}
+
+impl Applier for Cleanup {
+    const NAME: &'static str = "cleanup";
+    const ACTOR: &'static str = "applier:deployments@{node}";
+    const SCOPE: Scope = Scope::EveryNode;
+    const INTERVAL: Duration = LOGS;
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        let worker = &self.worker;
+        pass.set_state("rotates large logs");
         let driver = Arc::clone(&worker.driver);
-        // It says itself what goes wrong.
-        let _ = tokio::task::spawn_blocking(move || driver.maintain()).await;
-        if looked.elapsed() < FILES {
-            continue;
+        tokio::task::spawn_blocking(move || driver.maintain()).await?;
+        if Instant::now() < self.remove_at {
+            return Ok(Next::new("waits"));
         }
-        looked = Instant::now();
-        task.set("removes sources and builds that nothing needs");
+        self.remove_at = Instant::now() + FILES;
+        pass.set_state("removes sources and builds that nothing needs");
         // A node that was away does not know yet what it needs.
-        if let Err(error) = worker.reader.barrier(Freshness::Linearizable).await {
-            task.failed(format_args!(
-                "sources and builds stay until the next look: {error}"
-            ));
-            continue;
-        }
-        let apps = worker.reader.read(|view| apps::list(view, None, usize::MAX));
+        let fresh = worker.reader.barrier(Freshness::Linearizable).await;
+        fresh.map_err(|error| format!("sources and builds stay until the next look: {error}"))?;
+        let apps = pass.read(|view| apps::list(view, None, usize::MAX));
         let repositories = apps
             .items
             .into_iter()
@@ -46,21 +57,22 @@ pub(crate) async fn tidy(worker: Arc<Worker>, task: Task) {
                 _ => None,
             });
         worker.git.keep_only(&repositories.collect()).await;
-        worker.builds.keep_only(|| worker.reader.read(needed)).await;
+        worker.builds.keep_only(|| pass.read(needed)).await;
         worker.forget_runs().await;
         if let Err(error) = worker.let_go_of_archives().await {
-            task.failed(format_args!(
+            pass.failed(format_args!(
                 "archives that nothing needs stay until the next look: {error}"
             ));
         }
-        let needed = worker.reader.read(needed);
+        let needed = pass.read(needed);
         if worker.images.are_here()
             && let Err(error) = worker.images.keep_only(|build| needed.has(build)).await
         {
-            task.failed(format_args!(
+            pass.failed(format_args!(
                 "images that nothing needs stay until the next look: {error}"
             ));
         }
+        Ok(Next::new("waits"))
     }
 }
 

@@ -17,109 +17,102 @@ mod watch;
 
 use controllers::PowerError;
 pub use controllers::{Config, Controllers};
-use onward_node::{NodeContext, Proposal, Role, Task};
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_statemachine::Revision;
 use onward_statemachine::machines::power::{self, Action, Command, Order, State};
 use onward_statemachine::machines::registry::{self, Serial};
-use onward_statemachine::{Actor, Revision};
+pub use retiring::Retirement;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::task::{AbortHandle, JoinSet};
-use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+pub use watch::SilentControllers;
 
 /// How long an attempt may take: controllers take minutes to shut a machine down.
 const ATTEMPT: Duration = Duration::from_secs(300);
 /// How often the state is read back.
 const LOOK: Duration = Duration::from_secs(1);
-/// How often to look for orders.
-const TICK: Duration = Duration::from_millis(250);
 /// The most controllers that are asked at once.
 const ASKED_MAX: usize = 500;
-const PROPOSE_MS: u64 = 10_000;
 
-/// Carries orders out while this node leads, until `stop`.
-pub async fn run(controllers: Arc<Controllers>, stop: CancellationToken) {
-    let context = controllers.context.clone();
-    let task = context.tasks.add("power", Vec::new());
-    let retire = retiring::run(&controllers);
-    let watch = watch::run(&controllers);
-    let worker = Arc::new(Worker {
-        actor: Actor::new("applier:power"),
-        slots: Semaphore::new(ASKED_MAX),
-        controllers: Arc::clone(&controllers),
-        context,
-        task,
-    });
-    let all = async { tokio::join!(worker.follow(), retire, watch) };
-    stop.run_until_cancelled(all).await;
-}
-
-struct Worker {
-    actor: Actor,
+/// Carries out the power orders that are due.
+pub struct Orders {
     controllers: Arc<Controllers>,
-    slots: Semaphore,
-    context: NodeContext,
-    task: Task,
+    slots: Arc<Semaphore>,
+    /// The pending orders, and the revision at which they were read.
+    pending: (Revision, Vec<(Serial, Order)>),
+    /// The attempts under way, by machine and order.
+    attempts: HashMap<(Serial, Revision), AbortOnDropHandle<()>>,
 }
 
-impl Worker {
-    async fn follow(self: Arc<Self>) {
-        let mut tasks = JoinSet::new();
-        let mut under_way: HashMap<(Serial, Revision), AbortHandle> = HashMap::new();
-        let (mut pending, mut seen) = (Vec::new(), None);
-        loop {
-            let stamp = self.context.reader.stamp().applied;
-            if seen != Some(stamp) {
-                pending = self.context.reader.read(power::pending);
-                seen = Some(stamp);
-            }
-            let due = self.due(&pending);
-            let mut due: HashMap<_, _> = due
-                .into_iter()
-                .map(|(serial, order)| ((serial, order.created), order))
-                .collect();
-            // An order that another one took the place of is let go of, and so are all by a leader that is none any more.
-            under_way.retain(|key, handle| {
-                let is_wanted = due.remove(key).is_some();
-                if !is_wanted {
-                    handle.abort();
-                }
-                is_wanted && !handle.is_finished()
-            });
-            for (key, order) in due {
-                let (worker, serial) = (Arc::clone(&self), key.0.clone());
-                let attempt = async move { worker.carry_out(serial, order).await };
-                under_way.insert(key, tasks.spawn(attempt));
-            }
-            self.task.set(match under_way.len() {
-                0 => "waits for orders".to_owned(),
-                count => format!("switches {count} machines"),
-            });
-            while tasks.try_join_next().is_some() {}
-            tokio::time::sleep(TICK).await;
+impl Orders {
+    pub fn new(controllers: Arc<Controllers>) -> Self {
+        Orders {
+            controllers,
+            slots: Arc::new(Semaphore::new(ASKED_MAX)),
+            pending: Default::default(),
+            attempts: HashMap::new(),
         }
     }
+}
 
-    /// The orders that are to be carried out now, by this node.
-    fn due(&self, pending: &[(Serial, Order)]) -> Vec<(Serial, Order)> {
-        if self.context.cluster.status().role != Role::Leader {
-            return Vec::new();
+impl Applier for Orders {
+    const NAME: &'static str = "power";
+    const ACTOR: &'static str = "applier:power";
+    const SCOPE: Scope = Scope::Leader;
+    const INTERVAL: Duration = Duration::from_millis(250);
+    const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        // Before the orders are read, which then have the reports of these.
+        self.attempts.retain(|_, attempt| !attempt.is_finished());
+        let applied = pass.context.reader.stamp().applied;
+        if self.pending.0 != applied {
+            self.pending = (applied, pass.read(power::pending));
         }
-        let now = self.context.proposer.now();
-        let is_due = |order: &Order| matches!(&order.state, State::Pending { next_attempt_at, .. } if *next_attempt_at <= now);
-        pending
-            .iter()
-            .filter(|(_, order)| is_due(order))
-            .cloned()
-            .collect()
+        // The attempts that are left in here belong to orders that were replaced, and are aborted.
+        let mut earlier = std::mem::take(&mut self.attempts);
+        let now = pass.now();
+        for (serial, order) in &self.pending.1 {
+            if !matches!(order.state, State::Pending { next_attempt_at, .. } if next_attempt_at <= now) {
+                continue;
+            }
+            let key = (serial.clone(), order.created);
+            let attempt = earlier.remove(&key).unwrap_or_else(|| {
+                let attempt = Attempt {
+                    controllers: Arc::clone(&self.controllers),
+                    slots: Arc::clone(&self.slots),
+                    pass: pass.clone(),
+                };
+                AbortOnDropHandle::new(tokio::spawn(attempt.carry_out(serial.clone(), order.clone())))
+            });
+            self.attempts.insert(key, attempt);
+        }
+        Ok(match self.attempts.len() {
+            0 => Next::new("waits for orders"),
+            count => Next::new(format!("switches {count} machines")),
+        })
     }
 
-    async fn carry_out(&self, serial: Serial, order: Order) {
+    fn step_down(&mut self) {
+        self.attempts.clear();
+    }
+}
+
+/// One attempt at an order.
+struct Attempt {
+    controllers: Arc<Controllers>,
+    slots: Arc<Semaphore>,
+    pass: Pass,
+}
+
+impl Attempt {
+    async fn carry_out(self, serial: Serial, order: Order) {
         let Ok(_slot) = self.slots.acquire().await else {
             return;
         };
-        let machine = self.context.reader.read(|view| registry::get(view, &serial));
+        let machine = self.pass.read(|view| registry::get(view, &serial));
         // One that was deleted takes its orders with it.
         let Some(machine) = machine.filter(|machine| machine.registered_at <= order.at) else {
             return;
@@ -146,9 +139,8 @@ impl Worker {
             permanent,
         };
         let command = onward_statemachine::Command::Power(report);
-        let proposal = Proposal::new(self.actor.clone(), command);
-        if let Err(error) = self.context.proposer.propose(proposal, PROPOSE_MS).await {
-            self.task
+        if let Err(error) = self.pass.propose(command).await {
+            self.pass
                 .failed(format_args!("what became of {serial} is not in the log: {error}"));
         }
     }

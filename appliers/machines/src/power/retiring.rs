@@ -1,55 +1,50 @@
 //! Machines that leave service are switched off.
 
-use super::Controllers;
-use onward_node::{Proposal, Role};
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::machines::power::{self, Action, Command};
 use onward_statemachine::machines::registry::{self, Selector, Serial};
-use onward_statemachine::{Actor, Fault, View, secrets};
+use onward_statemachine::{Fault, View, secrets};
 use std::time::Duration;
 
-/// How often to look for them.
-const LOOK: Duration = Duration::from_secs(5);
 /// About how many are switched off between two looks.
 const AT_ONCE: usize = 100;
 
-/// Has machines switched off that began to retire, while this node leads.
-pub(super) async fn run(controllers: &Controllers) {
-    let context = &controllers.context;
-    let leaving = Selector::parse("state=retiring").expect("it is sound");
-    loop {
-        tokio::time::sleep(LOOK).await;
-        if context.cluster.status().role != Role::Leader {
-            continue;
-        }
-        let found = context
-            .reader
-            .read(|view| to_switch_off(view, &controllers.config.accounts_secret, &leaving));
-        for serial in found {
+/// Orders machines that began to retire to be switched off.
+pub struct Retirement {
+    /// The secret with the accounts of the controllers.
+    pub accounts_secret: String,
+}
+
+impl Applier for Retirement {
+    const NAME: &'static str = "retiring machines";
+    const ACTOR: &'static str = "applier:power";
+    const SCOPE: Scope = Scope::Leader;
+    const INTERVAL: Duration = Duration::from_secs(5);
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        for serial in pass.read(|view| plan(view, &self.accounts_secret)) {
             let order = Command::Order {
-                serial: serial.clone(),
+                serial,
                 action: Action::Off,
                 device: None,
                 reason: "it leaves service; its disks are not wiped".to_owned(),
             };
-            let command = onward_statemachine::Command::Power(order);
-            let proposal = Proposal::new(Actor::new("applier:power"), command);
-            if let Err(error) = context.proposer.propose(proposal, super::PROPOSE_MS).await {
-                tracing::warn!(%serial, %error, "a machine that retires is not switched off yet");
-                break;
-            }
+            pass.propose(onward_statemachine::Command::Power(order)).await?;
         }
+        Ok(Next::new("waits for machines to switch off"))
     }
 }
 
 /// Machines that began to retire and were not switched off since.
-fn to_switch_off(view: &dyn View, accounts: &str, leaving: &Selector) -> Result<Vec<Serial>, Fault> {
+fn plan(view: &dyn View, accounts: &str) -> Result<Vec<Serial>, Fault> {
     let (mut found, mut after) = (Vec::new(), None);
     // Without accounts, nobody has orders carried out here.
     if secrets::get(view, accounts)?.is_none() {
         return Ok(found);
     }
+    let leaving = Selector::parse("state=retiring").expect("it is sound");
     while found.len() < AT_ONCE {
-        let page = registry::list(view, leaving, after.as_ref(), AT_ONCE)?;
+        let page = registry::list(view, &leaving, after.as_ref(), AT_ONCE)?;
         for machine in page.items {
             let has_address = machine.bmc.is_some_and(|bmc| bmc.address.is_some());
             // One that was switched on again since has work to do, such as wiping its disks.

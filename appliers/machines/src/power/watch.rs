@@ -1,15 +1,17 @@
 //! Machines whose controllers fall silent are unreachable, where a setting says how long one may be silent.
 
 use super::{Controllers, PowerError};
+use crate::set_state;
 use futures::{StreamExt, stream};
-use onward_node::Role;
-use onward_servers_boot::progress::set_state;
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::machines::power::Action;
 use onward_statemachine::machines::progress;
 use onward_statemachine::machines::registry::{self, Machine, Selector, Serial, State};
 use onward_statemachine::{Fault, Millis, View, every};
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// How long a controller may take to say whether its machine is on.
 const ANSWER: Duration = Duration::from_secs(60);
@@ -18,23 +20,31 @@ const PAGE: usize = 1000;
 /// What the reason of such a machine begins with.
 const SILENT: &str = "its management controller has not answered";
 
-/// Asks all controllers from time to time, while this node leads.
-pub(super) async fn run(controllers: &Controllers) {
-    let after = Duration::from_secs(controllers.config.silent_after_s);
-    if after.is_zero() {
-        return;
+/// Asks all controllers from time to time whether they are there.
+pub struct SilentControllers {
+    controllers: Arc<Controllers>,
+    /// When each was last heard, or first asked; a new leader knows of none.
+    heard: HashMap<Serial, Instant>,
+}
+
+impl SilentControllers {
+    pub fn new(controllers: Arc<Controllers>) -> Self {
+        let heard = HashMap::new();
+        SilentControllers { controllers, heard }
     }
-    let context = &controllers.context;
-    // When each was last heard, or first asked; a new leader knows of none.
-    let mut heard: HashMap<Serial, Instant> = HashMap::new();
-    loop {
-        tokio::time::sleep(after / 4).await;
-        if context.cluster.status().role != Role::Leader {
-            heard.clear();
-            continue;
-        }
-        let before = Millis(context.proposer.now().0.saturating_sub(after.as_millis() as u64));
-        let machines = context.reader.read(|view| watched(view, before));
+}
+
+impl Applier for SilentControllers {
+    const NAME: &'static str = "silent controllers";
+    const ACTOR: &'static str = "applier:machines";
+    const SCOPE: Scope = Scope::Leader;
+    const INTERVAL: Duration = Duration::from_secs(1);
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        let (controllers, heard) = (&self.controllers, &mut self.heard);
+        let after = Duration::from_secs(controllers.config.silent_after_s);
+        let before = Millis(pass.now().0.saturating_sub(after.as_millis() as u64));
+        let machines = pass.read(|view| watched(view, before));
         heard.retain(|serial, _| machines.iter().any(|machine| machine.serial == *serial));
         let asked = stream::iter(machines).map(|machine| async {
             let asked = controllers.carry_out(&machine, Action::Keep, None);
@@ -64,15 +74,17 @@ pub(super) async fn run(controllers: &Controllers) {
                 }
                 Err(_) => None,
             };
-            if let Some((state, reason)) = change {
-                tracing::warn!(serial = %machine.serial, %state, reason, "a machine changes its state");
-                let changed =
-                    set_state(context, &machine.serial, state, &reason, Some(machine.modified)).await;
-                if let Err(error) = changed {
-                    tracing::warn!(serial = %machine.serial, %error, "its state is not in the log");
-                }
+            if let Some((state, reason)) = change
+                && let Err(error) = pass.propose(set_state(machine, state, reason)).await
+            {
+                pass.failed(error);
             }
         }
+        Ok(Next::new("looks for them").after(after / 4))
+    }
+
+    fn step_down(&mut self) {
+        self.heard.clear();
     }
 }
 

@@ -1,52 +1,43 @@
 //! What zones need as time goes by: new signatures, new keys that take the place of old ones, and an end to records that no zone has.
 //! The leader sees to it.
 
-use crate::answer::one;
-use crate::signer::apex;
-use onward_node::{NodeContext, Proposal, Role, Task};
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_servers_dns::{apex, one};
 use onward_statemachine::dns::zones::{
     self, Command, Data, Name, Node, SIGNED_FOR, Signing, SigningKey, Stage, Zone, kind,
 };
-use onward_statemachine::{Actor, Command as AnyCommand, Fault, Millis, View, every};
-use std::sync::Arc;
+use onward_statemachine::{Command as AnyCommand, Fault, Millis, View, every};
 use std::time::Duration;
-use tokio::time::sleep;
 
-/// Between two looks.
-const LOOK: Duration = Duration::from_secs(10);
 const PAGE: usize = 1000;
 /// The most that is done at once.
 const AT_ONCE: usize = 100;
-const DEADLINE_MS: u64 = 30_000;
 /// How much longer than its TTL a set may be kept by others.
 const SLACK_MS: u64 = 60_000;
 
-pub(crate) async fn run(context: NodeContext, task: Arc<Task>) {
-    let actor = Actor::new(&format!("applier:services@{}", context.cluster.status().node));
-    loop {
-        let due = match context.cluster.status().role == Role::Leader {
-            true => {
-                let now = context.proposer.now();
-                context.reader.read(|view| due(view, now))
-            }
-            false => Vec::new(),
-        };
-        let is_more = due.len() >= AT_ONCE;
-        for command in due {
-            let proposal = Proposal::new(actor.clone(), AnyCommand::Zones(command));
-            if let Err(error) = context.proposer.propose(proposal, DEADLINE_MS).await {
-                tracing::debug!(%error, "the care of zones is put off");
-                task.failed(&error);
-                break;
-            }
+/// Proposes what zones need as time goes by.
+pub struct Maintenance;
+
+impl Applier for Maintenance {
+    const NAME: &'static str = "zone maintenance";
+    const ACTOR: &'static str = "applier:services@{node}";
+    const SCOPE: Scope = Scope::Leader;
+    const INTERVAL: Duration = Duration::from_secs(10);
+    const PROPOSE_DEADLINE: Duration = Duration::from_secs(30);
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        let now = pass.now();
+        let commands = pass.read(|view| plan(view, now));
+        let is_more = commands.len() >= AT_ONCE;
+        for command in commands {
+            pass.propose(AnyCommand::Zones(command)).await?;
         }
-        if !is_more {
-            sleep(LOOK).await;
-        }
+        let next = Next::new("waits until signatures or keys are due");
+        Ok(if is_more { next.after(Duration::ZERO) } else { next })
     }
 }
 
-fn due(view: &dyn View, now: Millis) -> Result<Vec<Command>, Fault> {
+fn plan(view: &dyn View, now: Millis) -> Result<Vec<Command>, Fault> {
     let leftovers = zones::leftovers(view, now, AT_ONCE)?;
     let mut found: Vec<_> = leftovers
         .into_iter()
@@ -142,7 +133,7 @@ fn promoted(signing: &Signing, known_after_ms: u64, now: Millis) -> Option<Vec<S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use onward_node::Reader;
+
     use onward_node::testing::SingleNode;
     use onward_statemachine::Revision;
     use onward_statemachine::dns::zones::{Denial, Set};
@@ -194,9 +185,9 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_zone_above_that_is_here_vouches_for_keys_by_itself() {
-        let node = SingleNode::new();
+    #[tokio::test]
+    async fn a_zone_above_that_is_here_vouches_for_keys_by_itself() {
+        let node = SingleNode::newest();
         let (above, below): (Name, Name) = (
             "example".parse().expect("a name"),
             "sub.example".parse().expect("a name"),
@@ -229,22 +220,15 @@ mod tests {
                 expect: None,
             });
         };
-        // Does what is due so many seconds after the keys last changed, until there is nothing more.
-        let keep = |seconds: u64| loop {
-            let due = <dyn Reader>::read(&node, |view| {
-                let row = zones::get(view, &below)?;
-                let changed = row
-                    .and_then(|row| row.signing)
-                    .map_or(Millis(0), |signing| signing.changed);
-                due(view, changed.plus(seconds * 1000))
-            });
-            if due.is_empty() {
-                break;
+        // Two passes, so many seconds later: the second tells the zone above what the first did.
+        let keep = async |seconds: u64| {
+            node.set_now(node.context().proposer.now().plus(seconds * 1000));
+            for _ in 0..2 {
+                node.run_once(&mut Maintenance).await.expect("a pass");
             }
-            due.into_iter().for_each(&put);
         };
         let seen = || {
-            <dyn Reader>::read(&node, |view| {
+            node.read(|view| {
                 let row = zones::get(view, &above)?.expect("it is there");
                 let tags: Vec<u16> = match zones::node(view, &row.content(&above), &below)? {
                     Node::Sets(sets) => {
@@ -267,20 +251,20 @@ mod tests {
         };
         let tag = |number| key(number, Stage::Present).tag();
         sign(vec![key(1, Stage::Present)]);
-        keep(0);
+        keep(0).await;
         assert_eq!(seen(), (vec![tag(1)], vec![(1, Stage::Present)]));
         sign(vec![key(1, Stage::Present), key(2, Stage::New)]);
-        keep(0);
+        keep(0).await;
         assert_eq!(seen().0, [tag(1)]);
         // The new key is known, and the zone above is told; the old one stays until no resolver needs it.
-        keep(121);
+        keep(121).await;
         assert_eq!(seen(), (vec![tag(2)], vec![(1, Stage::Old), (2, Stage::Present)]));
-        keep(181);
+        keep(181).await;
         assert_eq!(seen(), (vec![tag(2)], vec![(2, Stage::Present)]));
         sign(vec![key(2, Stage::Old)]);
-        keep(0);
+        keep(0).await;
         assert_eq!(seen(), (vec![], vec![(2, Stage::Old)]));
-        keep(181);
+        keep(181).await;
         assert_eq!(seen(), (vec![], vec![]));
     }
 }

@@ -1,24 +1,20 @@
 //! Zones that other servers have: looked at as often as their start of authority says, and at once when those servers say that
 //! something changed. The leader looks; a server that is told does so, too.
 
-use crate::answer::ttl_of_signature;
-use crate::client::Conversation;
-use crate::tsig::Keys;
-use crate::updates::{data_of, name_of};
 use domain::base::Rtype;
-use onward_node::{NodeContext, Proposal, Role, Task};
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_servers_dns::client::Conversation;
+use onward_servers_dns::tsig::Keys;
+use onward_servers_dns::{Notifications, Queries, data_of, name_of, one, ttl_of_signature};
 use onward_statemachine::dns::zones::{self, Command, Data, Name, Node, Origin, Place, Set, Zone, kind};
-use onward_statemachine::{Actor, Command as AnyCommand, Outcome, Revision};
+use onward_statemachine::{Command as AnyCommand, Outcome, Revision};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-/// How often the leader looks which zones are due.
-const LOOK: Duration = Duration::from_secs(1);
 /// The shortest time between two looks at a zone, whatever its start of authority says, and before there is one.
 const REFRESH_MIN: Duration = Duration::from_secs(5);
 /// How long a whole zone may take.
@@ -27,14 +23,74 @@ const PATIENCE: Duration = Duration::from_secs(3600);
 const BYTES_MAX: usize = 1 << 30;
 /// What a command takes, in bytes of data.
 const COMMAND_BYTES: usize = 3 << 20;
-const DEADLINE_MS: u64 = 60_000;
 
-pub(crate) struct Copies {
-    context: NodeContext,
+/// Refreshes the zones that have a primary elsewhere.
+pub struct SecondaryZones {
     keys: Keys,
-    /// The zones that are to be looked at now.
-    asked: Mutex<BTreeSet<Name>>,
-    wake: Notify,
+    notifications: Arc<Notifications>,
+    /// When each zone is due, and for which servers and key that was decided.
+    due: HashMap<Name, (Instant, Origin)>,
+}
+
+impl SecondaryZones {
+    /// For the DNS server of this node.
+    pub fn new(server: &Queries) -> Self {
+        SecondaryZones {
+            keys: server.keys(),
+            notifications: server.notifications(),
+            due: HashMap::new(),
+        }
+    }
+}
+
+impl Applier for SecondaryZones {
+    const NAME: &'static str = "secondary zones";
+    const ACTOR: &'static str = "applier:services@{node}";
+    const SCOPE: Scope = Scope::EveryNode;
+    const INTERVAL: Duration = Duration::from_secs(1);
+    const PROPOSE_DEADLINE: Duration = Duration::from_secs(60);
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        let (notified, origins) = (self.notifications.take(), pass.read(zones::origins));
+        self.due
+            .retain(|zone, _| pass.leads() && origins.iter().any(|(name, _)| name == zone));
+        let refresh = Refresh {
+            pass,
+            keys: &self.keys,
+        };
+        for (zone, origin) in origins {
+            let planned = self
+                .due
+                .get(&zone)
+                .filter(|(_, known)| (&known.servers, &known.key) == (&origin.servers, &origin.key));
+            let is_due = planned.is_none_or(|(at, _)| *at <= Instant::now());
+            if !(notified.contains(&zone) || pass.leads() && is_due) {
+                continue;
+            }
+            pass.set_state(format!("refreshes zone {zone}"));
+            let wait = match refresh.look(&zone, &origin).await {
+                Ok(wait) => wait,
+                Err(error) => {
+                    pass.failed(format_args!("zone {zone} could not be copied: {error}"));
+                    refresh.expire(&zone, &origin).await;
+                    refresh.times(&zone).1
+                }
+            };
+            self.due
+                .insert(zone, (Instant::now() + wait.max(REFRESH_MIN), origin));
+        }
+        Ok(Next::new("waits until a zone is due"))
+    }
+
+    async fn woken(&mut self) {
+        self.notifications.wait().await;
+    }
+}
+
+/// The transfers of one pass.
+struct Refresh<'a> {
+    pass: &'a Pass,
+    keys: &'a Keys,
 }
 
 type Record = (Place, u32, Vec<u8>);
@@ -48,57 +104,10 @@ enum News {
     Changes(Set, Vec<(bool, Record)>),
 }
 
-impl Copies {
-    pub(crate) fn new(context: NodeContext, keys: Keys) -> Self {
-        Copies {
-            context,
-            keys,
-            asked: Mutex::default(),
-            wake: Notify::new(),
-        }
-    }
-
-    /// Has a zone looked at at once.
-    pub(crate) fn refresh(&self, zone: &Name) {
-        let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
-        asked.insert(zone.clone());
-        self.wake.notify_one();
-    }
-
-    pub(crate) async fn run(self: Arc<Self>, task: Arc<Task>) {
-        // When each is due, and for which servers and key that was decided.
-        let mut due: HashMap<Name, (Instant, Origin)> = HashMap::new();
-        loop {
-            let _ = timeout(LOOK, self.wake.notified()).await;
-            let asked = std::mem::take(&mut *self.asked.lock().unwrap_or_else(PoisonError::into_inner));
-            let leads = self.context.cluster.status().role == Role::Leader;
-            let origins = self.context.reader.read(zones::origins);
-            due.retain(|zone, _| leads && origins.iter().any(|(name, _)| name == zone));
-            for (zone, origin) in origins {
-                let planned = due
-                    .get(&zone)
-                    .filter(|(_, known)| (&known.servers, &known.key) == (&origin.servers, &origin.key));
-                let is_due = planned.is_none_or(|(at, _)| *at <= Instant::now());
-                if !(asked.contains(&zone) || leads && is_due) {
-                    continue;
-                }
-                let wait = match self.look(&zone, &origin).await {
-                    Ok(wait) => wait,
-                    Err(error) => {
-                        tracing::warn!(%zone, %error, "a zone could not be copied");
-                        task.failed(format_args!("zone {zone} could not be copied: {error}"));
-                        self.expire(&zone, &origin).await;
-                        self.times(&zone).1
-                    }
-                };
-                due.insert(zone, (Instant::now() + wait.max(REFRESH_MIN), origin));
-            }
-        }
-    }
-
+impl Refresh<'_> {
     /// How long until the next look, and until the next try.
     fn times(&self, zone: &Name) -> (Duration, Duration) {
-        let current = self.context.reader.read(|view| zones::get(view, zone));
+        let current = self.pass.read(|view| zones::get(view, zone));
         let times = current.and_then(|current| current.times());
         times.map_or((REFRESH_MIN, REFRESH_MIN), |[refresh, retry, _]| {
             (
@@ -130,7 +139,7 @@ impl Copies {
             ),
             None => None,
         };
-        let current = self.context.reader.read(|view| zones::get(view, zone));
+        let current = self.pass.read(|view| zones::get(view, zone));
         let soa = current.as_ref().map(|current| &current.soa);
         let kind = if soa.is_some() { Rtype::IXFR } else { Rtype::AXFR };
         let asked = Conversation::ask(server, zone, kind, soa, key).await;
@@ -159,7 +168,7 @@ impl Copies {
 
     /// Notes now and then that nothing changed.
     async fn checked(&self, zone: &Name, origin: &Origin, current: Option<&Zone>) -> Result<(), String> {
-        let now = self.context.proposer.now();
+        let now = self.pass.now();
         match current.is_some_and(|current| zones::is_check_due(current, origin, now)) {
             true => self
                 .propose(Command::Checked { zone: zone.clone() })
@@ -171,8 +180,8 @@ impl Copies {
 
     /// Has nobody go by a zone that nobody vouches for any more.
     async fn expire(&self, zone: &Name, origin: &Origin) {
-        let current = self.context.reader.read(|view| zones::get(view, zone));
-        let now = self.context.proposer.now();
+        let current = self.pass.read(|view| zones::get(view, zone));
+        let now = self.pass.now();
         let is_over = |current: Zone| !current.is_expired && zones::is_over(&current, origin, now);
         if current.is_some_and(is_over)
             && let Err(error) = self.propose(Command::Expire { zone: zone.clone() }).await
@@ -187,10 +196,7 @@ impl Copies {
         let mut sets: BTreeMap<Place, (u32, BTreeSet<Vec<u8>>)> = BTreeMap::new();
         for (is_added, (place, ttl, data)) in changes {
             if !sets.contains_key(&place) {
-                let there = self
-                    .context
-                    .reader
-                    .read(|view| zones::node(view, &content, &place.0));
+                let there = self.pass.read(|view| zones::node(view, &content, &place.0));
                 let there = match there {
                     Node::Sets(sets) => sets.get(&place.1).cloned(),
                     Node::None | Node::Empty => None,
@@ -251,10 +257,7 @@ impl Copies {
     }
 
     async fn propose(&self, command: Command) -> Result<Revision, String> {
-        let node = self.context.cluster.status().node;
-        let actor = Actor::new(&format!("applier:services@{node}"));
-        let proposal = Proposal::new(actor, AnyCommand::Zones(command));
-        match self.context.proposer.propose(proposal, DEADLINE_MS).await {
+        match self.pass.propose(AnyCommand::Zones(command)).await {
             Ok(Outcome::Accepted { revision, .. }) => Ok(revision),
             Ok(Outcome::Refused { refusal, .. }) => Err(refusal.to_string()),
             Err(error) => Err(error.to_string()),
@@ -306,7 +309,7 @@ enum Phase {
 /// Reads a transfer to its end (RFC 5936, 2.2; RFC 1995, 4). `ours` is the serial that we have.
 async fn read(asked: &mut Conversation, zone: &Name, ours: Option<u32>) -> io::Result<News> {
     let wrong = |what: &str| io::Error::other(what.to_owned());
-    let mut newest = super::answer::one(0, Vec::new());
+    let mut newest = one(0, Vec::new());
     let (mut phase, mut records, mut bytes) = (Phase::Start, Vec::new(), 0);
     loop {
         let message = asked.next().await?;
@@ -331,7 +334,7 @@ async fn read(asked: &mut Conversation, zone: &Name, ours: Option<u32>) -> io::R
                 records.push((phase != Phase::Removed, ((name, kind), ttl, data)));
                 continue;
             }
-            let soa = super::answer::one(ttl, data);
+            let soa = one(ttl, data);
             let (serial, last) = (zones::serial_of(&soa), zones::serial_of(&newest));
             phase = match phase {
                 Phase::Start => {

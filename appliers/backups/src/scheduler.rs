@@ -1,0 +1,123 @@
+//! The applier that keeps to the schedule of backups.
+
+use crate::Scheduled;
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How often the destination is looked at without a reason.
+const LOOK: Duration = Duration::from_secs(60);
+
+/// Keeps to a schedule: lists its destination, and on the leader takes the backups that are due.
+pub struct Scheduler {
+    schedule: Arc<Scheduled>,
+    /// Whether this node led a healthy cluster at the last pass.
+    led: bool,
+    /// Whether it has listed the destination since it leads: the last leader may have taken a backup just before.
+    has_listed: bool,
+    has_closed: bool,
+    list_at: Instant,
+    retry_at: Instant,
+}
+
+impl Scheduler {
+    pub fn new(schedule: Arc<Scheduled>) -> Self {
+        Scheduler {
+            schedule,
+            led: false,
+            has_listed: false,
+            has_closed: false,
+            list_at: Instant::now(),
+            retry_at: Instant::now(),
+        }
+    }
+
+    async fn list(&mut self, pass: &Pass) {
+        let (schedule, cluster) = (&self.schedule, pass.status.cluster_id);
+        let listed = schedule.look(cluster, false).await;
+        self.has_listed = listed.is_ok();
+        if let Err(error) = listed {
+            let text = schedule.failed(pass, &error, self.led);
+            schedule.state().unseen = Some(text);
+            self.list_at = Instant::now() + schedule.retry();
+            return;
+        }
+        if !std::mem::replace(&mut self.has_closed, true) {
+            schedule.close(cluster).await;
+        }
+        // A follower has no backup to take.
+        if !self.led {
+            schedule.state().untaken = None;
+        }
+        self.list_at = Instant::now() + LOOK.min(schedule.interval);
+    }
+}
+
+impl Applier for Scheduler {
+    const NAME: &'static str = "backups";
+    const ACTOR: &'static str = "applier:backups@{node}";
+    const SCOPE: Scope = Scope::EveryNode;
+    const INTERVAL: Duration = Duration::from_millis(500);
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        let leads = pass.leads() && pass.status.healthy;
+        let led = std::mem::replace(&mut self.led, leads);
+        if leads && !led || Instant::now() >= self.list_at {
+            self.list(pass).await;
+        }
+        if !leads {
+            return Ok(Next::new("stands by: the leader does this"));
+        }
+        let schedule = &self.schedule;
+        if self.has_listed && Instant::now() >= self.retry_at && schedule.due() {
+            pass.set_state("takes a backup");
+            match schedule.take().await {
+                Ok(summary) => {
+                    let (revision, bytes) = (summary.header.revision, summary.bytes);
+                    tracing::info!(revision, bytes, destination = %schedule.destination, "a scheduled backup was taken");
+                }
+                Err(error) => {
+                    self.retry_at = Instant::now() + schedule.retry();
+                    let text = schedule.failed(pass, &error, true);
+                    schedule.state().untaken = Some(text);
+                }
+            }
+        }
+        Ok(Next::new("waits until one is due"))
+    }
+
+    fn step_down(&mut self) {
+        self.led = false;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Destination, config};
+    use onward_node::Schedule;
+    use onward_node::testing::{Alone, SingleNode};
+
+    #[tokio::test]
+    async fn the_leader_takes_one_backup_in_an_interval_and_a_follower_none() {
+        let (node, dir) = (SingleNode::newest(), tempfile::tempdir().unwrap());
+        let config = config::Backup {
+            interval_s: 3600,
+            directory: Some(dir.path().to_owned()),
+            ..config::Backup::default()
+        };
+        let (files, _) =
+            onward_appliers_files::open(&Default::default(), dir.path(), &node.context(), Arc::new(Alone))
+                .unwrap();
+        let destination = Destination::of(&config, None).unwrap().unwrap();
+        let schedule = Scheduled::new(&config, destination, node.context(), (node.clone(), files));
+        let mut scheduler = Scheduler::new(schedule.clone());
+        for (leads, taken) in [(false, 0), (true, 1), (true, 1)] {
+            let mut pass = node.pass::<Scheduler>();
+            pass.led_for = leads.then_some(Duration::ZERO);
+            scheduler.run_once(&pass).await.unwrap();
+            assert_eq!((schedule.status().taken, schedule.status().error), (taken, None));
+        }
+    }
+}

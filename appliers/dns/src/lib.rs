@@ -1,0 +1,10 @@
+//! Keeps zones current: [`Maintenance`] renews signatures and rolls keys over, [`SecondaryZones`] transfers zones from their
+//! primaries, and [`Notifier`] tells secondaries of changes.
+
+mod maintenance;
+mod notify;
+mod secondary;
+
+pub use maintenance::Maintenance;
+pub use notify::Notifier;
+pub use secondary::SecondaryZones;

@@ -1,0 +1,202 @@
+//! Tells other servers that a zone has changed (RFC 1996), so that they ask for it at once. The leader does.
+
+use domain::base::iana::{Opcode, Rtype};
+use domain::base::message_builder::MessageBuilder;
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_servers_dns::{Server, domain};
+use onward_statemachine::dns::zones::{self, Name};
+use onward_statemachine::machines::registry;
+use onward_statemachine::services::catalog;
+use onward_statemachine::{Fault, Revision, View, every};
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::net::UdpSocket;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+/// Zones that change again and again are told of once in this time.
+const PAUSE: Duration = Duration::from_millis(200);
+/// How long a server may take to say that it has heard, at first; twice as long each further time.
+const ANSWER: Duration = Duration::from_secs(1);
+const TRIES: u32 = 5;
+/// The most messages under way.
+const AT_ONCE: usize = 100;
+/// Names of services change again and again: others are told of them once in this time, which is their TTL.
+const SERVICES_PAUSE: Duration = Duration::from_secs(onward_servers_dns::TTL_SECONDS as u64);
+/// How many rows are read at once.
+const PAGE: usize = 10_000;
+
+/// Sends NOTIFY for each zone whose serial has changed.
+pub struct Notifier {
+    secondaries: Vec<Server>,
+    /// The zone of services and machines.
+    own: Name,
+    slots: Arc<Semaphore>,
+    /// The serials that the secondaries were told of, and the revision at which they were read.
+    serials: HashMap<Name, u32>,
+    revision: Option<Revision>,
+    /// The last [`fingerprint`], with its time and revision.
+    services: Option<(u32, Instant, Revision)>,
+}
+
+impl Notifier {
+    pub fn new(secondaries: Vec<Server>, own: Name) -> Self {
+        Notifier {
+            secondaries,
+            own,
+            slots: Arc::new(Semaphore::new(AT_ONCE)),
+            serials: HashMap::new(),
+            revision: None,
+            services: None,
+        }
+    }
+}
+
+impl Applier for Notifier {
+    const NAME: &'static str = "zone notifications";
+    const ACTOR: &'static str = "applier:services@{node}";
+    const SCOPE: Scope = Scope::Leader;
+    const INTERVAL: Duration = Duration::from_secs(1);
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        let (applied, next) = (
+            pass.status.applied,
+            Next::new("waits for changes").or_after_change(PAUSE),
+        );
+        let is_current = |&(_, at, revision): &(u32, Instant, Revision)| {
+            revision == applied || at.elapsed() < SERVICES_PAUSE
+        };
+        let services = match self.services.filter(is_current) {
+            Some(_) if self.revision == Some(applied) => return Ok(next),
+            Some(services) => services,
+            None => (pass.read(fingerprint), Instant::now(), applied),
+        };
+        let mut serials = pass.read(serials);
+        serials.insert(self.own.clone(), services.0);
+        for (zone, _) in serials
+            .iter()
+            .filter(|(zone, serial)| self.serials.get(zone) != Some(serial))
+        {
+            for secondary in &self.secondaries {
+                let (slots, telling) = (
+                    Arc::clone(&self.slots),
+                    tell(zone.clone(), secondary.0, pass.clone()),
+                );
+                tokio::spawn(async move {
+                    let _slot = slots.acquire().await;
+                    telling.await;
+                });
+            }
+        }
+        (self.serials, self.revision, self.services) = (serials, Some(applied), Some(services));
+        Ok(next)
+    }
+
+    /// A new leader tells of all zones: the one before may have died over it.
+    fn step_down(&mut self) {
+        self.serials.clear();
+        self.services = None;
+    }
+}
+
+fn serials(view: &dyn View) -> Result<HashMap<Name, u32>, Fault> {
+    every(|after| zones::list(view, after, PAGE))
+        .map(|zone| zone.map(|(name, zone)| (name, zone.serial())))
+        .collect()
+}
+
+/// Something else whenever a name of a service or a machine leads elsewhere.
+fn fingerprint(view: &dyn View) -> Result<u32, Fault> {
+    let mut hasher = DefaultHasher::new();
+    for service in every(|after: Option<&String>| catalog::services(view, after.map(String::as_str), PAGE)) {
+        let (name, service) = service?;
+        (name, service.modified).hash(&mut hasher);
+    }
+    let machines = registry::Selector::default();
+    for machine in every(|after| registry::list(view, &machines, after, PAGE)) {
+        let machine = machine?;
+        machine.serial.0.hash(&mut hasher);
+        machine.addresses.iter().for_each(|own| own.ip.hash(&mut hasher));
+    }
+    Ok(hasher.finish() as u32)
+}
+
+async fn tell(zone: Name, target: SocketAddr, pass: Pass) {
+    let mut wait = ANSWER;
+    let mut why = String::new();
+    for _ in 0..TRIES {
+        match timeout(wait, ask(&zone, target)).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => {
+                why = error.to_string();
+                sleep(wait).await;
+            }
+            Err(_) => "it does not answer".clone_into(&mut why),
+        }
+        wait *= 2;
+    }
+    pass.failed(format_args!(
+        "telling {target} that zone {zone} has changed: {why}"
+    ));
+}
+
+async fn ask(zone: &Name, target: SocketAddr) -> io::Result<()> {
+    let any: SocketAddr = match target {
+        SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
+        SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
+    };
+    let socket = UdpSocket::bind(any).await?;
+    socket.connect(target).await?;
+    let mut message = MessageBuilder::new_vec();
+    let header = message.header_mut();
+    header.set_random_id();
+    header.set_opcode(Opcode::NOTIFY);
+    header.set_aa(true);
+    let id = header.id();
+    let mut message = message.question();
+    message
+        .push((&domain(zone), Rtype::SOA))
+        .map_err(io::Error::other)?;
+    socket.send(&message.finish()).await?;
+    let mut answer = [0; 512];
+    loop {
+        let length = socket.recv(&mut answer).await?;
+        if length >= 2 && answer[..2] == id.to_be_bytes() {
+            return Ok(());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use onward_node::testing::SingleNode;
+    use onward_node::testing::services::{instance, propose};
+
+    #[tokio::test]
+    async fn a_change_within_the_pause_is_told_after_it_though_the_log_stands_still() {
+        let node = SingleNode::newest();
+        let secondary = UdpSocket::bind("127.0.0.1:0").await.expect("a free port");
+        let address = secondary.local_addr().expect("it is bound");
+        let mut notifier = Notifier::new(vec![Server(address)], "own".parse().expect("a name"));
+        node.run_once(&mut notifier).await.expect("a pass");
+        let mut message = [0; 512];
+        let length = secondary.recv(&mut message).await.expect("a message");
+        assert_eq!(
+            (message[2] >> 3, &message[12..length]),
+            (4, &b"\x03own\0\0\x06\0\x01"[..])
+        );
+
+        let before = notifier.serials.clone();
+        let registrations = vec![instance("web", "a")];
+        propose(&node, catalog::Command::Register { registrations });
+        node.run_once(&mut notifier).await.expect("a pass");
+        notifier.services.as_mut().expect("they were read").1 -= SERVICES_PAUSE;
+        node.run_once(&mut notifier).await.expect("a pass");
+        assert_ne!(notifier.serials, before);
+    }
+}

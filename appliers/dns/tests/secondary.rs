@@ -1,0 +1,137 @@
+//! A secondary follows a primary whose zone changes.
+
+use onward_access::{DnsSeed, ED25519, KeyRing, Keys, Networks};
+use onward_appliers_dns::SecondaryZones;
+use onward_node::testing::SingleNode;
+use onward_node::testing::zones::{changes, everything, name, put, replace};
+use onward_servers_dns::{Config, Queries, bind};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+use onward_node::{BoxFuture, Secrets, Unsealed};
+use onward_statemachine::dns::zones::{
+    self, Command as ZoneCommand, Denial, Name, Set, SigningKey, Stage, kind,
+};
+use proptest::prelude::*;
+use proptest::strategy::ValueTree;
+use proptest::test_runner::TestRunner;
+
+/// Has the secret that keys are made of.
+struct Seed;
+
+impl Secrets for Seed {
+    fn read(&self, _: Vec<String>, _: String) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, String>> {
+        unreachable!("DNS reads what the servers keep for themselves")
+    }
+
+    fn own(&self, _: &str) -> Result<Unsealed, String> {
+        Ok(Unsealed(b"seed".to_vec()))
+    }
+}
+
+/// Serves the zones of a node until the test ends.
+fn serve(node: &Arc<SingleNode>) -> (SocketAddr, Queries) {
+    let any = "127.0.0.1:0".parse().expect("an address");
+    let config = Config {
+        listen: any,
+        listen_tls: any,
+        transfers: Networks::from(["127.0.0.1/32".parse().expect("a network")]),
+        ..Config::default()
+    };
+    let bound = bind(&config).expect("any port will do");
+    let keys = KeyRing::fixed(Keys::new().expect("keys are made")).expect("are whole");
+    let tls = keys
+        .api_tls(vec!["127.0.0.1".to_owned()], None)
+        .expect("a certificate is issued");
+    let (address, mut context) = (bound.address(), node.context());
+    context.secrets = Some(Arc::new(Seed));
+    let (running, queries) = bound.start(context, tls.server, CancellationToken::new());
+    tokio::spawn(running);
+    (address, queries)
+}
+
+/// A node that has its zone from `primary`.
+fn secondary(primary: SocketAddr) -> Arc<SingleNode> {
+    let node = Arc::new(SingleNode::new());
+    let follow = ZoneCommand::Follow {
+        zone: name("example"),
+        servers: vec![primary],
+        key: None,
+    };
+    put(&node, follow);
+    node
+}
+
+fn serial(node: &SingleNode) -> u32 {
+    let zone = node.read(|view| zones::get(view, &name("example")));
+    zone.expect("it is there").serial()
+}
+
+/// What another server makes of the changes since it last asked (IXFR) is what it would have taken as a whole (AXFR): signatures
+/// and proofs, too.
+#[tokio::test]
+async fn changes_lead_others_to_the_same_zone() {
+    for is_signed in [false, true] {
+        let node = Arc::new(SingleNode::new());
+        replace(&node, 1, Vec::new());
+        let (address, _) = serve(&node);
+        if is_signed {
+            let key = DnsSeed::new(b"seed".to_vec()).zone_key("example", ED25519, 1);
+            let sign = ZoneCommand::Sign {
+                zone: name("example"),
+                denial: Denial::Nsec,
+                keys: vec![SigningKey {
+                    algorithm: ED25519,
+                    number: 1,
+                    public: key.expect("it is known").public(),
+                    stage: Stage::Present,
+                }],
+                expect: None,
+            };
+            put(&node, sign);
+        }
+        let follower = secondary(address);
+        let (_, server) = serve(&follower);
+        let mut applier = SecondaryZones::new(&server);
+        let mut refresh = async |secondary: &Arc<SingleNode>| {
+            server.notifications().add(name("example"));
+            secondary.run_once(&mut applier).await.expect("a pass");
+            assert_eq!(serial(secondary), serial(&node));
+            secondary.read(|view| Ok(everything(view)))
+        };
+        let mut runner = TestRunner::new(ProptestConfig::default());
+        for round in 0..30 {
+            for _ in 0..round % 4 + 1 {
+                let sets = prop::collection::vec(prop::sample::select(changes()), 1..4).new_tree(&mut runner);
+                let change = ZoneCommand::Change {
+                    zone: name("example"),
+                    sets: sets.expect("it generates").current(),
+                    expect: None,
+                    soa: None,
+                };
+                put(&node, change);
+            }
+            let changed = refresh(&follower).await;
+            let whole = refresh(&secondary(address)).await;
+            // Sets that one of them has, by name and type.
+            let places = |zone: &[(Name, zones::Sets)], other: &[(Name, zones::Sets)]| -> Vec<String> {
+                let sets = zone
+                    .iter()
+                    .flat_map(|(name, sets)| sets.iter().map(move |(kind, set)| (name, kind, set)));
+                let is_there = |name: &Name, kind: &u16, set: &Set| {
+                    let there = other.iter().find(|(owner, _)| owner == name);
+                    there.is_some_and(|(_, sets)| sets.get(kind) == Some(set))
+                };
+                sets.filter(|(name, kind, set)| !is_there(name, kind, set))
+                    .map(|(name, kind, set)| format!("{name} {kind} {set:?}"))
+                    .collect()
+            };
+            let differing = (places(&changed, &whole), places(&whole, &changed));
+            assert_eq!(differing, (Vec::new(), Vec::new()), "round {round}");
+            let has_proofs = changed.iter().any(|(_, sets)| sets.contains_key(&kind::NSEC));
+            assert_eq!(has_proofs, is_signed);
+        }
+    }
+}
