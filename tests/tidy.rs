@@ -158,6 +158,39 @@ fn only_the_driver_of_appliers_asks_who_leads() {
     );
 }
 
+/// Wire types know neither server nor client, and these know no area.
+#[test]
+fn the_api_has_layers() {
+    for (path, text) in sources("api/src") {
+        let code = text
+            .split("mod tests {")
+            .next()
+            .unwrap_or_default()
+            .lines()
+            .map(str::trim_start);
+        // Released paths of types are kept by `pub use`.
+        let code = code.filter(|line| !line.starts_with("//") && !line.starts_with("pub use"));
+        for used in code.flat_map(|line| line.split("crate::").skip(1)) {
+            let is_in = |modules: &[&str]| modules.iter().any(|module| used.starts_with(module));
+            let is_allowed = match path.to_str().expect("UTF-8") {
+                // The list of areas has the codes of their refusals.
+                "api/src/server/problem.rs" => is_in(&["server", "wire", "areas"]),
+                path if path.starts_with("api/src/server") => {
+                    is_in(&["server", "client", "endpoint", "wire"])
+                }
+                path if path.starts_with("api/src/client") => is_in(&["client", "endpoint", "wire"]),
+                path if path.contains("wire") => !is_in(&["server", "client", "router"]),
+                _ => {
+                    !is_in(&["router"])
+                        || path.starts_with("api/src/tests")
+                        || path.starts_with("api/src/cluster/status")
+                }
+            };
+            assert!(is_allowed, "{} uses crate::{used}", path.display());
+        }
+    }
+}
+
 #[test]
 fn bincode_is_named_in_the_codec_only() {
     only_in(&["statemachine/src/core/codec.rs"], &["bincode"]);

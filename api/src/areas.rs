@@ -12,7 +12,9 @@ use crate::machines::{assets, boots, ipam, netboot, power, progress, reboots, re
 use crate::server::routes::Routes;
 use crate::services::{catalog, kv};
 use crate::wire::Expect;
-use crate::{access, cluster, compat, deployments, files, objects, secrets, server, system};
+use crate::{
+    access, batch, cluster, compat, deployments, files, history, journal, manifest, objects, secrets, system,
+};
 use onward_statemachine as log;
 use serde_json::Value;
 
@@ -71,10 +73,10 @@ const OTHER_ROUTES: [fn(Routes) -> Routes; 12] = [
     deployments::jobs::routes,
     deployments::logs::routes,
     deployments::nodes::routes,
-    server::batch::routes,
-    server::history::routes,
-    server::journal::routes,
-    server::manifest::routes,
+    batch::routes,
+    history::routes,
+    journal::routes,
+    manifest::routes,
 ];
 
 commands! {
@@ -102,11 +104,11 @@ commands! {
     MachineSetState(registry::wire::SetState): Registry;
     /// Takes a machine out of service.
     MachineRetire(registry::wire::Retire): Registry;
-    /// Forgets a retired machine.
+    /// Deletes a retired machine.
     MachineDelete(registry::wire::Delete): Registry;
     /// Sets the address plan.
     AddressPlanSet(ipam::wire::SetPlan): Ipam;
-    /// Has no address plan.
+    /// Deletes the address plan.
     AddressPlanClear(Expect): Ipam;
     /// Has a boot template.
     BootTemplateSet(netboot::wire::Set): Netboot;
@@ -124,7 +126,7 @@ commands! {
     ServiceDeregister(catalog::wire::Id): Catalog by catalog::deregister;
     /// Commits an object transaction.
     ObjectsCommit(objects::wire::Commit): Objects;
-    /// Gives out oids that nobody has.
+    /// Allocates unused object ids.
     ObjectsAllocate(objects::wire::Allocate): Objects;
     /// Declares an app, by what the first release knew of one.
     #[serde(skip_deserializing)]
@@ -134,11 +136,11 @@ commands! {
     AppSetFull(apps::wire::Set): Apps;
     /// Lets an app go.
     AppDelete(apps::wire::AppName): Apps by apps::delete;
-    /// Lets an app run.
+    /// Starts a stopped app.
     AppStart(apps::wire::AppName): Apps by apps::start;
     /// Lets no instance of an app run.
     AppStop(apps::wire::AppName): Apps by apps::stop;
-    /// Lets an app run without the data that it waits for.
+    /// Gives up the data that an app waits for, so that it runs without them.
     AppDataGiveUp(data::GiveUp): AppData;
     /// Deploys an app.
     AppDeploy(instances::wire::AppDeploy): Instances;
@@ -152,17 +154,17 @@ commands! {
     AppCancel(instances::wire::AppCancel): Instances;
     /// Sets how much of the journal is kept.
     JournalSetRetention(system::wire::Retention): System;
-    /// Lets go of events up to a revision.
+    /// Deletes the events up to a revision.
     JournalCompact(system::wire::Compact): System;
-    /// Has a role, all of it.
+    /// Creates or replaces a role.
     RoleSet(access::wire::SetRole): Access;
     /// Deletes a role that no token has.
     RoleDelete(access::wire::DeleteRole): Access;
     /// Lets whoever has a secret sign in.
     TokenCreate(access::wire::CreateToken): Access;
-    /// Lets nobody sign in with a token any more.
+    /// Revokes a token.
     TokenRevoke(access::wire::TokenName): Access;
-    /// Has no such secret.
+    /// Deletes a secret.
     SecretRemove(secrets::wire::SecretName): Secrets;
     /// Lets a machine fetch its documents with secrets.
     BootAnnounce(boots::wire::Announce): Boots;
@@ -174,7 +176,7 @@ commands! {
     MachinePower(power::wire::OrderOf): Power;
     /// Reboots machines, a few at a time.
     RebootStart(reboots::wire::Start): Reboots;
-    /// Has a version of an asset out of files that are there.
+    /// Creates a version of an asset from uploaded files.
     AssetPut(assets::wire::Put): Assets;
     /// Lets machines have a version of an asset.
     AssetRelease(assets::wire::ReleaseOf): Assets;

@@ -34,7 +34,7 @@ macro_rules! areas {
             event: &onward_statemachine::Event,
             found: &mut std::collections::BTreeSet<Subject>,
         ) {
-            use crate::server::history::Happened as _;
+            use crate::history::Happened as _;
             match event {
                 $($(onward_statemachine::Event::$Log(event) => event.touched(found),)+)*
             }
@@ -108,7 +108,7 @@ macro_rules! subjects {
         }
 
         const _: () = {
-            use crate::server::history::{Life, Told};
+            use crate::history::{Life, Told};
             use crate::server::problem::Problem;
             use onward_statemachine::{Fault, View};
             use std::collections::BTreeSet;
@@ -188,7 +188,7 @@ macro_rules! kinds {
         /// What is declared, in the types of the log.
         #[derive(Clone)]
         pub(crate) enum Wanted {
-            $($Kind(<$($type)::+ as crate::server::manifest::Kind>::Wanted),)*
+            $($Kind(<$($type)::+ as crate::manifest::Kind>::Wanted),)*
         }
 
         /// A declaration beside what is there.
@@ -202,7 +202,7 @@ macro_rules! kinds {
         }
 
         const _: () = {
-            use crate::server::manifest::Kind;
+            use crate::manifest::Kind;
             use crate::wire::Invalid;
             use onward_statemachine::{Fault, Revision, View};
 
@@ -258,7 +258,7 @@ macro_rules! kinds {
                     Wanted::$Kind(wanted) => Some((wanted.clone(), *modified)),
                     _ => None,
                 });
-                commands.extend(<$($type)::+ as crate::server::manifest::Kind>::commands(changes.collect()));
+                commands.extend(<$($type)::+ as crate::manifest::Kind>::commands(changes.collect()));
             })*
             commands
         }
@@ -268,18 +268,18 @@ macro_rules! kinds {
             view: &onward_access::Sight<'_>,
             kinds: &std::collections::BTreeSet<&'static str>,
             prefix: &[u8],
-        ) -> Result<Result<Vec<Value>, crate::server::manifest::TooMuch>, onward_statemachine::Fault> {
+        ) -> Result<Result<Vec<Value>, crate::manifest::TooMuch>, onward_statemachine::Fault> {
             let mut found = Vec::new();
             $(if kinds.contains($name) {
-                match <$($type)::+ as crate::server::manifest::Kind>::all(view, prefix)? {
+                match <$($type)::+ as crate::manifest::Kind>::all(view, prefix)? {
                     Ok(objects) => found.extend(
                         objects
                             .into_iter()
                             .filter(|object| {
-                                let place = crate::server::manifest::Kind::place(object);
+                                let place = crate::manifest::Kind::place(object);
                                 place.is_ok_and(|(kind, name)| view.may_read(kind, &name))
                             })
-                            .map(|object| crate::server::manifest::json(&Declaration::$Kind(object))),
+                            .map(|object| crate::manifest::json(&Declaration::$Kind(object))),
                     ),
                     Err(too_much) => return Ok(Err(too_much)),
                 }

@@ -17,15 +17,21 @@
 
 mod access;
 mod areas;
+mod batch;
 pub mod client;
 mod cluster;
 mod compat;
 mod deployments;
 mod dispatch;
 mod dns;
+mod endpoint;
 mod files;
+mod history;
+mod journal;
 mod machines;
+mod manifest;
 mod objects;
+mod router;
 mod secrets;
 mod server;
 mod services;
@@ -35,7 +41,8 @@ mod tests;
 pub mod wire;
 
 pub use onward_statemachine::backup;
+pub use router::{boot_files, guard_past_documents, router};
 pub use server::app::{Dependencies, Limits};
 pub use server::hosts::{Hosts, is_browser};
+pub use server::problem;
 pub use server::request::{ForeignCertificate, Peer};
-pub use server::{boot_files, guard_past_documents, problem, router};

@@ -1,12 +1,11 @@
 //! `/v1/cluster/invitations`, `/v1/cluster/join`: how a new server is given the keys of the cluster.
 
 use super::wire::{Invite, Invited, Join, Joined, hash};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::problem::{NO_KEYS, Problem, refused};
 use crate::server::request::{Call, Json, Peer};
-use crate::server::routes::{Routes, op};
 use axum::Extension;
 use onward_access::{Keys, Step};
 use onward_node::Member;
@@ -14,33 +13,16 @@ use onward_statemachine::access::Command;
 use onward_statemachine::apply::rehearse;
 use onward_statemachine::{Command as AnyCommand, Stop, system};
 
-pub(super) fn routes(routes: Routes) -> Routes {
-    routes
-        .tag("cluster")
-        .post(
-            "/v1/cluster/invitations",
-            invite,
-            op(
-                "cluster_invite",
-                "Lets one server join with a secret, which is not sent",
-                Allow::Only(Verb::Write, Kind::Invitation),
-            )
-            .writes()
-            .body::<Invite>()
-            .answer::<Invited>(),
-        )
-        .post(
-            "/v1/cluster/join",
-            join,
-            op(
-                "cluster_join",
-                "Gives a server the keys of the cluster, for the secret of an invitation",
-                Allow::Anybody,
-            )
-            .writes()
-            .body::<Join>()
-            .answer::<Joined>(),
-        )
+endpoints! {
+    tag "cluster";
+
+    /// Creates an invitation for one server, from the hash of its secret
+    CLUSTER_INVITE = POST "/v1/cluster/invitations" => invite,
+        Only(Write, Invitation), writes, body<Invite>, answer<Invited>;
+
+    /// Gives a server the keys of the cluster, for the secret of an invitation
+    CLUSTER_JOIN = POST "/v1/cluster/join" => join,
+        Anybody, writes, body<Join>, answer<Joined>;
 }
 
 /// What a new server is given, and the member that gives it.

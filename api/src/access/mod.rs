@@ -8,8 +8,8 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
+use crate::history::{Happened, Life, Told, named, shown, whole};
 use crate::server::access::Kind;
-use crate::server::history::{Happened, Life, Told, named, shown, whole};
 use crate::server::problem::{Problem, codes};
 use crate::server::routes::Routes;
 use onward_statemachine::access::{self, Event as Happening};

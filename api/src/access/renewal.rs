@@ -1,28 +1,20 @@
 //! `/v1/cluster/keys`: renews the keys of the cluster, after a disk with them was stolen.
 
 use super::wire::{RenewKeys, RenewedKeys};
+use crate::endpoint::endpoints;
 use crate::secrets::propose;
-use crate::server::access::{Allow, Kind, Verb};
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::problem::{KEYS_NOT_RENEWED, NO_KEYS};
 use crate::server::request::{Call, Json};
-use crate::server::routes::{Routes, op};
 use onward_statemachine::NodeId;
 
-pub(super) fn routes(routes: Routes) -> Routes {
-    routes.tag("cluster").post(
-        "/v1/cluster/keys",
-        renew,
-        op(
-            "cluster_renew_keys",
-            "Renews the keys of the cluster while it serves: from then on the old ones open nothing",
-            Allow::Only(Verb::Write, Kind::Invitation),
-        )
-        .logs_who()
-        .body::<RenewKeys>()
-        .answer::<RenewedKeys>(),
-    )
+endpoints! {
+    tag "cluster";
+
+    /// Renews the keys of the cluster while it serves: from then on the old ones open nothing
+    CLUSTER_RENEW_KEYS = POST "/v1/cluster/keys" => renew,
+        Only(Write, Invitation), logs_who, body<RenewKeys>, answer<RenewedKeys>;
 }
 
 async fn renew(app: App, call: Call, Json(body): Json<RenewKeys>) -> Answer {

@@ -1,14 +1,14 @@
 //! `/v1/tokens`, `/v1/roles`, `/v1/whoami`.
 
 use super::wire::{CreateToken, Role, Rules, SetRole, Token, WhoAmI};
-use crate::server::access::{Allow, Kind, Verb, own_token};
+use crate::endpoint::endpoints;
+use crate::server::access::{Kind, own_token};
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
 use crate::server::params::{List, Now, Read};
 use crate::server::problem::NOT_FOUND;
 use crate::server::request::{Call, Conditional, Json, Params, Path};
-use crate::server::routes::{Routes, op};
 use onward_statemachine::access::{self, BUILT_IN, Command, Grants, Rule};
 use onward_statemachine::{Command as AnyCommand, Fault, Millis, View};
 use std::convert::identity;
@@ -16,111 +16,48 @@ use std::convert::identity;
 const TOKENS: Cursors = Cursors("tokens");
 const ROLES: Cursors = Cursors("roles");
 
-pub(super) fn routes(routes: Routes) -> Routes {
-    let token = "/v1/tokens/{token}";
-    let role = "/v1/roles/{role}";
-    routes
-        .tag("access")
-        .get(
-            "/v1/whoami",
-            whoami,
-            op("whoami", "Who asks, and what they may do", Allow::Any(Verb::Read))
-                .query::<Now>()
-                .answer::<WhoAmI>(),
-        )
-        .get(
-            "/v1/tokens",
-            tokens,
-            op(
-                "token_list",
-                "Lists tokens, without their secrets",
-                Allow::Some(Verb::Read, Kind::Token),
-            )
-            .query::<List>()
-            .list::<Token>(),
-        )
-        .post(
-            "/v1/tokens",
-            create,
-            op(
-                "token_create",
-                "Lets whoever has a secret sign in; the secret itself is not sent",
-                Allow::Some(Verb::Write, Kind::Token),
-            )
-            .writes()
-            .body::<CreateToken>()
-            .done(),
-        )
-        .get(
-            token,
-            get_token,
-            op(
-                "token_get",
-                "Reads a token, without its secret",
-                Allow::Named(Verb::Read, Kind::Token),
-            )
-            .query::<Read>()
-            .answer::<Token>(),
-        )
-        .delete(
-            token,
-            revoke,
-            op(
-                "token_revoke",
-                "Lets nobody sign in with a token any more",
-                Allow::Named(Verb::Write, Kind::Token),
-            )
-            .writes()
-            .done(),
-        )
-        .get(
-            "/v1/roles",
-            roles,
-            op("role_list", "Lists roles", Allow::Some(Verb::Read, Kind::Role))
-                .query::<List>()
-                .list::<Role>(),
-        )
-        .get(
-            role,
-            get_role,
-            op("role_get", "Reads a role", Allow::Named(Verb::Read, Kind::Role))
-                .query::<Read>()
-                .answer::<Role>(),
-        )
-        .put(
-            role,
-            set_role,
-            op(
-                "role_set",
-                "Has a role, all of it",
-                Allow::Named(Verb::Write, Kind::Role),
-            )
-            .writes_if_match()
-            .body::<Rules>()
-            .done(),
-        )
-        .delete(
-            role,
-            delete_role,
-            op(
-                "role_delete",
-                "Deletes a role that no token has",
-                Allow::Named(Verb::Write, Kind::Role),
-            )
-            .writes_if_match()
-            .done(),
-        )
-        .post(
-            "/v1/access/require",
-            require,
-            op(
-                "access_require",
-                "From here on every request needs a token; there is no way back",
-                Allow::All(Verb::Write, Kind::Token),
-            )
-            .writes()
-            .done(),
-        )
+endpoints! {
+    tag "access";
+
+    /// Reads the caller's token and permissions
+    WHOAMI = GET "/v1/whoami" => whoami,
+        Any(Read), query<Now>, answer<WhoAmI>;
+
+    /// Lists tokens, without their secrets
+    TOKEN_LIST = GET "/v1/tokens" => tokens,
+        Some(Read, Token), query<List>, list<Token>;
+
+    /// Creates a token from the hash of its secret
+    TOKEN_CREATE = POST "/v1/tokens" => create,
+        Some(Write, Token), writes, body<CreateToken>, done;
+
+    /// Reads a token, without its secret
+    TOKEN_GET = GET "/v1/tokens/{token}" => get_token,
+        Named(Read, Token), query<Read>, answer<Token>;
+
+    /// Revokes a token
+    TOKEN_REVOKE = DELETE "/v1/tokens/{token}" => revoke,
+        Named(Write, Token), writes, done;
+
+    /// Lists roles
+    ROLE_LIST = GET "/v1/roles" => roles,
+        Some(Read, Role), query<List>, list<Role>;
+
+    /// Reads a role
+    ROLE_GET = GET "/v1/roles/{role}" => get_role,
+        Named(Read, Role), query<Read>, answer<Role>;
+
+    /// Creates or replaces a role
+    ROLE_SET = PUT "/v1/roles/{role}" => set_role,
+        Named(Write, Role), writes_if_match, body<Rules>, done;
+
+    /// Deletes a role that no token has
+    ROLE_DELETE = DELETE "/v1/roles/{role}" => delete_role,
+        Named(Write, Role), writes_if_match, done;
+
+    /// Requires a token for every request from now on; this cannot be undone
+    ACCESS_REQUIRE = POST "/v1/access/require" => require,
+        All(Write, Token), writes, done;
 }
 
 async fn whoami(app: App, Params(Now { fresh }): Params<Now>) -> Answer {

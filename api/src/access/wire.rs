@@ -52,7 +52,7 @@ pub struct Rules {
     pub rules: Vec<String>,
 }
 
-/// Has a role, all of it.
+/// Creates or replaces a role.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetRole {

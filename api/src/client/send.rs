@@ -31,8 +31,10 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    fn new(method: Method, path: impl Into<String>) -> Self {
+    /// Any method but `GET` makes it a write.
+    pub(super) fn new(method: Method, path: impl Into<String>) -> Self {
         Call {
+            command_id: (method != Method::GET).then(Uuid::now_v7),
             method,
             path: path.into(),
             query: Vec::new(),
@@ -40,7 +42,7 @@ impl Call {
             headers: Vec::new(),
             if_match: None,
             accept: None,
-            command_id: None,
+
             attempt_max: ATTEMPT_MAX,
             one_at_a_time: false,
         }
@@ -62,16 +64,10 @@ impl Call {
         Call::new(Method::GET, path)
     }
 
-    /// A write.
-    pub(crate) fn write(method: Method, path: impl Into<String>) -> Self {
-        let mut call = Call::new(method, path);
-        call.command_id = Some(Uuid::now_v7());
-        call
-    }
-
-    /// A question that needs a body.
-    pub(crate) fn ask(path: impl Into<String>) -> Self {
-        Call::new(Method::POST, path)
+    /// A `POST` that changes nothing: a question that needs a body.
+    pub(crate) fn read_only(mut self) -> Self {
+        self.command_id = None;
+        self
     }
 
     pub(crate) fn json<T: Serialize + ?Sized>(mut self, body: &T) -> Self {

@@ -1,16 +1,13 @@
 //! `/v1/apps/{app}/data`: where the data of apps are, and running an app without those that it waits for.
 
-use super::app_path;
 use super::apps::wire::Event;
-use crate::client::{Call as Request, Client, Done};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::client::{Client, Done};
+use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::problem::codes;
 use crate::server::request::{Call, Path};
-use crate::server::routes::{Routes, op};
 use crate::wire::{Time, time};
-use http::Method;
 use onward_statemachine::Command as AnyCommand;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data;
@@ -46,7 +43,7 @@ impl From<data::Data> for Data {
     }
 }
 
-/// Lets an app run without the data that it waits for.
+/// Gives up the data that an app waits for, so that it runs without them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = GiveUpAppData)]
@@ -76,18 +73,12 @@ impl From<data::Event> for Event {
     }
 }
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes.tag("deployments").delete(
-        "/v1/apps/{app}/data",
-        give_up,
-        op(
-            "app_data_give_up",
-            "Lets an app run without the data that it waits for",
-            Allow::Named(Verb::Write, Kind::App),
-        )
-        .writes()
-        .done(),
-    )
+endpoints! {
+    tag "deployments";
+
+    /// Gives up the data that an app waits for, so that it runs without them
+    APP_DATA_GIVE_UP = DELETE "/v1/apps/{app}/data" => give_up,
+        Named(Write, App), writes, done;
 }
 
 async fn give_up(app: App, Path(name): Path<String>, call: Call) -> Answer {
@@ -111,9 +102,8 @@ pub(crate) fn alarms(app: &App) -> Vec<String> {
 }
 
 impl Client {
-    /// Lets an app run without the data that it waits for.
+    /// Gives up the data that an app waits for, so that it runs without them.
     pub async fn app_data_give_up(&self, app: &str) -> Done {
-        self.call(Request::write(Method::DELETE, app_path(app, "/data")?))
-            .await
+        self.call(APP_DATA_GIVE_UP.with(&[&app])?).await
     }
 }

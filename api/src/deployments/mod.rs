@@ -11,22 +11,16 @@ pub(crate) mod nodes;
 pub(crate) mod releases;
 
 use crate::areas::Subject;
-use crate::client::Error;
-use crate::client::path::segment;
+use crate::history::Happened;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
-use crate::server::history::Happened;
 use crate::server::params::List;
 use crate::server::problem::{NOT_FOUND, PATH_INVALID, Problem};
 use crate::server::request::Fresh;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::{Event, Fault, View, deployments as log};
 use std::collections::BTreeSet;
-
-fn app_path(app: &str, rest: &str) -> Result<String, Error> {
-    Ok(format!("/v1/apps/{}{rest}", segment("the name of an app", app)?))
-}
 
 /// The most parts of each kind that an app has.
 const PARTS_MAX: usize = 10_000;

@@ -2,17 +2,15 @@
 
 use super::apps::wire::Event;
 use crate::areas::Subject;
-use crate::client::{Answer as Answered, Call as Request, Client, Done};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::client::{Answer as Answered, Client, Done};
+use crate::endpoint::endpoints;
+use crate::history::Happened;
 use crate::server::answer::Answer;
 use crate::server::app::App;
-use crate::server::history::Happened;
 use crate::server::params::Read as ReadParams;
 use crate::server::problem::codes;
 use crate::server::request::{Call, Json, Params, Path};
-use crate::server::routes::{Routes, op};
 use crate::wire::{Time, time};
-use http::Method;
 use onward_statemachine::deployments::nodes::{self, Command, Drained};
 use onward_statemachine::deployments::{apps, instances};
 use onward_statemachine::{Command as AnyCommand, Fault, NodeId, View};
@@ -92,55 +90,24 @@ pub struct Labels {
     pub remove: BTreeSet<String>,
 }
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let drain = "/v1/nodes/{node}/drain";
-    routes
-        .tag("deployments")
-        .get(
-            "/v1/nodes",
-            list,
-            op(
-                "node_list",
-                "Tells which apps run on which node, and which nodes are drained",
-                Allow::All(Verb::Read, Kind::App),
-            )
-            .query::<ReadParams>()
-            .answer::<Nodes>(),
-        )
-        .put(
-            drain,
-            start,
-            op(
-                "node_drain",
-                "Lets a node run no apps, once others run what it has",
-                Allow::All(Verb::Write, Kind::Cluster),
-            )
-            .writes()
-            .done(),
-        )
-        .delete(
-            drain,
-            end,
-            op(
-                "node_resume",
-                "Lets a node run apps again",
-                Allow::All(Verb::Write, Kind::Cluster),
-            )
-            .writes()
-            .done(),
-        )
-        .post(
-            "/v1/nodes/{node}/labels",
-            label,
-            op(
-                "node_label",
-                "Sets and removes labels of a node",
-                Allow::All(Verb::Write, Kind::Cluster),
-            )
-            .body::<Labels>()
-            .writes()
-            .done(),
-        )
+endpoints! {
+    tag "deployments";
+
+    /// Lists nodes with their apps, labels and drain state
+    NODE_LIST = GET "/v1/nodes" => list,
+        All(Read, App), query<ReadParams>, answer<Nodes>;
+
+    /// Drains a node: its apps move to other nodes
+    NODE_DRAIN = PUT "/v1/nodes/{node}/drain" => start,
+        All(Write, Cluster), writes, done;
+
+    /// Ends the drain of a node, so that it runs apps again
+    NODE_RESUME = DELETE "/v1/nodes/{node}/drain" => end,
+        All(Write, Cluster), writes, done;
+
+    /// Sets and removes labels of a node
+    NODE_LABEL = POST "/v1/nodes/{node}/labels" => label,
+        All(Write, Cluster), body<Labels>, writes, done;
 }
 
 fn at(nodes: &mut BTreeMap<u64, Node>, id: NodeId) -> &mut Node {
@@ -225,26 +192,24 @@ impl Happened for nodes::Event {
 
 /// Nodes as places for apps.
 impl Client {
-    /// Tells which apps run on which node, and which nodes are drained.
+    /// Lists nodes with their apps, labels and drain state.
     pub async fn node_list(&self) -> Answered<Nodes> {
-        self.read(Request::get("/v1/nodes")).await
+        self.read(NODE_LIST.call()).await
     }
 
-    /// Lets a node run no apps, once others run what it has.
+    /// Drains a node: its apps move to other nodes.
     pub async fn node_drain(&self, node: u64) -> Done {
-        self.call(Request::write(Method::PUT, format!("/v1/nodes/{node}/drain")))
-            .await
+        self.call(NODE_DRAIN.with(&[&node])?).await
     }
 
     /// Sets and removes labels of a node.
     pub async fn node_label(&self, node: u64, labels: &Labels) -> Done {
-        let call = Request::write(Method::POST, format!("/v1/nodes/{node}/labels"));
+        let call = NODE_LABEL.with(&[&node])?;
         self.call(call.json(labels)).await
     }
 
-    /// Lets a node run apps again.
+    /// Ends the drain of a node, so that it runs apps again.
     pub async fn node_resume(&self, node: u64) -> Done {
-        self.call(Request::write(Method::DELETE, format!("/v1/nodes/{node}/drain")))
-            .await
+        self.call(NODE_RESUME.with(&[&node])?).await
     }
 }

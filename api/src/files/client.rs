@@ -1,12 +1,13 @@
 //! Files, for clients. What breaks off goes on where it stopped, at another server if need be.
 
+use super::routes::{CLUSTER_BACKUP_FILE, FILE_BEGIN, FILE_GET, FILE_LIST, FILE_PUT, FILE_REMOVE};
 use super::wire::{Content, File, Received, Upload};
-use crate::client::path::{rest, segment};
+use crate::client::path::rest;
 use crate::client::{Answer, Broken, Call, Client, Done, Error, List, Paging, innermost};
 use crate::wire::Stamped;
 use bytes::Bytes;
 use futures::stream;
-use http::{Method, StatusCode, header};
+use http::{StatusCode, header};
 use onward_statemachine::files::Digest;
 use sha2::{Digest as _, Sha256};
 use std::io::{self, SeekFrom};
@@ -39,7 +40,7 @@ pub struct Progress {
 fn path(name: &str) -> Result<String, Error> {
     let rest = rest(name.as_bytes());
     let rest = rest.ok_or_else(|| Error::Usage(format!("`{name}` is not the name of a file")))?;
-    Ok(format!("/v1/files/{rest}"))
+    Ok(FILE_GET.path_with_rest(&rest))
 }
 
 pub(crate) fn unreadable(path: &Path, error: &io::Error) -> Error {
@@ -105,13 +106,13 @@ pub(crate) async fn body(
 impl Client {
     /// Lists the files whose names begin with `prefix`.
     pub async fn file_list(&self, prefix: &str, page: Paging) -> List<File> {
-        self.read(Call::get("/v1/files").query("prefix", prefix).page(page))
+        self.read(FILE_LIST.call().query("prefix", prefix).page(page))
             .await
     }
 
     /// Removes a file.
     pub async fn file_remove(&self, name: &str, expect: Option<u64>) -> Done {
-        let call = Call::write(Method::DELETE, path(name)?);
+        let call = FILE_REMOVE.at(path(name)?);
         self.call(call.if_match(expect)).await
     }
 
@@ -130,7 +131,7 @@ impl Client {
             digest: digest.to_string(),
             size,
         };
-        let call = Call::write(Method::PUT, &*path).if_match(expect);
+        let call = FILE_PUT.at(&*path).if_match(expect);
         let mut call = call.query("digest", &*upload.digest).query("from", "0");
         // A server reads what it has of a file before it goes on, and slow disks read 50 MB a second.
         let silence_max = SILENCE_MAX + Duration::from_secs(size / 50_000_000);
@@ -142,7 +143,7 @@ impl Client {
             if !arrived {
                 call = self.keyed(call);
             }
-            let begin = Call::ask(&*path).json(&upload);
+            let begin = FILE_BEGIN.at(&*path).read_only().json(&upload);
             let (server, begun): (_, Stamped<Received>) = self.call_at(begin).await?;
             let from = begun.value.received;
             progress.sent.store(from, Relaxed);
@@ -201,7 +202,7 @@ impl Client {
 
     /// Begins to read the content of a file by its digest, to keep it with the backup of a revision.
     pub async fn backup_file(&self, digest: &str, revision: u64) -> Result<Download, Error> {
-        let path = format!("/v1/cluster/backup/files/{}", segment("a digest", digest)?);
+        let path = CLUSTER_BACKUP_FILE.path_with(&[&digest])?;
         let present = self.download(path.clone(), Call::get(&*path)).await;
         match present {
             // Removed just now: the content is kept for a while.

@@ -11,9 +11,9 @@ pub(crate) use get::{Asked, for_machines};
 pub(crate) use put::receive;
 
 use crate::areas::Subject;
+use crate::history::{Happened, Life, Told, named, shown, whole};
 use crate::server::access::Kind;
 use crate::server::app::App;
-use crate::server::history::{Happened, Life, Told, named, shown, whole};
 use crate::server::problem::{
     DISK_NEARLY_FULL, FILE_FAILED, FILE_UNAVAILABLE, NOT_READY, Problem, UPLOAD_DIGEST, UPLOAD_NOT_KEPT,
     UPLOAD_OFFSET, UPLOAD_SIZE, codes,

@@ -5,17 +5,16 @@
 use super::get::{content, get};
 use super::put::{begin, put};
 use super::wire;
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
 use crate::server::params::{Page, Read, query};
 use crate::server::problem::{PATH_INVALID, Problem};
 use crate::server::request::{Conditional, Fresh, Params};
-use crate::server::routes::{Routes, op};
 use http::Uri;
-use onward_statemachine::Command;
-use onward_statemachine::files;
+use onward_statemachine::{Command, files};
 use percent_encoding::percent_decode_str;
 
 const ROOT: &str = "/v1/files/";
@@ -32,78 +31,32 @@ query! {
     }
 }
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let file = "/v1/files/{*name}";
-    routes
-        .tag("files")
-        .get(
-            "/v1/files",
-            list,
-            op(
-                "file_list",
-                "Lists files, without their content",
-                Allow::Some(Verb::Read, Kind::File),
-            )
-            .query::<Prefix>()
-            .list::<wire::File>(),
-        )
-        .get(
-            file,
-            get,
-            op(
-                "file_get",
-                "Reads a file, or with `Range` a part of it; its `ETag` is the SHA-256 of the whole",
-                Allow::Named(Verb::Read, Kind::File),
-            )
-            .query::<Read>()
-            .answer_bytes(),
-        )
-        .get(
-            "/v1/cluster/backup/files/{digest}",
-            content,
-            op(
-                "cluster_backup_file",
-                "Reads the content of a file by its SHA-256, to keep it with a backup",
-                Allow::Only(Verb::Read, Kind::Backup),
-            )
-            .query::<Read>()
-            .answer_bytes(),
-        )
-        .put(
-            file,
-            put,
-            op(
-                "file_put",
-                "Puts a file. Once this is answered, a majority of the members has it on disk",
-                Allow::Named(Verb::Write, Kind::File),
-            )
-            .query::<super::put::Put>()
-            .writes_if_match()
-            .body_bytes()
-            .answer::<wire::Content>(),
-        )
-        .post(
-            file,
-            begin,
-            op(
-                "file_begin",
-                "Says whether a file could be put, and how much of it is there from an upload that broke off",
-                Allow::Named(Verb::Write, Kind::File),
-            )
-            .body::<wire::Upload>()
-            .answer::<wire::Received>(),
-        )
-        .delete(
-            file,
-            remove,
-            op(
-                "file_remove",
-                "Removes a file",
-                Allow::Named(Verb::Write, Kind::File),
-            )
-            .writes_if_match()
-            .done(),
-        )
+endpoints! {
+    tag "files";
+
+    /// Lists files, without their content
+    FILE_LIST = GET "/v1/files" => list,
+        Some(Read, File), query<Prefix>, list<wire::File>;
+
+    /// Reads a file, or with `Range` a part of it; its `ETag` is the SHA-256 of the whole
+    FILE_GET = GET "/v1/files/{*name}" => get,
+        Named(Read, File), query<Read>, answer_bytes;
+
+    /// Reads the content of a file by its SHA-256, to keep it with a backup
+    CLUSTER_BACKUP_FILE = GET "/v1/cluster/backup/files/{digest}" => content,
+        Only(Read, Backup), query<Read>, answer_bytes;
+
+    /// Puts a file. Once this is answered, a majority of the members has it on disk
+    FILE_PUT = PUT "/v1/files/{*name}" => put,
+        Named(Write, File), query<super::put::Put>, writes_if_match, body_bytes, answer<wire::Content>;
+
+    /// Checks whether a file can be uploaded, and where an interrupted upload resumes
+    FILE_BEGIN = POST "/v1/files/{*name}" => begin,
+        Named(Write, File), body<wire::Upload>, answer<wire::Received>;
+
+    /// Removes a file
+    FILE_REMOVE = DELETE "/v1/files/{*name}" => remove,
+        Named(Write, File), writes_if_match, done;
 }
 
 /// The name that a path says.

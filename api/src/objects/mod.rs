@@ -6,8 +6,8 @@ pub(crate) mod storages;
 pub mod wire;
 
 use crate::areas::Subject;
+use crate::history::{Happened, Life, Told, named, shown};
 use crate::server::access::Kind;
-use crate::server::history::{Happened, Life, Told, named, shown};
 use crate::server::problem::{Problem, QUERY_INVALID, codes};
 use onward_statemachine::objects::{self, Oid, Storage, Tid};
 use onward_statemachine::{Event as Logged, Fault, Revision, View};

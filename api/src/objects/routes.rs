@@ -3,14 +3,14 @@
 use super::wire::{
     Allocate, Allocated, Commit, Committed, Entry, Head, History, Object, Transaction, TransactionDetail,
 };
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, Done, page, raw};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, Place, visible};
 use crate::server::params::{List, Page, Read, query};
 use crate::server::problem::{NOT_FOUND, PATH_INVALID, Problem, QUERY_INVALID};
 use crate::server::request::{Call, Fresh, Json, LargeJson, Params, Path, wants_bytes};
-use crate::server::routes::{Routes, op};
 use http::{HeaderMap, HeaderValue};
 use onward_statemachine::objects::{self, Load, Oid, ParseIdError, Storage, Tid};
 use onward_statemachine::{Command as AnyCommand, Order, Reply};
@@ -21,101 +21,40 @@ const OBJECTS: Cursors = Cursors("objects");
 const HISTORY: Cursors = Cursors("revisions of an object");
 const TRANSACTIONS: Cursors = Cursors("object transactions");
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let routes = routes
-        .tag("objects")
-        .get(
-            "/v1/objects",
-            list,
-            op(
-                "object_list",
-                "Lists the objects that exist",
-                Allow::Some(Verb::Read, Kind::Object),
-            )
-            .query::<List>()
-            .list::<Entry>(),
-        )
-        .get(
-            "/v1/objects/head",
-            head,
-            op(
-                "object_head",
-                "Where the object database stands",
-                Allow::Some(Verb::Read, Kind::Object),
-            )
-            .query::<Read>()
-            .answer::<Head>(),
-        )
-        .post(
-            "/v1/objects/oids",
-            allocate,
-            op(
-                "object_allocate",
-                "Gives out oids that nobody has",
-                Allow::Some(Verb::Write, Kind::Object),
-            )
-            .writes()
-            .body::<Allocate>()
-            .answer::<Allocated>(),
-        )
-        .get(
-            "/v1/objects/transactions",
-            transactions,
-            op(
-                "object_transactions",
-                "Lists transactions, newest first",
-                Allow::All(Verb::Read, Kind::Object),
-            )
-            .query::<Transactions>()
-            .list::<Transaction>(),
-        )
-        .post(
-            "/v1/objects/transactions",
-            commit,
-            op(
-                "object_commit",
-                "Commits a transaction; 409 where something that it read has changed",
-                Allow::Some(Verb::Write, Kind::Object),
-            )
-            .writes()
-            .body::<Commit>()
-            .answer::<Committed>(),
-        )
-        .get(
-            "/v1/objects/transactions/{tid}",
-            transaction,
-            op(
-                "object_transaction",
-                "Reads a transaction with what it wrote",
-                Allow::All(Verb::Read, Kind::Object),
-            )
-            .query::<Read>()
-            .answer::<TransactionDetail>(),
-        )
-        .get(
-            "/v1/objects/{oid}",
-            get,
-            op(
-                "object_get",
-                "Reads an object as of a snapshot; raw bytes with `Accept: application/octet-stream`",
-                Allow::Named(Verb::Read, Kind::Object),
-            )
-            .query::<At>()
-            .answer::<Object>()
-            .answer_bytes(),
-        )
-        .get(
-            "/v1/objects/{oid}/history",
-            history,
-            op(
-                "object_history",
-                "Lists the revisions of an object, newest first",
-                Allow::Named(Verb::Read, Kind::Object),
-            )
-            .query::<List>()
-            .list::<History>(),
-        );
-    super::storages::routes(routes)
+endpoints! {
+    tag "objects", and super::storages::routes;
+
+    /// Lists the objects that exist
+    OBJECT_LIST = GET "/v1/objects" => list,
+        Some(Read, Object), query<List>, list<Entry>;
+
+    /// Reads the head of the object database
+    OBJECT_HEAD = GET "/v1/objects/head" => head,
+        Some(Read, Object), query<Read>, answer<Head>;
+
+    /// Allocates unused object ids
+    OBJECT_ALLOCATE = POST "/v1/objects/oids" => allocate,
+        Some(Write, Object), writes, body<Allocate>, answer<Allocated>;
+
+    /// Lists transactions, newest first
+    OBJECT_TRANSACTIONS = GET "/v1/objects/transactions" => transactions,
+        All(Read, Object), query<Transactions>, list<Transaction>;
+
+    /// Commits a transaction; 409 where something that it read has changed
+    OBJECT_COMMIT = POST "/v1/objects/transactions" => commit,
+        Some(Write, Object), writes, body<Commit>, answer<Committed>;
+
+    /// Reads a transaction with what it wrote
+    OBJECT_TRANSACTION = GET "/v1/objects/transactions/{tid}" => transaction,
+        All(Read, Object), query<Read>, answer<TransactionDetail>;
+
+    /// Reads an object as of a snapshot; raw bytes with `Accept: application/octet-stream`
+    OBJECT_GET = GET "/v1/objects/{oid}" => get,
+        Named(Read, Object), query<At>, answer<Object>, answer_bytes;
+
+    /// Lists the revisions of an object, newest first
+    OBJECT_HISTORY = GET "/v1/objects/{oid}/history" => history,
+        Named(Read, Object), query<List>, list<History>;
 }
 
 query! {

@@ -287,7 +287,7 @@ pub struct TransactionDetail {
     pub objects: Vec<Entry>,
 }
 
-/// Where the object database stands.
+/// Reads the head of the object database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = ObjectHead)]
 pub struct Head {

@@ -5,8 +5,8 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
+use crate::history::{Happened, Life, Told, named, shown};
 use crate::server::access::Kind;
-use crate::server::history::{Happened, Life, Told, named, shown};
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::secrets::{self, Event as Happening};
 use onward_statemachine::{Event as Logged, Fault, View};

@@ -1,14 +1,14 @@
 //! `/v1/secrets`, `/v1/sealing-key`.
 
 use super::wire::{Rotated, Secret, Value};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, Done, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
 use crate::server::params::List;
 use crate::server::problem::{Coded, NO_KEYS, Problem, SECRET_UNREADABLE};
 use crate::server::request::{BytesOr, Call, Fresh, Params, Path};
-use crate::server::routes::{Routes, op};
 use onward_access::{Vault, VaultError};
 use onward_statemachine::secrets::{self, Command, Refusal};
 use onward_statemachine::{Actor, Command as AnyCommand, View};
@@ -21,56 +21,24 @@ const TRIES_MAX: usize = 20;
 const FIRST_KEY_TIMEOUT: Duration = Duration::from_secs(3);
 const FIRST_KEY_PAUSE: Duration = Duration::from_millis(100);
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let secret = "/v1/secrets/{secret}";
-    routes
-        .tag("access")
-        .get(
-            "/v1/secrets",
-            list,
-            op(
-                "secret_list",
-                "Lists secrets, without their values",
-                Allow::Some(Verb::Read, Kind::Secret),
-            )
-            .query::<List>()
-            .list::<Secret>(),
-        )
-        .put(
-            secret,
-            put,
-            op(
-                "secret_put",
-                "Has a secret, which no route tells again",
-                Allow::Named(Verb::Write, Kind::Secret),
-            )
-            .writes()
-            .body::<Value>()
-            .body_bytes()
-            .done(),
-        )
-        .delete(
-            secret,
-            remove,
-            op(
-                "secret_remove",
-                "Has no such secret",
-                Allow::Named(Verb::Write, Kind::Secret),
-            )
-            .writes()
-            .done(),
-        )
-        .post(
-            "/v1/sealing-key",
-            rotate,
-            op(
-                "sealing_key_rotate",
-                "Has a new key seal all secrets, and tells its recovery key",
-                Allow::All(Verb::Write, Kind::Secret),
-            )
-            .writes()
-            .answer::<Rotated>(),
-        )
+endpoints! {
+    tag "access";
+
+    /// Lists secrets, without their values
+    SECRET_LIST = GET "/v1/secrets" => list,
+        Some(Read, Secret), query<List>, list<Secret>;
+
+    /// Creates or updates a secret; no route returns its value
+    SECRET_PUT = PUT "/v1/secrets/{secret}" => put,
+        Named(Write, Secret), writes, body<Value>, body_bytes, done;
+
+    /// Deletes a secret
+    SECRET_REMOVE = DELETE "/v1/secrets/{secret}" => remove,
+        Named(Write, Secret), writes, done;
+
+    /// Seals all secrets with a new key, and returns its recovery key
+    SEALING_KEY_ROTATE = POST "/v1/sealing-key" => rotate,
+        All(Write, Secret), writes, answer<Rotated>;
 }
 
 async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {

@@ -1,6 +1,7 @@
 //! The table of routes. One declaration makes the route, its numbers in `/metrics`, and its entry in the OpenAPI
 //! document, so that none of them can be forgotten.
 
+use crate::endpoint::Endpoint;
 use crate::server::access::{Allow, Gate};
 use crate::server::app::App;
 use crate::server::metrics::RouteStats;
@@ -9,7 +10,8 @@ use axum::Router;
 use axum::extract::Request;
 use axum::handler::Handler;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, delete, get, post, put};
+use axum::routing::{MethodFilter, MethodRouter, on};
+use http::Method;
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::future::Future;
@@ -32,6 +34,7 @@ fn add_schemas<T: ToSchema>(schemas: &mut Schemas) {
 
 /// What the document says of one route.
 pub(crate) struct Operation {
+    tag: &'static str,
     id: &'static str,
     about: &'static str,
     allow: Allow,
@@ -43,20 +46,6 @@ pub(crate) struct Operation {
     schemas: Vec<fn(&mut Schemas)>,
 }
 
-/// Describes a route: its stable name, what it does, and what a caller must be allowed.
-pub(crate) fn op(id: &'static str, about: &'static str, allow: Allow) -> Operation {
-    Operation {
-        id,
-        about,
-        allow,
-        params: Vec::new(),
-        headers: Vec::new(),
-        bodies: Vec::new(),
-        answers: Vec::new(),
-        schemas: Vec::new(),
-    }
-}
-
 const BYTES: &str = "application/octet-stream";
 
 fn bytes_schema() -> Value {
@@ -64,10 +53,19 @@ fn bytes_schema() -> Value {
 }
 
 impl Operation {
-    /// The same under another name, for another path.
-    pub(crate) fn named(mut self, id: &'static str) -> Self {
-        self.id = id;
-        self
+    /// Describes a route: its stable name, what it does, and what a caller must be allowed.
+    pub(crate) fn new(tag: &'static str, id: &'static str, about: &'static str, allow: Allow) -> Operation {
+        Operation {
+            tag,
+            id,
+            about,
+            allow,
+            params: Vec::new(),
+            headers: Vec::new(),
+            bodies: Vec::new(),
+            answers: Vec::new(),
+            schemas: Vec::new(),
+        }
     }
 
     pub(crate) fn query<Q: Query>(mut self) -> Self {
@@ -196,7 +194,7 @@ impl Operation {
         json!({"$ref": format!("#/components/schemas/{}", T::name())})
     }
 
-    fn document_at(&self, tag: &str, path: &str) -> Value {
+    fn document_at(&self, path: &str) -> Value {
         let mut parameters: Vec<Value> = path_parameters(path)
             .map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}}))
             .collect();
@@ -210,7 +208,8 @@ impl Operation {
             json!({"name": name, "in": "header", "description": about, "schema": {"type": "string"}})
         }));
         let mut operation = json!({
-            "operationId": self.id, "summary": self.about, "tags": [tag], "parameters": parameters,
+            "operationId": self.id.to_lowercase(), "summary": self.about, "tags": [self.tag],
+            "parameters": parameters,
             "responses": {
                 "200": {"description": "done", "content": content(&self.answers)},
                 "default": {
@@ -259,52 +258,40 @@ fn path_parameters(path: &str) -> impl Iterator<Item = &str> {
 
 /// Routes with what is known of them.
 pub(crate) struct Routes {
-    tag: &'static str,
     handlers: Vec<(&'static str, MethodRouter<App>, Arc<RouteStats>, Allow)>,
     pub(crate) stats: Vec<Arc<RouteStats>>,
-    operations: Vec<(&'static str, &'static str, &'static str, Operation)>,
-}
-
-macro_rules! methods {
-    ($($name:ident $method:literal),*) => {$(
-        pub(crate) fn $name<H, A>(self, path: &'static str, handler: H, operation: Operation) -> Self
-        where H: Handler<A, App>, A: 'static {
-            self.route($method, path, $name(handler), operation)
-        }
-    )*};
+    operations: Vec<(&'static str, &'static str, Operation)>,
 }
 
 impl Routes {
     /// No routes yet.
     pub(crate) fn new() -> Self {
         Routes {
-            tag: "",
             handlers: Vec::new(),
             stats: Vec::new(),
             operations: Vec::new(),
         }
     }
 
-    /// The routes from here on belong to `tag`.
-    pub(crate) fn tag(mut self, tag: &'static str) -> Self {
-        self.tag = tag;
-        self
-    }
-
-    methods!(get "get", put "put", post "post", delete "delete");
-
-    fn route(
-        mut self,
-        method: &'static str,
-        path: &'static str,
-        handler: MethodRouter<App>,
+    pub(crate) fn add<A: 'static>(
+        &mut self,
+        endpoint: Endpoint,
+        handler: impl Handler<A, App>,
         operation: Operation,
-    ) -> Self {
+    ) {
+        let Endpoint { method, path } = endpoint;
+        let (method, filter) = match method {
+            Method::GET => ("get", MethodFilter::GET),
+            Method::PUT => ("put", MethodFilter::PUT),
+            Method::POST => ("post", MethodFilter::POST),
+            Method::DELETE => ("delete", MethodFilter::DELETE),
+            other => unreachable!("{path} is declared with {other}, which the API does not use"),
+        };
         let stats = Arc::new(RouteStats::new(method, path));
         self.stats.push(Arc::clone(&stats));
-        self.handlers.push((path, handler, stats, operation.allow));
-        self.operations.push((self.tag, method, path, operation));
-        self
+        self.handlers
+            .push((path, on(filter, handler), stats, operation.allow));
+        self.operations.push((method, path, operation));
     }
 
     /// The router, which lets in who may, and counts.
@@ -324,8 +311,8 @@ impl Routes {
         for (name, schema) in self.schemas() {
             schemas.insert(name, serde_json::to_value(schema).expect("a schema is JSON"));
         }
-        for (tag, method, path, operation) in &self.operations {
-            let document = operation.document_at(tag, path);
+        for (method, path, operation) in &self.operations {
+            let document = operation.document_at(path);
             let path = path.replace("{*", "{");
             let entry = paths.entry(path).or_insert_with(|| json!({}));
             entry[*method] = document;
@@ -349,7 +336,7 @@ impl Routes {
     pub(crate) fn schemas(&self) -> Schemas {
         let mut schemas = Schemas::new();
         add_schemas::<crate::wire::Problem>(&mut schemas);
-        for (_, _, _, operation) in &self.operations {
+        for (_, _, operation) in &self.operations {
             for add in &operation.schemas {
                 add(&mut schemas);
             }
@@ -361,7 +348,7 @@ impl Routes {
     #[cfg(test)]
     pub(crate) fn list(&self) -> Vec<(&'static str, &'static str)> {
         let routes = self.operations.iter();
-        routes.map(|(_, method, path, _)| (*method, *path)).collect()
+        routes.map(|(method, path, _)| (*method, *path)).collect()
     }
 }
 

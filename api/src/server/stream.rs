@@ -7,8 +7,8 @@
 //! it has come with `progress` messages, whose ids count as positions too. They are its sign of life: a node that does not
 //! hear from a leader sends none, so that its clients go on at another one.
 
+use crate::history::{shows, visible};
 use crate::server::app::App;
-use crate::server::history::{shows, visible};
 use crate::server::problem::{COMPACTED, HEADER_INVALID, Problem};
 use axum::body::Body;
 use axum::response::Response;

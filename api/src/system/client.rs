@@ -1,25 +1,25 @@
 //! How much of the journal is kept, for clients.
 
+use super::routes::{JOURNAL_COMPACT, JOURNAL_RETENTION, JOURNAL_SET_RETENTION};
 use super::wire::{Compact, JournalState, Retention};
-use crate::client::{Answer, Call, Client, Done};
-use http::Method;
+use crate::client::{Answer, Client, Done};
 
 /// How much of the journal is kept.
 impl Client {
-    /// How much of the journal is to be kept, and is.
+    /// Reads the retention policy and the size of the journal.
     pub async fn journal_state(&self) -> Answer<JournalState> {
-        self.read_present(Call::get("/v1/journal/retention")).await
+        self.read_present(JOURNAL_RETENTION.call()).await
     }
 
     /// Sets how much of the journal is kept.
     pub async fn journal_set_retention(&self, retention: &Retention) -> Done {
-        let call = Call::write(Method::PUT, "/v1/journal/retention");
+        let call = JOURNAL_SET_RETENTION.call();
         self.call(call.json(retention)).await
     }
 
     /// Lets go of events up to the revision `to`.
     pub async fn journal_compact(&self, to: u64) -> Done {
-        let call = Call::write(Method::POST, "/v1/journal/compact");
+        let call = JOURNAL_COMPACT.call();
         self.call(call.json(&Compact { to })).await
     }
 }

@@ -1,52 +1,27 @@
 //! `/v1/journal/retention` and `/v1/journal/compact`: how far back history reaches.
 
 use super::wire::{Compact, JournalState, Retention};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::params::Now;
 use crate::server::request::{Call, Json, Params};
-use crate::server::routes::{Routes, op};
 use onward_statemachine::{Command as AnyCommand, history, journal, retention, system};
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes
-        .tag("history")
-        .get(
-            "/v1/journal/retention",
-            state,
-            op(
-                "journal_retention",
-                "How much of the journal is to be kept, and is",
-                Allow::Only(Verb::Read, Kind::Settings),
-            )
-            .query::<Now>()
-            .answer::<JournalState>(),
-        )
-        .put(
-            "/v1/journal/retention",
-            set,
-            op(
-                "journal_set_retention",
-                "Sets how much of the journal is kept",
-                Allow::Only(Verb::Write, Kind::Settings),
-            )
-            .writes()
-            .body::<Retention>()
-            .done(),
-        )
-        .post(
-            "/v1/journal/compact",
-            compact,
-            op(
-                "journal_compact",
-                "Lets go of events up to a revision",
-                Allow::Only(Verb::Write, Kind::Settings),
-            )
-            .writes()
-            .body::<Compact>()
-            .done(),
-        )
+endpoints! {
+    tag "history";
+
+    /// Reads the retention policy and the size of the journal
+    JOURNAL_RETENTION = GET "/v1/journal/retention" => state,
+        Only(Read, Settings), query<Now>, answer<JournalState>;
+
+    /// Sets how much of the journal is kept
+    JOURNAL_SET_RETENTION = PUT "/v1/journal/retention" => set,
+        Only(Write, Settings), writes, body<Retention>, done;
+
+    /// Deletes the events up to a revision
+    JOURNAL_COMPACT = POST "/v1/journal/compact" => compact,
+        Only(Write, Settings), writes, body<Compact>, done;
 }
 
 async fn state(app: App, Params(Now { fresh }): Params<Now>) -> Answer {

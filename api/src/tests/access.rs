@@ -2,7 +2,7 @@
 
 use super::{Answered, Site};
 use crate::client::hash;
-use crate::server::routes;
+use crate::router::routes;
 use crate::{Peer, router};
 use axum::body::Body;
 use http::Request;

@@ -1,7 +1,7 @@
 //! The table of routes, the document made of it, and what is served beside the areas.
 
 use super::Site;
-use crate::server::routes;
+use crate::router::routes;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

@@ -20,7 +20,7 @@ pub struct Manifest {
     pub expect_revision: Option<u64>,
 }
 
-/// What applying a manifest would do.
+/// Shows the changes that applying a manifest would make.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Plan {
     /// One for each object, in the order in which they are applied.

@@ -1,7 +1,8 @@
 //! Backups, for clients; one that is on its way is checked as it comes.
 
 use super::wire::Backups;
-use crate::client::{Answer, Call, Client, Error, innermost};
+use super::{CLUSTER_BACKUP, CLUSTER_BACKUPS};
+use crate::client::{Answer, Client, Error, innermost};
 use onward_statemachine::backup::{Part, Reader, Summary};
 use onward_statemachine::files::{Digest, content_in};
 use std::time::Duration;
@@ -21,20 +22,19 @@ pub struct Download {
 impl Client {
     /// Where the scheduled backups stand, as the server that is asked knows.
     pub async fn backups(&self) -> Answer<Backups> {
-        self.call(Call::get("/v1/cluster/backups")).await
+        self.call(CLUSTER_BACKUPS.call()).await
     }
 
     /// Where they stand as the leader knows, which takes them, asked through the server that answers; as that one knows, if the
     /// leader is silent.
     pub async fn backups_as_leader_sees(&self) -> Answer<Backups> {
-        self.call(Call::get("/v1/cluster/backups").query("view", "leader"))
-            .await
+        self.call(CLUSTER_BACKUPS.call().query("view", "leader")).await
     }
 
     /// Begins a backup on the first server that takes one.
     pub async fn backup(&self) -> Result<Download, Error> {
         self.only_now()?;
-        let call = self.fresh(Call::get("/v1/cluster/backup").long());
+        let call = self.fresh(CLUSTER_BACKUP.call().long());
         let (index, response) = self.open(&call).await?;
         Ok(Download {
             server: self.server(index),

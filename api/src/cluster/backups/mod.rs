@@ -7,12 +7,11 @@ pub mod wire;
 pub use client::Download;
 
 use crate::cluster::view::of_leader;
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
 use crate::server::answer::{Answer, REVISION, Seen};
 use crate::server::app::App;
 use crate::server::params::{Now, query};
 use crate::server::request::Params;
-use crate::server::routes::{Routes, op};
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
@@ -26,28 +25,17 @@ use tokio_util::sync::CancellationToken;
 /// How long a client may take for one piece.
 const TIMEOUT_MS: u64 = 60_000;
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let routes = routes.tag("cluster").get(
-        "/v1/cluster/backups",
-        backups,
-        op(
-            "cluster_backups",
-            "Where the scheduled backups stand, as this node knows",
-            Allow::Only(Verb::Read, Kind::Backup),
-        )
-        .query::<Whose>()
-        .answer::<wire::Backups>(),
-    );
-    routes.get(
-        "/v1/cluster/backup",
-        backup,
-        op(
-            "cluster_backup",
-            "Streams the whole state as a backup file: every row as of one revision, with checksums. A file without its \
-             trailer was cut", Allow::Only(Verb::Read, Kind::Backup))
-        .query::<Now>()
-        .answer_bytes(),
-    )
+endpoints! {
+    tag "cluster";
+
+    /// Reads the status of scheduled backups
+    CLUSTER_BACKUPS = GET "/v1/cluster/backups" => backups,
+        Only(Read, Backup), query<Whose>, answer<wire::Backups>;
+
+    /// Streams the whole state as a backup file: every row as of one revision, with checksums. A file without its
+    /// trailer was cut
+    CLUSTER_BACKUP = GET "/v1/cluster/backup" => backup,
+        Only(Read, Backup), query<Now>, answer_bytes;
 }
 
 query! {

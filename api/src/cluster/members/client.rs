@@ -1,35 +1,34 @@
 //! Changes of the members, for clients.
 
 use super::wire::{AdmittedMember, Leader, NewMember, Transfer};
-use crate::client::{Answer, Call, Client, Done};
-use http::Method;
+use super::{CLUSTER_ADD, CLUSTER_REMOVE, CLUSTER_REPLACE, CLUSTER_TRANSFER};
+use crate::client::{Answer, Client, Done};
 
 /// Who belongs to the cluster, and who leads it.
 impl Client {
     /// Lets a node in that will run at an address.
     pub async fn cluster_add(&self, peer_address: &str) -> Answer<AdmittedMember> {
         let peer_address = peer_address.to_owned();
-        let call = Call::write(Method::POST, "/v1/cluster/members").one_at_a_time();
+        let call = CLUSTER_ADD.call().one_at_a_time();
         self.call(call.json(&NewMember { peer_address })).await
     }
 
     /// Lets a node in that takes the place of a member.
     pub async fn cluster_replace(&self, gone: u64, peer_address: &str) -> Answer<AdmittedMember> {
         let peer_address = peer_address.to_owned();
-        let path = format!("/v1/cluster/members/{gone}/replace");
-        let call = Call::write(Method::POST, path).one_at_a_time();
+        let call = CLUSTER_REPLACE.with(&[&gone])?.one_at_a_time();
         self.call(call.json(&NewMember { peer_address })).await
     }
 
     /// Lets go of a member.
     pub async fn cluster_remove(&self, node: u64) -> Done {
-        let call = Call::write(Method::DELETE, format!("/v1/cluster/members/{node}"));
+        let call = CLUSTER_REMOVE.with(&[&node])?;
         self.call(call.one_at_a_time()).await
     }
 
     /// Makes another voter the leader; the best one where it is not said which.
     pub async fn cluster_transfer(&self, to: Option<u64>) -> Answer<Leader> {
-        let call = Call::write(Method::POST, "/v1/cluster/transfer").one_at_a_time();
+        let call = CLUSTER_TRANSFER.call().one_at_a_time();
         self.call(call.json(&Transfer { to })).await
     }
 }

@@ -6,12 +6,11 @@
 mod client;
 pub mod wire;
 
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
 use crate::server::answer::{Answer, Done};
 use crate::server::app::App;
 use crate::server::problem::{self, FIELD_INVALID, PATH_INVALID, Problem, codes};
 use crate::server::request::{Call, Json, MaybeJson, Path};
-use crate::server::routes::{Routes, op};
 use onward_node::membership::{self, Change, ChangeError, Changed};
 use onward_node::{Proposal, ProposeError};
 use onward_statemachine::{Command, NodeId, Reply, system};
@@ -36,55 +35,24 @@ codes!(membership::ChangeRefusal {
     Behind => 409 "member_behind",
 });
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes
-        .post(
-            "/v1/cluster/members",
-            add,
-            op(
-                "cluster_add",
-                "Lets a node in that will run at an address: as a learner, which votes once it has caught up",
-                Allow::Only(Verb::Write, Kind::Cluster),
-            )
-            .logs_who()
-            .body::<NewMember>()
-            .answer::<AdmittedMember>(),
-        )
-        .post(
-            "/v1/cluster/members/{node}/replace",
-            replace,
-            op(
-                "cluster_replace",
-                "Lets a node in, in whose favour a member leaves in the step in which it gets its vote",
-                Allow::Only(Verb::Write, Kind::Cluster),
-            )
-            .logs_who()
-            .body::<NewMember>()
-            .answer::<AdmittedMember>(),
-        )
-        .delete(
-            "/v1/cluster/members/{node}",
-            remove,
-            op(
-                "cluster_remove",
-                "Lets go of a member, for good",
-                Allow::Only(Verb::Write, Kind::Cluster),
-            )
-            .logs_who()
-            .done(),
-        )
-        .post(
-            "/v1/cluster/transfer",
-            transfer,
-            op(
-                "cluster_transfer",
-                "Makes another voter the leader",
-                Allow::Only(Verb::Write, Kind::Cluster),
-            )
-            .logs_who()
-            .body::<Transfer>()
-            .answer::<Leader>(),
-        )
+endpoints! {
+    tag "cluster";
+
+    /// Adds a member at an address, as a learner that votes once it has caught up
+    CLUSTER_ADD = POST "/v1/cluster/members" => add,
+        Only(Write, Cluster), logs_who, body<NewMember>, answer<AdmittedMember>;
+
+    /// Replaces a member: the old one leaves when the new one gets its vote
+    CLUSTER_REPLACE = POST "/v1/cluster/members/{node}/replace" => replace,
+        Only(Write, Cluster), logs_who, body<NewMember>, answer<AdmittedMember>;
+
+    /// Removes a member permanently
+    CLUSTER_REMOVE = DELETE "/v1/cluster/members/{node}" => remove,
+        Only(Write, Cluster), logs_who, done;
+
+    /// Makes another voter the leader
+    CLUSTER_TRANSFER = POST "/v1/cluster/transfer" => transfer,
+        Only(Write, Cluster), logs_who, body<Transfer>, answer<Leader>;
 }
 
 async fn add(app: App, call: Call, Json(body): Json<NewMember>) -> Answer {

@@ -9,14 +9,12 @@ use crate::access::endings;
 use crate::cluster::backups;
 use crate::cluster::view::of_leader;
 use crate::deployments::{apps::condition, data, jobs};
-use crate::server;
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
 use crate::server::answer::{Answer, Seen, document};
 use crate::server::app::App;
 use crate::server::params::{Nothing, query};
 use crate::server::problem::{self, NOT_READY};
 use crate::server::request::Params;
-use crate::server::routes::{Routes, op};
 use crate::wire::{ProblemCode, time};
 use axum::response::Response;
 use bytes::Bytes;
@@ -28,51 +26,36 @@ use serde_json::json;
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes
-        .tag("cluster")
-        .get(
-            "/v1/cluster",
-            status,
-            op(
-                "cluster",
-                "Members, leader, revisions, lag and health, as this node sees them", Allow::Only(Verb::Read, Kind::Cluster))
-            .query::<Also>()
-            .answer::<wire::Status>(),
-        )
-        .get(
-            "/v1/cluster/hash",
-            hash,
-            op(
-                "cluster_hash",
-                "Reads the whole state of this node for its hash, to compare replicas that stand at one revision", Allow::Only(Verb::Read, Kind::Cluster))
-            .answer::<wire::StateHash>(),
-        )
-        .get(
-            "/healthz",
-            health,
-            op("healthz", "Whether the process is alive", Allow::Anybody).document("application/json"),
-        )
-        .get(
-            "/readyz",
-            ready,
-            op("readyz", "Whether this node knows a leader and applied lately", Allow::Anybody).document("application/json"),
-        )
-        .get(
-            "/metrics",
-            metrics,
-            op("metrics", "Numbers in the Prometheus text format", Allow::Only(Verb::Read, Kind::Cluster)).document("text/plain; version=0.0.4"),
-        )
-        .get(
-            "/v1/errors",
-            errors,
-            op("errors", "Every code that a problem can have", Allow::Any(Verb::Read)).document("application/json"),
-        )
-        .get(
-            "/v1/openapi.json",
-            openapi,
-            op("openapi", "This document", Allow::Anybody).document("application/json"),
-        )
+endpoints! {
+    tag "cluster";
+
+    /// Reads members, leader, revisions, lag and health, as this node sees them
+    CLUSTER = GET "/v1/cluster" => status,
+        Only(Read, Cluster), query<Also>, answer<wire::Status>;
+
+    /// Computes the hash of this node's state, to compare replicas at one revision
+    CLUSTER_HASH = GET "/v1/cluster/hash" => hash,
+        Only(Read, Cluster), answer<wire::StateHash>;
+
+    /// Checks that the process is alive
+    HEALTHZ = GET "/healthz" => health,
+        Anybody, document("application/json");
+
+    /// Checks that this node knows a leader and is up to date
+    READYZ = GET "/readyz" => ready,
+        Anybody, document("application/json");
+
+    /// Reads the metrics of this node, in the Prometheus text format
+    METRICS = GET "/metrics" => metrics,
+        Only(Read, Cluster), document("text/plain; version=0.0.4");
+
+    /// Lists all problem codes
+    ERRORS = GET "/v1/errors" => errors,
+        Any(Read), document("application/json");
+
+    /// Reads the OpenAPI document
+    OPENAPI = GET "/v1/openapi.json" => openapi,
+        Anybody, document("application/json");
 }
 
 query! {
@@ -219,7 +202,7 @@ async fn errors() -> Response {
 
 async fn openapi() -> Response {
     static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| {
-        let document = serde_json::to_vec(&server::routes().openapi());
+        let document = serde_json::to_vec(&crate::router::routes().openapi());
         document.expect("the document is JSON").into()
     });
     document(StatusCode::OK, "application/json", DOCUMENT.clone())

@@ -1,20 +1,19 @@
 //! Apps, for clients.
 
+use super::routes::{APP_DELETE, APP_GET, APP_LIST, APP_SET, APP_START, APP_STOP};
 use super::wire::{App, Spec};
-use crate::client::{Answer, Call, Client, Done, List, Paging};
-use crate::deployments::app_path;
-use http::Method;
+use crate::client::{Answer, Client, Done, List, Paging};
 
 /// Apps.
 impl Client {
     /// Lists apps.
     pub async fn app_list(&self, page: Paging) -> List<App> {
-        self.read(Call::get("/v1/apps").page(page)).await
+        self.read(APP_LIST.call().page(page)).await
     }
 
     /// Reads an app.
     pub async fn app_get(&self, app: &str) -> Answer<App> {
-        self.read(Call::get(app_path(app, "")?)).await
+        self.read(APP_GET.with(&[&app])?).await
     }
 
     /// Declares an app, all of it, by a [`Spec`].
@@ -22,25 +21,25 @@ impl Client {
     where
         S: Clone + Into<Spec>,
     {
-        let call = Call::write(Method::PUT, app_path(app, "")?);
+        let call = APP_SET.with(&[&app])?;
         self.call(call.json(&spec.clone().into()).if_match(expect)).await
     }
 
     /// Lets an app go.
     pub async fn app_delete(&self, app: &str, expect: Option<u64>) -> Done {
-        let call = Call::write(Method::DELETE, app_path(app, "")?);
+        let call = APP_DELETE.with(&[&app])?;
         self.call(call.if_match(expect)).await
     }
 
-    /// Lets an app run.
+    /// Starts a stopped app.
     pub async fn app_start(&self, app: &str, expect: Option<u64>) -> Done {
-        let call = Call::write(Method::POST, app_path(app, "/start")?);
+        let call = APP_START.with(&[&app])?;
         self.call(call.if_match(expect)).await
     }
 
     /// Lets no instance of an app run.
     pub async fn app_stop(&self, app: &str, expect: Option<u64>) -> Done {
-        let call = Call::write(Method::POST, app_path(app, "/stop")?);
+        let call = APP_STOP.with(&[&app])?;
         self.call(call.if_match(expect)).await
     }
 }

@@ -1,8 +1,8 @@
 //! Apps in manifests.
 
 use super::wire::Spec;
+use crate::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
-use crate::server::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::wire::Invalid;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances;

@@ -2,77 +2,45 @@
 
 use super::wire::{App as WireApp, Spec};
 use crate::deployments::missing;
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, Place, visible};
 use crate::server::params::{List, Read};
 use crate::server::request::{Conditional, Json, Params, Path};
-use crate::server::routes::{Routes, op};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::{Command as AnyCommand, Fault};
 use std::borrow::Cow;
 
 const APPS: Cursors = Cursors("apps");
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let path = "/v1/apps/{app}";
-    let declared = op(
-        "app_set",
-        "Declares an app, all of it",
-        Allow::Named(Verb::Write, Kind::App),
-    )
-    .writes_if_match();
-    routes
-        .tag("deployments")
-        .get(
-            "/v1/apps",
-            list,
-            op("app_list", "Lists apps", Allow::Some(Verb::Read, Kind::App))
-                .query::<List>()
-                .list::<WireApp>(),
-        )
-        .get(
-            path,
-            get,
-            op("app_get", "Reads an app", Allow::Named(Verb::Read, Kind::App))
-                .query::<Read>()
-                .answer::<WireApp>(),
-        )
-        .put(path, set, declared.body::<Spec>().done())
-        .delete(
-            path,
-            delete,
-            op(
-                "app_delete",
-                "Lets an app go, once nothing of it runs",
-                Allow::Named(Verb::Write, Kind::App),
-            )
-            .writes_if_match()
-            .done(),
-        )
-        .post(
-            "/v1/apps/{app}/start",
-            start,
-            op(
-                "app_start",
-                "Lets an app run",
-                Allow::Named(Verb::Write, Kind::App),
-            )
-            .writes_if_match()
-            .done(),
-        )
-        .post(
-            "/v1/apps/{app}/stop",
-            stop,
-            op(
-                "app_stop",
-                "Lets no instance run",
-                Allow::Named(Verb::Write, Kind::App),
-            )
-            .writes_if_match()
-            .done(),
-        )
+endpoints! {
+    tag "deployments";
+
+    /// Lists apps
+    APP_LIST = GET "/v1/apps" => list,
+        Some(Read, App), query<List>, list<WireApp>;
+
+    /// Reads an app
+    APP_GET = GET "/v1/apps/{app}" => get,
+        Named(Read, App), query<Read>, answer<WireApp>;
+
+    /// Creates an app, or replaces its declaration
+    APP_SET = PUT "/v1/apps/{app}" => set,
+        Named(Write, App), writes_if_match, body<Spec>, done;
+
+    /// Deletes an app after its instances have stopped
+    APP_DELETE = DELETE "/v1/apps/{app}" => delete,
+        Named(Write, App), writes_if_match, done;
+
+    /// Starts a stopped app
+    APP_START = POST "/v1/apps/{app}/start" => start,
+        Named(Write, App), writes_if_match, done;
+
+    /// Stops all instances of an app
+    APP_STOP = POST "/v1/apps/{app}/stop" => stop,
+        Named(Write, App), writes_if_match, done;
 }
 
 async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {

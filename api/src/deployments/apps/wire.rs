@@ -83,7 +83,7 @@ impl From<(apps::Name, apps::App, Option<instances::Serving>)> for App {
     }
 }
 
-/// Declares an app, all of it.
+/// Creates an app, or replaces its declaration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = SetApp)]

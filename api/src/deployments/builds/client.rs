@@ -1,19 +1,18 @@
 //! Builds, for clients.
 
+use super::routes::{BUILD_GET, BUILD_LIST};
 use super::wire::Build;
-use crate::client::{Answer, Call, Client, List, Paging};
-use crate::deployments::app_path;
+use crate::client::{Answer, Client, List, Paging};
 
 /// Builds.
 impl Client {
     /// Lists the builds of an app, newest first.
     pub async fn build_list(&self, app: &str, page: Paging) -> List<Build> {
-        self.read(Call::get(app_path(app, "/builds")?).page(page)).await
+        self.read(BUILD_LIST.with(&[&app])?.page(page)).await
     }
 
     /// Reads a build.
     pub async fn build_get(&self, app: &str, build: u64) -> Answer<Build> {
-        self.read(Call::get(app_path(app, &format!("/builds/{build}"))?))
-            .await
+        self.read(BUILD_GET.with(&[&app, &build])?).await
     }
 }

@@ -6,8 +6,8 @@ pub mod wire;
 
 use super::PARTS_MAX;
 use crate::areas::Subject;
+use crate::history::{Told, shown};
 use crate::server::access::Kind;
-use crate::server::history::{Told, shown};
 use crate::server::problem::codes;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::builds::{self, Number};

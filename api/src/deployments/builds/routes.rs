@@ -2,33 +2,27 @@
 
 use super::wire::Build;
 use crate::deployments::{list_of, one_of};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
 use crate::server::params::{List, Read};
 use crate::server::request::{Params, Path};
-use crate::server::routes::{Routes, op};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::builds;
 
 const BUILDS: Cursors = Cursors("builds");
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let lists = |id, about| op(id, about, Allow::Named(Verb::Read, Kind::App)).query::<List>();
-    let reads = |id, about| op(id, about, Allow::Named(Verb::Read, Kind::App)).query::<Read>();
-    routes
-        .tag("deployments")
-        .get(
-            "/v1/apps/{app}/builds",
-            builds_of,
-            lists("build_list", "Lists builds, newest first").list::<Build>(),
-        )
-        .get(
-            "/v1/apps/{app}/builds/{number}",
-            build,
-            reads("build_get", "Reads a build").answer::<Build>(),
-        )
+endpoints! {
+    tag "deployments";
+
+    /// Lists builds, newest first
+    BUILD_LIST = GET "/v1/apps/{app}/builds" => builds_of,
+        Named(Read, App), query<List>, list<Build>;
+
+    /// Reads a build
+    BUILD_GET = GET "/v1/apps/{app}/builds/{number}" => build,
+        Named(Read, App), query<Read>, answer<Build>;
 }
 
 async fn builds_of(app: App, Path(name): Path<String>, Params(which): Params<List>) -> Answer {

@@ -1,8 +1,8 @@
 //! Commands in apps, for clients.
 
+use super::APP_EXEC;
 use super::wire::{ERRORS, FromCommand, OUTPUT, TerminalSize, ToCommand};
-use crate::client::{Call, Client, Error};
-use crate::deployments::app_path;
+use crate::client::{Client, Error};
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
 use http::header;
@@ -64,7 +64,8 @@ impl Client {
     ) -> Result<(CommandInput, Command), Error> {
         self.only_now()?;
         let key = generate_key();
-        let call = Call::get(app_path(app, "/exec")?)
+        let call = APP_EXEC
+            .with(&[&app])?
             .maybe("instance", which.instance)
             .maybe("new", which.new.then_some(true))
             .maybe("release", which.release)

@@ -6,13 +6,12 @@ mod serve;
 pub(crate) mod wire;
 
 use crate::deployments::missing;
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::params::query;
 use crate::server::problem::{HEADER_INVALID, NOT_FOUND, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Path};
-use crate::server::routes::{Routes, op};
 use axum::extract::{FromRequestParts, Request, WebSocketUpgrade};
 pub use client::{Command, CommandInput, CommandOutput, Which};
 use onward_node::Within;
@@ -36,18 +35,12 @@ query! {
     }
 }
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes.tag("deployments").get(
-        "/v1/apps/{app}/exec",
-        exec,
-        op(
-            "app_exec",
-            "Runs a command in an app, over a WebSocket: text messages are JSON, binary ones input and output",
-            Allow::Named(Verb::Write, Kind::App),
-        )
-        .query::<Where>()
-        .websocket::<ToCommand, FromCommand>(),
-    )
+endpoints! {
+    tag "deployments";
+
+    /// Runs a command in an app, over a WebSocket: text messages are JSON, binary ones input and output
+    APP_EXEC = GET "/v1/apps/{app}/exec" => exec,
+        Named(Write, App), query<Where>, websocket<ToCommand, FromCommand>;
 }
 
 /// Where a command is to run.

@@ -6,9 +6,9 @@ pub mod wire;
 
 use super::PARTS_MAX;
 use crate::areas::Subject;
+use crate::history::{Told, shown};
 use crate::server::access::Kind;
 use crate::server::app::App;
-use crate::server::history::{Told, shown};
 use crate::server::problem::{Problem, codes};
 use crate::server::request::Fresh;
 use onward_access::Sight;

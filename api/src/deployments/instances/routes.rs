@@ -2,13 +2,13 @@
 
 use super::wire::{Deploy, Failure, Instance, Queued, Restart, Rollback, Rollout};
 use crate::deployments::{list_of, missing, one_of};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, Done, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, Place, visible};
 use crate::server::params::{List, Read};
 use crate::server::request::{Call, Fresh, MaybeJson, Params, Path};
-use crate::server::routes::{Routes, op};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances::{self, RolloutNumber};
 use onward_statemachine::deployments::releases;
@@ -19,75 +19,44 @@ const ROLLOUTS: Cursors = Cursors("rollouts");
 const FAILURES: Cursors = Cursors("failures");
 const INSTANCES: Cursors = Cursors("instances");
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let run = |id, about| {
-        op(id, about, Allow::Named(Verb::Write, Kind::App))
-            .writes()
-            .answer::<Queued>()
-    };
-    let routes = routes
-        .tag("deployments")
-        .post(
-            "/v1/apps/{app}/deploy",
-            deploy,
-            run("app_deploy", "Brings what a ref means now into service").body::<Deploy>(),
-        )
-        .post(
-            "/v1/apps/{app}/rollback",
-            rollback,
-            run("app_rollback", "Brings an earlier release back").body::<Rollback>(),
-        )
-        .post(
-            "/v1/apps/{app}/restart",
-            restart,
-            run("app_restart", "Runs the present release anew").body::<Restart>(),
-        )
-        .post(
-            "/v1/apps/{app}/cancel",
-            cancel,
-            run(
-                "app_cancel",
-                "Ends the rollout that is under way; what serves goes on serving",
-            ),
-        );
-    history_routes(routes)
-}
+endpoints! {
+    tag "deployments";
 
-fn history_routes(routes: Routes) -> Routes {
-    let lists = |id, about| op(id, about, Allow::Named(Verb::Read, Kind::App)).query::<List>();
-    let reads = |id, about| op(id, about, Allow::Named(Verb::Read, Kind::App)).query::<Read>();
-    routes
-        .get(
-            "/v1/apps/{app}/rollouts",
-            rollouts_of,
-            lists("rollout_list", "Lists rollouts, newest first").list::<Rollout>(),
-        )
-        .get(
-            "/v1/apps/{app}/rollouts/{number}",
-            rollout,
-            reads("rollout_get", "Reads a rollout").answer::<Rollout>(),
-        )
-        .get(
-            "/v1/apps/{app}/failures",
-            failures_of,
-            lists("app_failures", "Lists failures, newest first").list::<Failure>(),
-        )
-        .get(
-            "/v1/apps/{app}/instances",
-            instances_of,
-            lists("app_instances", "Lists the instances of an app").list::<Instance>(),
-        )
-        .get(
-            "/v1/instances",
-            all_instances,
-            op(
-                "instance_list",
-                "Lists the instances of all apps",
-                Allow::Some(Verb::Read, Kind::App),
-            )
-            .query::<List>()
-            .list::<Instance>(),
-        )
+    /// Deploys an app at a branch, tag, commit or digest
+    APP_DEPLOY = POST "/v1/apps/{app}/deploy" => deploy,
+        Named(Write, App), writes, answer<Queued>, body<Deploy>;
+
+    /// Rolls an app back to an earlier release
+    APP_ROLLBACK = POST "/v1/apps/{app}/rollback" => rollback,
+        Named(Write, App), writes, answer<Queued>, body<Rollback>;
+
+    /// Restarts the current release of an app
+    APP_RESTART = POST "/v1/apps/{app}/restart" => restart,
+        Named(Write, App), writes, answer<Queued>, body<Restart>;
+
+    /// Cancels the running rollout of an app; its active instances go on serving
+    APP_CANCEL = POST "/v1/apps/{app}/cancel" => cancel,
+        Named(Write, App), writes, answer<Queued>;
+
+    /// Lists rollouts, newest first
+    ROLLOUT_LIST = GET "/v1/apps/{app}/rollouts" => rollouts_of,
+        Named(Read, App), query<List>, list<Rollout>;
+
+    /// Reads a rollout
+    ROLLOUT_GET = GET "/v1/apps/{app}/rollouts/{number}" => rollout,
+        Named(Read, App), query<Read>, answer<Rollout>;
+
+    /// Lists the failures of an app, newest first
+    APP_FAILURES = GET "/v1/apps/{app}/failures" => failures_of,
+        Named(Read, App), query<List>, list<Failure>;
+
+    /// Lists the instances of an app
+    APP_INSTANCES = GET "/v1/apps/{app}/instances" => instances_of,
+        Named(Read, App), query<List>, list<Instance>;
+
+    /// Lists the instances of all apps
+    INSTANCE_LIST = GET "/v1/instances" => all_instances,
+        Some(Read, App), query<List>, list<Instance>;
 }
 
 fn queued(done: &Done) -> Answer {

@@ -5,15 +5,14 @@ pub mod wire;
 
 use super::apps::wire::Event;
 use crate::deployments::{list_of, missing, one_of};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
+use crate::history::shown;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
-use crate::server::history::shown;
 use crate::server::params::{List, Read};
 use crate::server::problem::codes;
 use crate::server::request::{Call, Params, Path};
-use crate::server::routes::{Routes, op};
 use crate::wire::time;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::jobs::{self, Number};
@@ -44,42 +43,24 @@ pub struct Jobs {
     pub jobs: Vec<Job>,
 }
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let read = Allow::Named(Verb::Read, Kind::App);
-    routes
-        .tag("deployments")
-        .get(
-            "/v1/apps/{app}/jobs",
-            jobs_of,
-            op("job_list", "Lists the jobs of the release that serves", read)
-                .query::<Read>()
-                .answer::<Jobs>(),
-        )
-        .post(
-            "/v1/apps/{app}/jobs/{job}/run",
-            run,
-            op("job_run", "Runs a job now", Allow::Named(Verb::Write, Kind::App))
-                .writes()
-                .answer::<Started>(),
-        )
-        .get(
-            "/v1/apps/{app}/runs",
-            runs_of,
-            op(
-                "run_list",
-                "Lists the runs of the jobs of an app, newest first",
-                read,
-            )
-            .query::<List>()
-            .list::<Run>(),
-        )
-        .get(
-            "/v1/apps/{app}/runs/{number}",
-            run_of,
-            op("run_get", "Reads a run of a job", read)
-                .query::<Read>()
-                .answer::<Run>(),
-        )
+endpoints! {
+    tag "deployments";
+
+    /// Lists the jobs of the release that serves
+    JOB_LIST = GET "/v1/apps/{app}/jobs" => jobs_of,
+        Named(Read, App), query<Read>, answer<Jobs>;
+
+    /// Runs a job now
+    JOB_RUN = POST "/v1/apps/{app}/jobs/{job}/run" => run,
+        Named(Write, App), writes, answer<Started>;
+
+    /// Lists the runs of the jobs of an app, newest first
+    RUN_LIST = GET "/v1/apps/{app}/runs" => runs_of,
+        Named(Read, App), query<List>, list<Run>;
+
+    /// Reads a run of a job
+    RUN_GET = GET "/v1/apps/{app}/runs/{number}" => run_of,
+        Named(Read, App), query<Read>, answer<Run>;
 }
 
 /// What a command told, as its own route would answer it.

@@ -1,8 +1,8 @@
 //! What apps write, as it comes. A stream that breaks off goes on at another server where it ended.
 
+use super::APP_LOGS;
 use super::wire::LogPart;
 use crate::client::{Call, Client, Error, Live};
-use crate::deployments::app_path;
 use std::time::Duration;
 
 /// A server that has nothing to tell says so every few seconds; one that is silent for so long is given up.
@@ -86,6 +86,6 @@ impl Logs {
 impl Client {
     /// Begins to read what instances or a build of an app write.
     pub async fn app_logs(&self, app: &str, which: WhichLogs) -> Result<Logs, Error> {
-        Logs::open(self, app_path(app, "/logs")?, which).await
+        Logs::open(self, APP_LOGS.path_with(&[&app])?, which).await
     }
 }

@@ -9,13 +9,12 @@ mod select;
 pub(crate) mod wire;
 
 use crate::deployments::missing;
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::params::query;
 use crate::server::problem::{NOT_FOUND, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Path};
-use crate::server::routes::{Routes, op};
 use axum::body::Body;
 use axum::response::Response;
 pub use client::{Logs, WhichLogs};
@@ -70,28 +69,16 @@ query! {
     }
 }
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes
-        .tag("deployments")
-        .get(
-            "/v1/apps/{app}/logs",
-            logs,
-            op(
-                "app_logs",
-                "Streams what instances or a build write, from whichever node they are on: JSON, one part a line, or text \
-                 with `Accept: text/plain`", Allow::Named(Verb::Read, Kind::App))
-            .query::<Which>()
-            .lines::<LogPart>(),
-        )
-        .get(
-            "/v1/apps/{app}/output",
-            output,
-            op(
-                "app_output",
-                "Reads a piece of an output that this node has itself; members ask each other so", Allow::Named(Verb::Read, Kind::App))
-            .query::<WhichPiece>()
-            .answer_bytes(),
-        )
+endpoints! {
+    tag "deployments";
+
+    /// Streams the output of instances or a build from any node: JSON lines, or text with `Accept: text/plain`
+    APP_LOGS = GET "/v1/apps/{app}/logs" => logs,
+        Named(Read, App), query<Which>, lines<LogPart>;
+
+    /// Reads a part of an output that is stored on this node; for other members
+    APP_OUTPUT = GET "/v1/apps/{app}/output" => output,
+        Named(Read, App), query<WhichPiece>, answer_bytes;
 }
 
 async fn logs(

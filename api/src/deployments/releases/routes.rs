@@ -2,33 +2,27 @@
 
 use super::wire::Release;
 use crate::deployments::{list_of, one_of};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
 use crate::server::params::{List, Read};
 use crate::server::request::{Params, Path};
-use crate::server::routes::{Routes, op};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::releases;
 
 const RELEASES: Cursors = Cursors("releases");
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let lists = |id, about| op(id, about, Allow::Named(Verb::Read, Kind::App)).query::<List>();
-    let reads = |id, about| op(id, about, Allow::Named(Verb::Read, Kind::App)).query::<Read>();
-    routes
-        .tag("deployments")
-        .get(
-            "/v1/apps/{app}/releases",
-            releases_of,
-            lists("release_list", "Lists releases, newest first").list::<Release>(),
-        )
-        .get(
-            "/v1/apps/{app}/releases/{number}",
-            release,
-            reads("release_get", "Reads a release").answer::<Release>(),
-        )
+endpoints! {
+    tag "deployments";
+
+    /// Lists releases, newest first
+    RELEASE_LIST = GET "/v1/apps/{app}/releases" => releases_of,
+        Named(Read, App), query<List>, list<Release>;
+
+    /// Reads a release
+    RELEASE_GET = GET "/v1/apps/{app}/releases/{number}" => release,
+        Named(Read, App), query<Read>, answer<Release>;
 }
 
 async fn releases_of(app: App, Path(name): Path<String>, Params(which): Params<List>) -> Answer {

@@ -3,15 +3,15 @@
 use super::keys_wire::{Key, KeySecret, Origin, SetKey, Sign, named};
 use super::routes::{check_free, missing};
 use super::wire::name;
+use crate::endpoint::endpoints;
 use crate::secrets::{keep, with_vault};
-use crate::server::access::{Allow, Kind, Verb, forbidden};
+use crate::server::access::{Kind, forbidden};
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
 use crate::server::params::{List, Read};
 use crate::server::problem::{Coded, Problem, SECRET_UNREADABLE};
 use crate::server::request::{Call, Conditional, Fresh, Json, Params, Path};
-use crate::server::routes::{Routes, op};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onward_access::{DnsSeed, tsig_secret};
@@ -20,79 +20,48 @@ use onward_statemachine::{Command as AnyCommand, Revision};
 
 const KEYS: Cursors = Cursors("dns keys");
 
-pub(super) fn routes(routes: Routes) -> Routes {
-    let write = |id, about| op(id, about, Allow::Named(Verb::Write, Kind::Zone)).writes_if_match();
-    let (signing, origin) = ("/v1/zones/{zone}/signing", "/v1/zones/{zone}/origin");
-    let (key, all) = ("/v1/dns-keys/{key}", Allow::All(Verb::Write, Kind::Zone));
-    let read = Allow::All(Verb::Read, Kind::Zone);
-    super::query::routes(routes)
-        .put(
-            signing,
-            sign,
-            write("zone_sign", "Has a zone signed").body::<Sign>().done(),
-        )
-        .delete(signing, unsign, write("zone_unsign", "Begins to have a zone not signed; or ends it, once the zone above has let go of its `DS` records").done())
-        .post(
-            "/v1/zones/{zone}/signing/roll",
-            roll,
-            write(
-                "zone_roll_key",
-                "Begins to replace the key of a zone; or ends it, once the zone above has the `DS` of the new one",
-            )
-            .done(),
-        )
-        .get(
-            origin,
-            get_origin,
-            op(
-                "zone_origin",
-                "Tells where a zone is copied from",
-                Allow::Named(Verb::Read, Kind::Zone),
-            )
-            .query::<Read>()
-            .answer::<Origin>(),
-        )
-        .put(
-            origin,
-            follow,
-            write("zone_follow", "Has a zone be a copy of what other servers have")
-                .body::<Origin>()
-                .done(),
-        )
-        .delete(
-            origin,
-            unfollow,
-            write("zone_unfollow", "Has a copied zone be one of its own, with the records that it has").done(),
-        )
-        .get(
-            "/v1/dns-keys",
-            list_keys,
-            op("dns_key_list", "Lists keys of other servers and programs", read)
-                .query::<List>()
-                .list::<Key>(),
-        )
-        .put(
-            key,
-            set_key,
-            op(
-                "dns_key_set",
-                "Has a key with which other servers and programs sign what they ask",
-                all,
-            )
-            .writes()
-            .body::<SetKey>()
-            .done(),
-        )
-        .delete(
-            key,
-            remove_key,
-            op("dns_key_remove", "Has no such key", all).writes().done(),
-        )
-        .get(
-            "/v1/dns-keys/{key}/secret",
-            key_secret,
-            op("dns_key_secret", "Tells what a program needs to sign with a key", all).answer::<KeySecret>(),
-        )
+endpoints! {
+    tag "services", and super::query::routes;
+
+    /// Signs a zone with DNSSEC
+    ZONE_SIGN = PUT "/v1/zones/{zone}/signing" => sign,
+        Named(Write, Zone), writes_if_match, body<Sign>, done;
+
+    /// Begins to unsign a zone, or finishes that once the parent zone has removed its `DS` records
+    ZONE_UNSIGN = DELETE "/v1/zones/{zone}/signing" => unsign,
+        Named(Write, Zone), writes_if_match, done;
+
+    /// Begins a key rollover of a zone, or finishes it once the parent zone has the new `DS` record
+    ZONE_ROLL_KEY = POST "/v1/zones/{zone}/signing/roll" => roll,
+        Named(Write, Zone), writes_if_match, done;
+
+    /// Reads the primary servers of a secondary zone
+    ZONE_ORIGIN = GET "/v1/zones/{zone}/origin" => get_origin,
+        Named(Read, Zone), query<Read>, answer<Origin>;
+
+    /// Makes a zone a secondary of other name servers
+    ZONE_FOLLOW = PUT "/v1/zones/{zone}/origin" => follow,
+        Named(Write, Zone), writes_if_match, body<Origin>, done;
+
+    /// Makes a secondary zone a primary one, with its current records
+    ZONE_UNFOLLOW = DELETE "/v1/zones/{zone}/origin" => unfollow,
+        Named(Write, Zone), writes_if_match, done;
+
+    /// Lists TSIG keys
+    DNS_KEY_LIST = GET "/v1/dns-keys" => list_keys,
+        All(Read, Zone), query<List>, list<Key>;
+
+    /// Creates or updates a TSIG key
+    DNS_KEY_SET = PUT "/v1/dns-keys/{key}" => set_key,
+        All(Write, Zone), writes, body<SetKey>, done;
+
+    /// Deletes a TSIG key
+    DNS_KEY_REMOVE = DELETE "/v1/dns-keys/{key}" => remove_key,
+        All(Write, Zone), writes, done;
+
+    /// Reads the secret of a TSIG key
+    DNS_KEY_SECRET = GET "/v1/dns-keys/{key}/secret" => key_secret,
+        All(Write, Zone), answer<KeySecret>;
 }
 
 /// What private keys are made of; the first key of a cluster makes it.

@@ -44,7 +44,7 @@ pub enum Denial {
     Nsec3,
 }
 
-/// Has a zone signed.
+/// Signs a zone with DNSSEC.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schema(as = SignZone)]
@@ -252,7 +252,7 @@ impl TryFrom<Grant> for zones::Grant {
     }
 }
 
-/// Has a key with which other servers and programs sign what they ask.
+/// Creates or updates a TSIG key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = SetDnsKey)]

@@ -3,8 +3,8 @@
 use super::master;
 use super::routes::written;
 use super::wire::{Spec, name};
+use crate::manifest::{EXPORT_BYTES_MAX, Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
-use crate::server::manifest::{EXPORT_BYTES_MAX, Kind, PAGE_ROWS, TooMuch};
 use crate::wire::Invalid;
 use onward_statemachine::dns::zones::{self, Name, Place, Set, kind, serial_of, with_serial_of};
 use onward_statemachine::{Command, Fault, Revision, View};

@@ -13,8 +13,8 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
+use crate::history::{Happened, Life, Told, named, shown, whole};
 use crate::server::access::Kind;
-use crate::server::history::{Happened, Life, Told, named, shown, whole};
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::dns::zones::{self, Event as Happening, Name};
 use onward_statemachine::{Event as Logged, Fault, View};

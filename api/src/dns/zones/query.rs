@@ -3,40 +3,26 @@
 use super::keys_wire::named;
 use super::master;
 use super::wire::{Explained, Query, Question, Recent, Records};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::problem::NOT_READY;
 use crate::server::request::{Fresh, Json};
-use crate::server::routes::{Routes, op};
 use crate::wire::{Invalid, time};
 use onward_node::SeenQuery;
 use onward_statemachine::Millis;
 use std::net::{IpAddr, Ipv4Addr};
 
-pub(super) fn routes(routes: Routes) -> Routes {
-    routes
-        .post(
-            "/v1/dns/query",
-            query,
-            op(
-                "dns_query",
-                "Tells what this node answers to a question of DNS, and why",
-                Allow::All(Verb::Read, Kind::Zone),
-            )
-            .body::<Question>()
-            .answer::<Explained>(),
-        )
-        .get(
-            "/v1/dns/recent",
-            recent,
-            op(
-                "dns_recent",
-                "Lists some of the last questions of DNS that this node was asked, the newest first",
-                Allow::All(Verb::Read, Kind::Zone),
-            )
-            .answer::<Recent>(),
-        )
+endpoints! {
+    tag "services";
+
+    /// Explains this node's answer to a DNS query
+    DNS_QUERY = POST "/v1/dns/query" => query,
+        All(Read, Zone), body<Question>, answer<Explained>;
+
+    /// Lists a sample of this node's recent DNS queries, newest first
+    DNS_RECENT = GET "/v1/dns/recent" => recent,
+        All(Read, Zone), answer<Recent>;
 }
 
 async fn recent(app: App) -> Answer {

@@ -3,14 +3,14 @@
 use super::import::import;
 use super::master;
 use super::wire::{Change, Changes, Difference, Records, Text, Zone, name};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{self, List as Cursors, visible};
 use crate::server::params::{List, Read};
 use crate::server::problem::{Coded, Problem, ZONE_RESERVED};
 use crate::server::request::{Conditional, Json, LargeJson, Params, Path, TextOr};
-use crate::server::routes::{Routes, op};
 use crate::wire::Invalid;
 use onward_statemachine::dns::zones::{self, Command, Content, Name, Node, Place, Set, kind};
 use onward_statemachine::{Command as AnyCommand, Fault, Page, View, every};
@@ -22,73 +22,36 @@ const RECORDS: Cursors = Cursors("records of a zone");
 /// How many sets of records are read at once.
 const PAGE: usize = 10_000;
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let one = "/v1/zones/{zone}";
-    let records = "/v1/zones/{zone}/records";
-    let read = |id, about| op(id, about, Allow::Named(Verb::Read, Kind::Zone));
-    let write = |id, about| op(id, about, Allow::Named(Verb::Write, Kind::Zone)).writes_if_match();
-    let routes = routes
-        .tag("services")
-        .get(
-            "/v1/zones",
-            list,
-            op(
-                "zone_list",
-                "Lists zones of DNS",
-                Allow::Some(Verb::Read, Kind::Zone),
-            )
-            .query::<List>()
-            .list::<Zone>(),
-        )
-        .get(
-            one,
-            get,
-            read("zone_get", "Reads a zone without its records")
-                .query::<Read>()
-                .answer::<Zone>(),
-        )
-        .put(
-            one,
-            replace,
-            write(
-                "zone_replace",
-                "Has a zone with the records of a master file and no others",
-            )
-            .body::<Text>()
-            .body_bytes()
-            .done(),
-        )
-        .delete(
-            one,
-            remove,
-            write("zone_remove", "Removes a zone with all of its records").done(),
-        )
-        .post(
-            "/v1/zones/{zone}/diff",
-            diff,
-            read("zone_diff", "Compares a zone with a master file")
-                .query::<Read>()
-                .body::<Text>()
-                .answer::<Difference>(),
-        )
-        .get(
-            records,
-            list_records,
-            read(
-                "zone_records",
-                "Lists the records of a zone, without its start of authority",
-            )
-            .query::<List>()
-            .list::<Records>(),
-        )
-        .post(
-            records,
-            change,
-            write("zone_change", "Changes records of a zone")
-                .body::<Changes>()
-                .done(),
-        );
-    super::keys::routes(routes)
+endpoints! {
+    tag "services", and super::keys::routes;
+
+    /// Lists DNS zones
+    ZONE_LIST = GET "/v1/zones" => list,
+        Some(Read, Zone), query<List>, list<Zone>;
+
+    /// Reads a zone without its records
+    ZONE_GET = GET "/v1/zones/{zone}" => get,
+        Named(Read, Zone), query<Read>, answer<Zone>;
+
+    /// Creates or replaces a zone from a master file
+    ZONE_REPLACE = PUT "/v1/zones/{zone}" => replace,
+        Named(Write, Zone), writes_if_match, body<Text>, body_bytes, done;
+
+    /// Removes a zone with all of its records
+    ZONE_REMOVE = DELETE "/v1/zones/{zone}" => remove,
+        Named(Write, Zone), writes_if_match, done;
+
+    /// Compares a zone with a master file
+    ZONE_DIFF = POST "/v1/zones/{zone}/diff" => diff,
+        Named(Read, Zone), query<Read>, body<Text>, answer<Difference>;
+
+    /// Lists the records of a zone, without its start of authority
+    ZONE_RECORDS = GET "/v1/zones/{zone}/records" => list_records,
+        Named(Read, Zone), query<List>, list<Records>;
+
+    /// Changes records of a zone
+    ZONE_CHANGE = POST "/v1/zones/{zone}/records" => change,
+        Named(Write, Zone), writes_if_match, body<Changes>, done;
 }
 
 pub(super) fn missing(zone: &Name) -> Problem {

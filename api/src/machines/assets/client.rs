@@ -1,55 +1,40 @@
 //! Assets, for clients.
 
+use super::routes::{ASSET_GET, ASSET_LIST, ASSET_PUT, ASSET_RELEASE, ASSET_REMOVE, ASSET_ROLL_BACK};
 use super::wire::{Asset, Files, Release};
-use crate::client::path::segment;
-use crate::client::{Answer, Call, Client, Done, Error, List, Paging};
-use http::Method;
-
-fn path(name: &str) -> Result<String, Error> {
-    Ok(format!("/v1/assets/{}", segment("the name of an asset", name)?))
-}
-
-fn version_path(name: &str, version: &str) -> Result<String, Error> {
-    Ok(format!(
-        "{}/versions/{}",
-        path(name)?,
-        segment("a version", version)?
-    ))
-}
+use crate::client::{Answer, Client, Done, List, Paging};
 
 /// Assets.
 impl Client {
     /// Reads an asset with its versions.
     pub async fn asset_get(&self, name: &str) -> Answer<Asset> {
-        self.read(Call::get(path(name)?)).await
+        self.read(ASSET_GET.with(&[&name])?).await
     }
 
     /// Lists assets.
     pub async fn asset_list(&self, page: Paging) -> List<Asset> {
-        self.read(Call::get("/v1/assets").page(page)).await
+        self.read(ASSET_LIST.call().page(page)).await
     }
 
     /// Has a version out of files that are there.
     pub async fn asset_put(&self, name: &str, version: &str, files: &Files) -> Done {
-        let call = Call::write(Method::PUT, version_path(name, version)?);
+        let call = ASSET_PUT.with(&[&name, &version])?;
         self.call(call.json(files)).await
     }
 
     /// Removes a version with its files.
     pub async fn asset_remove(&self, name: &str, version: &str) -> Done {
-        self.call(Call::write(Method::DELETE, version_path(name, version)?))
-            .await
+        self.call(ASSET_REMOVE.with(&[&name, &version])?).await
     }
 
     /// Lets machines have a version.
     pub async fn asset_release(&self, name: &str, release: &Release) -> Done {
-        let call = Call::write(Method::POST, format!("{}/release", path(name)?));
+        let call = ASSET_RELEASE.with(&[&name])?;
         self.call(call.json(release)).await
     }
 
-    /// Ends the trial of a version, or lets machines have the version from before.
+    /// Ends the trial of an asset's version, or returns to the previous version.
     pub async fn asset_roll_back(&self, name: &str) -> Done {
-        self.call(Call::write(Method::POST, format!("{}/rollback", path(name)?)))
-            .await
+        self.call(ASSET_ROLL_BACK.with(&[&name])?).await
     }
 }

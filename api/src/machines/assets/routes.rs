@@ -2,80 +2,46 @@
 
 use super::wire::{Asset, Files, Put, Release};
 use super::{Name, files as files_of};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, Place, visible};
 use crate::server::params::{List, Read};
 use crate::server::problem::Coded;
 use crate::server::request::{Call, Fresh, Json, Params, Path};
-use crate::server::routes::{Routes, op};
 use onward_statemachine::machines::assets::{self, Command};
 use onward_statemachine::{Command as AnyCommand, Page, Reply, Stop, files};
 use std::borrow::Cow;
 
 const ASSETS: Cursors = Cursors("assets");
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let write = |id, about| op(id, about, Allow::Some(Verb::Write, Kind::File)).writes();
-    routes
-        .tag("machines")
-        .get(
-            "/v1/assets",
-            list,
-            op(
-                "asset_list",
-                "Lists what machines boot from, with versions",
-                Allow::Some(Verb::Read, Kind::File),
-            )
-            .query::<List>()
-            .list::<Asset>(),
-        )
-        .get(
-            "/v1/assets/{name}",
-            get,
-            op(
-                "asset_get",
-                "Reads an asset with its versions",
-                Allow::Some(Verb::Read, Kind::File),
-            )
-            .query::<Read>()
-            .answer::<Asset>(),
-        )
-        .put(
-            "/v1/assets/{name}/versions/{version}",
-            put,
-            write(
-                "asset_put",
-                "Has a version of an asset out of files that are there",
-            )
-            .body::<Files>()
-            .done(),
-        )
-        .delete(
-            "/v1/assets/{name}/versions/{version}",
-            remove,
-            write("asset_remove", "Removes a version of an asset with its files").done(),
-        )
-        .post(
-            "/v1/assets/{name}/release",
-            release,
-            write(
-                "asset_release",
-                "Lets machines have a version of an asset: all, or some first",
-            )
-            .body::<Release>()
-            .done(),
-        )
-        .post(
-            "/v1/assets/{name}/rollback",
-            roll_back,
-            write(
-                "asset_roll_back",
-                "Ends the trial of a version, or lets machines have the version from before",
-            )
-            .done(),
-        )
+endpoints! {
+    tag "machines";
+
+    /// Lists boot assets with their versions
+    ASSET_LIST = GET "/v1/assets" => list,
+        Some(Read, File), query<List>, list<Asset>;
+
+    /// Reads an asset with its versions
+    ASSET_GET = GET "/v1/assets/{name}" => get,
+        Some(Read, File), query<Read>, answer<Asset>;
+
+    /// Creates a version of an asset from uploaded files
+    ASSET_PUT = PUT "/v1/assets/{name}/versions/{version}" => put,
+        Some(Write, File), writes, body<Files>, done;
+
+    /// Removes a version of an asset with its files
+    ASSET_REMOVE = DELETE "/v1/assets/{name}/versions/{version}" => remove,
+        Some(Write, File), writes, done;
+
+    /// Releases a version of an asset to all machines, or to some first
+    ASSET_RELEASE = POST "/v1/assets/{name}/release" => release,
+        Some(Write, File), writes, body<Release>, done;
+
+    /// Ends the trial of an asset's version, or returns to the previous version
+    ASSET_ROLL_BACK = POST "/v1/assets/{name}/rollback" => roll_back,
+        Some(Write, File), writes, done;
 }
 
 async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {

@@ -3,16 +3,13 @@
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::client::path::segment;
-use crate::client::{Call as Ask, Client, Done};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::client::{Client, Done};
+use crate::endpoint::endpoints;
+use crate::history::Happened;
 use crate::server::answer::Answer;
 use crate::server::app::App;
-use crate::server::history::Happened;
 use crate::server::problem::codes;
 use crate::server::request::{Call, Json, Path};
-use crate::server::routes::{Routes, op};
-use http::Method;
 use onward_statemachine::Command;
 use onward_statemachine::machines::boots;
 use serde_json::{Value, json};
@@ -40,39 +37,20 @@ impl Happened for boots::Event {
     }
 }
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let write = |id, about| op(id, about, Allow::Named(Verb::Write, Kind::Machine)).writes();
-    let once = "/v1/machines/{serial}/boot/{document}";
-    routes
-        .tag("machines")
-        .post(
-            "/v1/machines/{serial}/boot",
-            announce,
-            write(
-                "boot_announce",
-                "Lets a machine fetch its documents with secrets, each once, for an hour",
-            )
-            .done(),
-        )
-        .put(
-            once,
-            set_once,
-            write(
-                "boot_once_set",
-                "Has a machine get another document, the next time that it asks for it",
-            )
-            .body::<Once>()
-            .done(),
-        )
-        .delete(
-            once,
-            clear_once,
-            write(
-                "boot_once_clear",
-                "Has a machine get the document that it always gets",
-            )
-            .done(),
-        )
+endpoints! {
+    tag "machines";
+
+    /// Announces a boot: for an hour, the machine may fetch each document with secrets once
+    BOOT_ANNOUNCE = POST "/v1/machines/{serial}/boot" => announce,
+        Named(Write, Machine), writes, done;
+
+    /// Overrides a boot document of a machine for its next request
+    BOOT_ONCE_SET = PUT "/v1/machines/{serial}/boot/{document}" => set_once,
+        Named(Write, Machine), writes, body<Once>, done;
+
+    /// Removes the one-time override of a machine's boot document
+    BOOT_ONCE_CLEAR = DELETE "/v1/machines/{serial}/boot/{document}" => clear_once,
+        Named(Write, Machine), writes, done;
 }
 
 async fn set_once(
@@ -109,21 +87,17 @@ async fn announce(app: App, Path(serial): Path<String>, call: Call) -> Answer {
 
 /// Boots.
 impl Client {
-    /// Lets a machine fetch its documents with secrets, each once, for an hour.
+    /// Announces a boot: for an hour, the machine may fetch each document with secrets once.
     pub async fn boot_announce(&self, serial: &str) -> Done {
-        let path = format!("/v1/machines/{}/boot", segment("a serial", serial)?);
-        self.call(Ask::write(Method::POST, path)).await
+        self.call(BOOT_ANNOUNCE.with(&[&serial])?).await
     }
 
     /// Has a machine get what `body` makes in the place of a document (`ipxe`, `ignition`, `user-data`, `meta-data` or
     /// `network-config`), the next time that it asks for it; without one, what it always gets.
     pub async fn boot_once(&self, serial: &str, document: &str, body: Option<String>) -> Done {
-        let serial = segment("a serial", serial)?;
-        let document = segment("a document", document)?;
-        let path = format!("/v1/machines/{serial}/boot/{document}");
         let call = match body {
-            Some(body) => Ask::write(Method::PUT, path).json(&Once { body }),
-            None => Ask::write(Method::DELETE, path),
+            Some(body) => BOOT_ONCE_SET.with(&[&serial, &document])?.json(&Once { body }),
+            None => BOOT_ONCE_CLEAR.with(&[&serial, &document])?,
         };
         self.call(call).await
     }

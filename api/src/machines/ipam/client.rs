@@ -1,25 +1,25 @@
 //! The address plan, for clients.
 
+use super::routes::{ADDRESS_PLAN_CLEAR, ADDRESS_PLAN_GET, ADDRESS_PLAN_SET};
 use super::wire::{AddressPlan, StoredPlan};
-use crate::client::{Answer, Call, Client, Done};
-use http::Method;
+use crate::client::{Answer, Client, Done};
 
 /// The address plan.
 impl Client {
     /// Reads the address plan.
     pub async fn address_plan_get(&self) -> Answer<StoredPlan> {
-        self.read(Call::get("/v1/address-plan")).await
+        self.read(ADDRESS_PLAN_GET.call()).await
     }
 
     /// Sets the address plan.
     pub async fn address_plan_set(&self, plan: &AddressPlan, expect: Option<u64>) -> Done {
-        let call = Call::write(Method::PUT, "/v1/address-plan");
+        let call = ADDRESS_PLAN_SET.call();
         self.call(call.json(plan).if_match(expect)).await
     }
 
-    /// Has no address plan.
+    /// Deletes the address plan.
     pub async fn address_plan_clear(&self, expect: Option<u64>) -> Done {
-        let call = Call::write(Method::DELETE, "/v1/address-plan");
+        let call = ADDRESS_PLAN_CLEAR.call();
         self.call(call.if_match(expect)).await
     }
 }

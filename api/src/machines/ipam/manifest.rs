@@ -1,8 +1,8 @@
 //! The address plan in manifests.
 
 use super::wire::AddressPlan;
+use crate::manifest::{Kind, TooMuch};
 use crate::server::access;
-use crate::server::manifest::{Kind, TooMuch};
 use crate::wire::Invalid;
 use onward_statemachine::machines::ipam;
 use onward_statemachine::{Command, Fault, Revision, View};

@@ -1,45 +1,29 @@
 //! `/v1/address-plan`.
 
 use super::wire::{AddressPlan, StoredPlan};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::params::Read;
 use crate::server::problem::NOT_FOUND;
 use crate::server::request::{Conditional, Json, Params};
-use crate::server::routes::{Routes, op};
 use onward_statemachine::Command as AnyCommand;
 use onward_statemachine::machines::ipam;
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let path = "/v1/address-plan";
-    let get = op(
-        "address_plan_get",
-        "Reads the address plan",
-        Allow::Only(Verb::Read, Kind::AddressPlan),
-    )
-    .query::<Read>();
-    let set = op(
-        "address_plan_set",
-        "Sets the address plan",
-        Allow::Only(Verb::Write, Kind::AddressPlan),
-    )
-    .writes_if_match();
-    routes
-        .tag("machines")
-        .get(path, plan, get.answer::<StoredPlan>())
-        .put(path, set_plan, set.body::<AddressPlan>().done())
-        .delete(
-            path,
-            clear_plan,
-            op(
-                "address_plan_clear",
-                "Has no address plan",
-                Allow::Only(Verb::Write, Kind::AddressPlan),
-            )
-            .writes_if_match()
-            .done(),
-        )
+endpoints! {
+    tag "machines";
+
+    /// Reads the address plan
+    ADDRESS_PLAN_GET = GET "/v1/address-plan" => plan,
+        Only(Read, AddressPlan), query<Read>, answer<StoredPlan>;
+
+    /// Sets the address plan
+    ADDRESS_PLAN_SET = PUT "/v1/address-plan" => set_plan,
+        Only(Write, AddressPlan), writes_if_match, body<AddressPlan>, done;
+
+    /// Deletes the address plan
+    ADDRESS_PLAN_CLEAR = DELETE "/v1/address-plan" => clear_plan,
+        Only(Write, AddressPlan), writes_if_match, done;
 }
 
 async fn plan(app: App, Params(read): Params<Read>) -> Answer {

@@ -3,16 +3,15 @@
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::client::{Call as Ask, Client, List as Listed, Paging};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::client::{Client, List as Listed, Paging};
+use crate::endpoint::endpoints;
+use crate::history::Happened;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
-use crate::server::history::Happened;
 use crate::server::params::List;
 use crate::server::problem::codes;
 use crate::server::request::Params;
-use crate::server::routes::{Routes, op};
 use onward_statemachine::machines::leases;
 use std::collections::BTreeSet;
 pub(crate) use wire::Event;
@@ -31,18 +30,12 @@ impl Happened for leases::Event {
     fn touched(&self, _: &mut BTreeSet<Subject>) {}
 }
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes.tag("machines").get(
-        "/v1/leases",
-        list,
-        op(
-            "lease_list",
-            "Lists the addresses that DHCP gave to machines which are not registered",
-            Allow::All(Verb::Read, Kind::Machine),
-        )
-        .query::<List>()
-        .list::<Lease>(),
-    )
+endpoints! {
+    tag "machines";
+
+    /// Lists the addresses that DHCP gave to machines which are not registered
+    LEASE_LIST = GET "/v1/leases" => list,
+        All(Read, Machine), query<List>, list<Lease>;
 }
 
 async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
@@ -65,6 +58,6 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
 impl Client {
     /// Lists the addresses that DHCP gave to machines which are not registered.
     pub async fn lease_list(&self, page: Paging) -> Listed<Lease> {
-        self.read(Ask::get("/v1/leases").page(page)).await
+        self.read(LEASE_LIST.call().page(page)).await
     }
 }

@@ -1,49 +1,44 @@
 //! Boot templates, for clients.
 
+use super::diff::BOOT_DIFF;
+use super::routes::{
+    BOOT_TEMPLATE_DELETE, BOOT_TEMPLATE_GET, BOOT_TEMPLATE_LIST, BOOT_TEMPLATE_SET, BOOT_TEMPLATE_VERSIONS,
+};
 use super::wire::{Change, Changes, Spec, Template, Versions};
 use crate::client::path::segment;
 use crate::client::{Answer, Call, Client, Consistency, Done, Error, List, Paging};
-use http::Method;
-
-fn template_path(name: &str) -> Result<String, Error> {
-    Ok(format!(
-        "/v1/boot-templates/{}",
-        segment("the name of a boot template", name)?
-    ))
-}
 
 /// Boot templates.
 impl Client {
     /// Reads a boot template with its body.
     pub async fn boot_template_get(&self, name: &str) -> Answer<Template> {
-        self.read(Call::get(template_path(name)?)).await
+        self.read(BOOT_TEMPLATE_GET.with(&[&name])?).await
     }
 
     /// Lists boot templates, without their bodies.
     pub async fn boot_template_list(&self, page: Paging) -> List<Template> {
-        self.read(Call::get("/v1/boot-templates").page(page)).await
+        self.read(BOOT_TEMPLATE_LIST.call().page(page)).await
     }
 
-    /// Has a boot template, new or in place of the one with the name.
+    /// Creates or replaces a boot template.
     pub async fn boot_template_set(&self, template: &Spec, expect: Option<u64>) -> Done {
-        let call = Call::write(Method::PUT, template_path(&template.name)?);
+        let call = BOOT_TEMPLATE_SET.with(&[&template.name])?;
         self.call(call.json(template).if_match(expect)).await
     }
 
-    /// Tells what a boot template was before, newest first.
+    /// Lists the earlier versions of a boot template, newest first.
     pub async fn boot_template_versions(&self, name: &str) -> Answer<Versions> {
-        self.read(Call::get(format!("{}/versions", template_path(name)?)))
-            .await
+        self.read(BOOT_TEMPLATE_VERSIONS.with(&[&name])?).await
     }
 
-    /// Tells which documents of machines a manifest would change, and how.
+    /// Shows how a manifest would change the boot documents of machines.
     pub async fn boot_diff(&self, change: &Change) -> Answer<Changes> {
-        self.read(Call::ask("/v1/boot-diff").json(change)).await
+        self.read(BOOT_DIFF.call().read_only().json(change)).await
     }
 
     /// Deletes a boot template.
     pub async fn boot_template_delete(&self, name: &str, expect: Option<u64>) -> Done {
-        let call = Call::write(Method::DELETE, template_path(name)?);
+        let call = BOOT_TEMPLATE_DELETE.with(&[&name])?;
         self.call(call.if_match(expect)).await
     }
 

@@ -1,14 +1,14 @@
 //! `/v1/boot-diff`: what a change would make of the documents that machines boot with.
 
 use super::wire::{Change, Changes, Difference};
-use crate::server::access::{Allow, Kind as Of, Verb};
+use crate::endpoint::endpoints;
+use crate::manifest::{Manifest, draft, shown};
+use crate::server::access::Kind as Of;
 use crate::server::answer::Answer;
 use crate::server::app::{App, BootDocument};
-use crate::server::manifest::{Manifest, draft, shown};
 use crate::server::params::Read;
 use crate::server::problem;
 use crate::server::request::{LargeJson, Params};
-use crate::server::routes::{Routes, op};
 use crate::wire::Invalid;
 use onward_statemachine::machines::netboot::Kind;
 use onward_statemachine::machines::registry::{self, Machine, Selector};
@@ -21,19 +21,12 @@ const MACHINES_MAX: usize = 1000;
 /// Shorter values of a machine are found all over a document.
 const OWN_BYTES_MIN: usize = 4;
 
-pub(super) fn routes(routes: Routes) -> Routes {
-    routes.tag("machines").post(
-        "/v1/boot-diff",
-        diff,
-        op(
-            "boot_diff",
-            "Tells which documents of machines a manifest would change, and how",
-            Allow::Some(Verb::Read, Of::Machine),
-        )
-        .query::<Read>()
-        .body::<Change>()
-        .answer::<Changes>(),
-    )
+endpoints! {
+    tag "machines";
+
+    /// Shows how a manifest would change the boot documents of machines
+    BOOT_DIFF = POST "/v1/boot-diff" => diff,
+        Some(Read, Machine), query<Read>, body<Change>, answer<Changes>;
 }
 
 async fn diff(app: App, Params(read): Params<Read>, LargeJson(change): LargeJson<Change>) -> Answer {

@@ -1,8 +1,8 @@
 //! Boot templates in manifests.
 
 use super::wire::Spec;
+use crate::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
-use crate::server::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::wire::Invalid;
 use onward_statemachine::machines::netboot::{self, Template};
 use onward_statemachine::machines::registry::Selector;

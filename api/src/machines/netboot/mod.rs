@@ -7,8 +7,8 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
+use crate::history::{Happened, Life, Told, named, shown, whole};
 use crate::server::access::Kind;
-use crate::server::history::{Happened, Life, Told, named, shown, whole};
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::machines::netboot;
 use onward_statemachine::{Command, Event as Logged, Fault, View};

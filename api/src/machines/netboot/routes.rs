@@ -2,70 +2,42 @@
 
 use super::diff;
 use super::wire::{Spec, Template, Versions};
+use crate::endpoint::endpoints;
 use crate::machines::same_name;
-use crate::server::access::{Allow, Kind, Verb};
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
 use crate::server::params::{List, Read};
 use crate::server::problem::NOT_FOUND;
 use crate::server::request::{Conditional, Json, Params, Path};
-use crate::server::routes::{Routes, op};
 use onward_statemachine::Command as AnyCommand;
 use onward_statemachine::machines::netboot;
 
 const TEMPLATES: Cursors = Cursors("boot templates");
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let path = "/v1/boot-templates/{name}";
-    let get = op(
-        "boot_template_get",
-        "Reads a boot template with its body",
-        Allow::Named(Verb::Read, Kind::BootTemplate),
-    )
-    .query::<Read>();
-    let set = op(
-        "boot_template_set",
-        "Has a boot template, new or in place of the one with the name",
-        Allow::Named(Verb::Write, Kind::BootTemplate),
-    );
-    diff::routes(routes)
-        .tag("machines")
-        .get(
-            "/v1/boot-templates/{name}/versions",
-            versions,
-            op(
-                "boot_template_versions",
-                "Tells what a boot template was before, newest first",
-                Allow::Named(Verb::Read, Kind::BootTemplate),
-            )
-            .query::<Read>()
-            .answer::<Versions>(),
-        )
-        .get(
-            "/v1/boot-templates",
-            templates,
-            op(
-                "boot_template_list",
-                "Lists boot templates, without their bodies",
-                Allow::Some(Verb::Read, Kind::BootTemplate),
-            )
-            .query::<List>()
-            .list::<Template>(),
-        )
-        .get(path, template, get.answer::<Template>())
-        .put(path, set_template, set.writes_if_match().body::<Spec>().done())
-        .delete(
-            path,
-            delete_template,
-            op(
-                "boot_template_delete",
-                "Deletes a boot template",
-                Allow::Named(Verb::Write, Kind::BootTemplate),
-            )
-            .writes_if_match()
-            .done(),
-        )
+endpoints! {
+    tag "machines", and diff::routes;
+
+    /// Lists the earlier versions of a boot template, newest first
+    BOOT_TEMPLATE_VERSIONS = GET "/v1/boot-templates/{name}/versions" => versions,
+        Named(Read, BootTemplate), query<Read>, answer<Versions>;
+
+    /// Lists boot templates, without their bodies
+    BOOT_TEMPLATE_LIST = GET "/v1/boot-templates" => templates,
+        Some(Read, BootTemplate), query<List>, list<Template>;
+
+    /// Reads a boot template with its body
+    BOOT_TEMPLATE_GET = GET "/v1/boot-templates/{name}" => template,
+        Named(Read, BootTemplate), query<Read>, answer<Template>;
+
+    /// Creates or replaces a boot template
+    BOOT_TEMPLATE_SET = PUT "/v1/boot-templates/{name}" => set_template,
+        Named(Write, BootTemplate), writes_if_match, body<Spec>, done;
+
+    /// Deletes a boot template
+    BOOT_TEMPLATE_DELETE = DELETE "/v1/boot-templates/{name}" => delete_template,
+        Named(Write, BootTemplate), writes_if_match, done;
 }
 
 async fn templates(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {

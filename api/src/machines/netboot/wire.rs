@@ -145,7 +145,7 @@ pub struct Difference {
     pub failure: Option<String>,
 }
 
-/// Has a boot template, new or in place of the one with the name.
+/// Creates or replaces a boot template.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = SetBootTemplate)]

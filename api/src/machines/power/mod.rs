@@ -3,17 +3,14 @@
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::client::path::segment;
-use crate::client::{Answer as Answered, Call as Ask, Client, Done, Error};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::client::{Answer as Answered, Client, Done};
+use crate::endpoint::endpoints;
+use crate::history::Happened;
 use crate::server::answer::Answer;
 use crate::server::app::App;
-use crate::server::history::Happened;
 use crate::server::params::Read;
 use crate::server::problem::{CONTROLLER_SILENT, NOT_FOUND, NOT_READY, codes};
 use crate::server::request::{Call, Fresh, Json, Params, Path};
-use crate::server::routes::{Routes, op};
-use http::Method;
 use onward_statemachine::Command;
 use onward_statemachine::machines::power;
 use onward_statemachine::machines::registry::{self, Serial};
@@ -34,43 +31,20 @@ impl Happened for power::Event {
     }
 }
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let path = "/v1/machines/{serial}/power";
-    routes
-        .tag("machines")
-        .get(
-            "/v1/machines/{serial}/hardware",
-            hardware,
-            op(
-                "machine_hardware",
-                "Asks the management controller of a machine what it is, and what is measured in it",
-                Allow::Named(Verb::Read, Kind::Machine),
-            )
-            .answer::<Hardware>(),
-        )
-        .get(
-            path,
-            get,
-            op(
-                "power_get",
-                "Tells what was last asked for of the power of a machine, and how it is",
-                Allow::Named(Verb::Read, Kind::Machine),
-            )
-            .query::<Read>()
-            .answer::<Power>(),
-        )
-        .post(
-            path,
-            order,
-            op(
-                "power_order",
-                "Has a machine switched on or off by its management controller",
-                Allow::Named(Verb::Write, Kind::Machine),
-            )
-            .writes()
-            .body::<Order>()
-            .done(),
-        )
+endpoints! {
+    tag "machines";
+
+    /// Reads identity, firmware and sensors of a machine from its management controller
+    MACHINE_HARDWARE = GET "/v1/machines/{serial}/hardware" => hardware,
+        Named(Read, Machine), answer<Hardware>;
+
+    /// Reads the last power order and the power state of a machine
+    POWER_GET = GET "/v1/machines/{serial}/power" => get,
+        Named(Read, Machine), query<Read>, answer<Power>;
+
+    /// Switches a machine on or off through its management controller
+    POWER_ORDER = POST "/v1/machines/{serial}/power" => order,
+        Named(Write, Machine), writes, body<Order>, done;
 }
 
 async fn hardware(app: App, Path(serial): Path<String>) -> Answer {
@@ -119,26 +93,20 @@ async fn order(app: App, Path(serial): Path<String>, call: Call, Json(order): Js
         .answer()
 }
 
-fn path(serial: &str) -> Result<String, Error> {
-    Ok(format!("/v1/machines/{}/power", segment("a serial", serial)?))
-}
-
 /// Power of machines.
 impl Client {
-    /// Tells what was last asked for of the power of a machine, and how it is.
+    /// Reads the last power order and the power state of a machine.
     pub async fn power_get(&self, serial: &str) -> Answered<Power> {
-        self.read(Ask::get(path(serial)?)).await
+        self.read(POWER_GET.with(&[&serial])?).await
     }
 
-    /// Asks the management controller of a machine what it is, and what is measured in it.
+    /// Reads identity, firmware and sensors of a machine from its management controller.
     pub async fn machine_hardware(&self, serial: &str) -> Answered<Hardware> {
-        let path = format!("/v1/machines/{}/hardware", segment("a serial", serial)?);
-        self.read(Ask::get(path).long()).await
+        self.read(MACHINE_HARDWARE.with(&[&serial])?.long()).await
     }
 
-    /// Has a machine switched on or off by its management controller.
+    /// Switches a machine on or off through its management controller.
     pub async fn power_order(&self, serial: &str, order: &Order) -> Done {
-        self.call(Ask::write(Method::POST, path(serial)?).json(order))
-            .await
+        self.call(POWER_ORDER.with(&[&serial])?.json(order)).await
     }
 }

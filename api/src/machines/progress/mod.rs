@@ -3,19 +3,16 @@
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::client::path::segment;
-use crate::client::{Call as Ask, Client, Done, List as Listed, Paging};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::client::{Client, Done, List as Listed, Paging};
+use crate::endpoint::endpoints;
+use crate::history::Happened;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
-use crate::server::history::Happened;
 use crate::server::params::List;
 use crate::server::problem::codes;
 use crate::server::request::{Call, Params, Path};
-use crate::server::routes::{Routes, op};
 use crate::wire::Invalid;
-use http::Method;
 use onward_statemachine::Command;
 use onward_statemachine::machines::progress;
 use onward_statemachine::machines::registry::MacAddress;
@@ -46,31 +43,16 @@ impl TryFrom<Forget> for progress::Command {
     }
 }
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes
-        .tag("machines")
-        .get(
-            "/v1/discovered-machines",
-            list,
-            op(
-                "discovered_list",
-                "Lists machines that were seen and are not registered",
-                Allow::All(Verb::Read, Kind::Machine),
-            )
-            .query::<List>()
-            .list::<Discovered>(),
-        )
-        .delete(
-            "/v1/discovered-machines/{mac}",
-            forget,
-            op(
-                "discovered_forget",
-                "Forgets a machine that was discovered, until it is seen again",
-                Allow::All(Verb::Write, Kind::Machine),
-            )
-            .writes()
-            .done(),
-        )
+endpoints! {
+    tag "machines";
+
+    /// Lists machines that were seen and are not registered
+    DISCOVERED_LIST = GET "/v1/discovered-machines" => list,
+        All(Read, Machine), query<List>, list<Discovered>;
+
+    /// Forgets a machine that was discovered, until it is seen again
+    DISCOVERED_FORGET = DELETE "/v1/discovered-machines/{mac}" => forget,
+        All(Write, Machine), writes, done;
 }
 
 async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
@@ -98,12 +80,11 @@ async fn forget(app: App, Path(mac): Path<String>, call: Call) -> Answer {
 impl Client {
     /// Lists machines that were seen and are not registered.
     pub async fn discovered_list(&self, page: Paging) -> Listed<Discovered> {
-        self.read(Ask::get("/v1/discovered-machines").page(page)).await
+        self.read(DISCOVERED_LIST.call().page(page)).await
     }
 
     /// Forgets a machine that was discovered, until it is seen again.
     pub async fn discovered_forget(&self, mac: &str) -> Done {
-        let path = format!("/v1/discovered-machines/{}", segment("a hardware address", mac)?);
-        self.call(Ask::write(Method::DELETE, path)).await
+        self.call(DISCOVERED_FORGET.with(&[&mac])?).await
     }
 }

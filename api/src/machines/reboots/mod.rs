@@ -3,17 +3,15 @@
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::client::{Answer as Answered, Call as Ask, Client, Done, List as Listed, Paging};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::client::{Answer as Answered, Client, Done, Error, List as Listed, Paging};
+use crate::endpoint::endpoints;
+use crate::history::{Happened, shown};
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
-use crate::server::history::{Happened, shown};
 use crate::server::params::{List, Read};
 use crate::server::problem::{NOT_FOUND, codes};
 use crate::server::request::{Call, LargeJson, Params, Path};
-use crate::server::routes::{Routes, op};
-use http::Method;
 use onward_statemachine::machines::reboots::{self, Command};
 use onward_statemachine::{Command as AnyCommand, Reply};
 use serde_json::Value;
@@ -44,63 +42,32 @@ impl Happened for reboots::Event {
     }
 }
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let control = |id, about| {
-        op(id, about, Allow::All(Verb::Write, Kind::Machine))
-            .writes()
-            .done()
-    };
-    routes
-        .tag("machines")
-        .get(
-            "/v1/reboots",
-            list,
-            op(
-                "reboot_list",
-                "Lists rounds of reboots, newest first",
-                Allow::All(Verb::Read, Kind::Machine),
-            )
-            .query::<List>()
-            .list::<Round>(),
-        )
-        .post(
-            "/v1/reboots",
-            start,
-            op(
-                "reboot_start",
-                "Reboots machines, a few at a time",
-                Allow::Some(Verb::Write, Kind::Machine),
-            )
-            .writes()
-            .body::<Start>()
-            .answer::<Started>(),
-        )
-        .get(
-            "/v1/reboots/{round}",
-            get,
-            op(
-                "reboot_get",
-                "Tells how a round of reboots goes",
-                Allow::All(Verb::Read, Kind::Machine),
-            )
-            .query::<Read>()
-            .answer::<Round>(),
-        )
-        .post(
-            "/v1/reboots/{round}/pause",
-            pause,
-            control("reboot_pause", "Begins no further machine"),
-        )
-        .post(
-            "/v1/reboots/{round}/resume",
-            resume,
-            control("reboot_resume", "Goes on with a round that is paused"),
-        )
-        .post(
-            "/v1/reboots/{round}/cancel",
-            cancel,
-            control("reboot_cancel", "Reboots no further machine of a round"),
-        )
+endpoints! {
+    tag "machines";
+
+    /// Lists rounds of reboots, newest first
+    REBOOT_LIST = GET "/v1/reboots" => list,
+        All(Read, Machine), query<List>, list<Round>;
+
+    /// Reboots machines, a few at a time
+    REBOOT_START = POST "/v1/reboots" => start,
+        Some(Write, Machine), writes, body<Start>, answer<Started>;
+
+    /// Reads the progress of a round of reboots
+    REBOOT_GET = GET "/v1/reboots/{round}" => get,
+        All(Read, Machine), query<Read>, answer<Round>;
+
+    /// Pauses a round of reboots
+    REBOOT_PAUSE = POST "/v1/reboots/{round}/pause" => pause,
+        All(Write, Machine), writes, done;
+
+    /// Resumes a paused round of reboots
+    REBOOT_RESUME = POST "/v1/reboots/{round}/resume" => resume,
+        All(Write, Machine), writes, done;
+
+    /// Cancels a round of reboots
+    REBOOT_CANCEL = POST "/v1/reboots/{round}/cancel" => cancel,
+        All(Write, Machine), writes, done;
 }
 
 async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
@@ -157,23 +124,31 @@ async fn cancel(app: App, Path(round): Path<u64>, call: Call) -> Answer {
 impl Client {
     /// Reboots machines, a few at a time.
     pub async fn reboot_start(&self, start: &Start) -> Answered<Started> {
-        self.call(Ask::write(Method::POST, "/v1/reboots").json(start))
-            .await
+        self.call(REBOOT_START.call().json(start)).await
     }
 
-    /// Tells how a round of reboots goes.
+    /// Reads the progress of a round of reboots.
     pub async fn reboot_get(&self, round: u64) -> Answered<Round> {
-        self.read(Ask::get(format!("/v1/reboots/{round}"))).await
+        self.read(REBOOT_GET.with(&[&round])?).await
     }
 
     /// Lists rounds of reboots, newest first.
     pub async fn reboot_list(&self, page: Paging) -> Listed<Round> {
-        self.read(Ask::get("/v1/reboots").page(page)).await
+        self.read(REBOOT_LIST.call().page(page)).await
     }
 
     /// Has a round of reboots `pause`, `resume` or `cancel`.
     pub async fn reboot_control(&self, round: u64, what: &str) -> Done {
-        let path = format!("/v1/reboots/{round}/{what}");
-        self.call(Ask::write(Method::POST, path)).await
+        let endpoint = match what {
+            "pause" => REBOOT_PAUSE,
+            "resume" => REBOOT_RESUME,
+            "cancel" => REBOOT_CANCEL,
+            _ => {
+                return Err(Error::Usage(format!(
+                    "`{what}` is none of pause, resume and cancel"
+                )));
+            }
+        };
+        self.call(endpoint.with(&[&round])?).await
     }
 }

@@ -1,24 +1,22 @@
 //! Machines, for clients.
 
+use super::routes::{
+    MACHINE_DECLARE, MACHINE_DELETE, MACHINE_GET, MACHINE_LIST, MACHINE_REGISTER, MACHINE_RETIRE,
+    MACHINE_SET_LABELS, MACHINE_SET_STATE,
+};
 use super::wire::{Labels, Machine, Placements, Reason, Register, Spec, StateChange};
-use crate::client::path::segment;
-use crate::client::{Answer, Call, Client, Done, Error, List, Paging};
-use http::Method;
-
-fn machine_path(serial: &str, rest: &str) -> Result<String, Error> {
-    Ok(format!("/v1/machines/{}{rest}", segment("a serial", serial)?))
-}
+use crate::client::{Answer, Client, Done, List, Paging};
 
 /// Machines.
 impl Client {
     /// Reads a machine.
     pub async fn machine_get(&self, serial: &str) -> Answer<Machine> {
-        self.read(Call::get(machine_path(serial, "")?)).await
+        self.read(MACHINE_GET.with(&[&serial])?).await
     }
 
     /// Lists machines by a selector over labels and fields, and one over fields alone; either may be empty.
     pub async fn machine_list(&self, selector: &str, fields: &str, page: Paging) -> List<Machine> {
-        let mut call = Call::get("/v1/machines").page(page);
+        let mut call = MACHINE_LIST.call().page(page);
         if !selector.is_empty() {
             call = call.query("selector", selector);
         }
@@ -31,7 +29,7 @@ impl Client {
     /// Registers machines, all of them or none, by a [`Spec`] each.
     pub async fn machine_register<S: Into<Spec>>(&self, machines: Vec<S>) -> Answer<Placements> {
         let machines = machines.into_iter().map(S::into).collect();
-        let call = Call::write(Method::POST, "/v1/machines");
+        let call = MACHINE_REGISTER.call();
         self.call(call.json(&Register { machines })).await
     }
 
@@ -41,31 +39,30 @@ impl Client {
         S: Clone + Into<Spec>,
     {
         let machine: Spec = machine.clone().into();
-        let call = Call::write(Method::PUT, machine_path(&machine.serial, "")?);
+        let call = MACHINE_DECLARE.with(&[&machine.serial])?;
         self.call(call.json(&machine).if_match(expect)).await
     }
 
     /// Sets and removes labels of a machine.
     pub async fn machine_set_labels(&self, serial: &str, labels: &Labels, expect: Option<u64>) -> Done {
-        let call = Call::write(Method::POST, machine_path(serial, "/labels")?);
+        let call = MACHINE_SET_LABELS.with(&[&serial])?;
         self.call(call.json(labels).if_match(expect)).await
     }
 
-    /// Takes a machine to a state of its life.
+    /// Sets the lifecycle state of a machine.
     pub async fn machine_set_state(&self, serial: &str, change: &StateChange, expect: Option<u64>) -> Done {
-        let call = Call::write(Method::POST, machine_path(serial, "/state")?);
+        let call = MACHINE_SET_STATE.with(&[&serial])?;
         self.call(call.json(change).if_match(expect)).await
     }
 
     /// Takes a machine out of service.
     pub async fn machine_retire(&self, serial: &str, reason: &Reason) -> Done {
-        let call = Call::write(Method::POST, machine_path(serial, "/retire")?);
+        let call = MACHINE_RETIRE.with(&[&serial])?;
         self.call(call.json(reason)).await
     }
 
-    /// Forgets a retired machine.
+    /// Deletes a retired machine.
     pub async fn machine_delete(&self, serial: &str) -> Done {
-        self.call(Call::write(Method::DELETE, machine_path(serial, "")?))
-            .await
+        self.call(MACHINE_DELETE.with(&[&serial])?).await
     }
 }

@@ -1,8 +1,8 @@
 //! Machines in manifests.
 
 use super::wire::{Spec, declare, register};
+use crate::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
-use crate::server::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::wire::Invalid;
 use onward_statemachine::machines::registry::{self, Notes, REGISTER_MAX, Selector};
 use onward_statemachine::{Command, Fault, Revision, View};

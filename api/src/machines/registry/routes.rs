@@ -3,15 +3,15 @@
 use super::wire::{
     Labels, Machine, Placement, Placements, Reason, Register, Spec, StateChange, declare as declaration,
 };
+use crate::endpoint::endpoints;
 use crate::machines::same_name;
-use crate::server::access::{Allow, Kind, Verb};
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, Place, visible};
 use crate::server::params::{Page, Read, query};
 use crate::server::problem::{NOT_FOUND, QUERY_INVALID};
 use crate::server::request::{Call, Conditional, Fresh, Json, LargeJson, MaybeJson, Params, Path};
-use crate::server::routes::{Routes, op};
 use crate::wire::Invalid;
 use onward_access::Sight;
 use onward_statemachine::machines::progress;
@@ -21,102 +21,40 @@ use std::borrow::Cow;
 
 const MACHINES: Cursors = Cursors("machines");
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes
-        .tag("machines")
-        .get(
-            "/v1/machines",
-            list,
-            op(
-                "machine_list",
-                "Lists machines",
-                Allow::Some(Verb::Read, Kind::Machine),
-            )
-            .query::<Which>()
-            .list::<Machine>(),
-        )
-        .post(
-            "/v1/machines",
-            register,
-            op(
-                "machine_register",
-                "Registers machines: all of them or none",
-                Allow::Some(Verb::Write, Kind::Machine),
-            )
-            .writes()
-            .body::<Register>()
-            .answer::<Placements>(),
-        )
-        .get(
-            "/v1/machines/{serial}",
-            get,
-            op(
-                "machine_get",
-                "Reads a machine",
-                Allow::Named(Verb::Read, Kind::Machine),
-            )
-            .query::<Read>()
-            .answer::<Machine>(),
-        )
-        .put(
-            "/v1/machines/{serial}",
-            declare,
-            op(
-                "machine_declare",
-                "Has this machine, and has it so",
-                Allow::Named(Verb::Write, Kind::Machine),
-            )
-            .writes_if_match()
-            .body::<Spec>()
-            .done(),
-        )
-        .delete(
-            "/v1/machines/{serial}",
-            delete,
-            op(
-                "machine_delete",
-                "Forgets a retired machine",
-                Allow::Named(Verb::Write, Kind::Machine),
-            )
-            .writes_if_match()
-            .done(),
-        )
-        .post(
-            "/v1/machines/{serial}/labels",
-            set_labels,
-            op(
-                "machine_set_labels",
-                "Sets and removes labels",
-                Allow::Named(Verb::Write, Kind::Machine),
-            )
-            .writes_if_match()
-            .body::<Labels>()
-            .done(),
-        )
-        .post(
-            "/v1/machines/{serial}/state",
-            set_state,
-            op(
-                "machine_set_state",
-                "Takes a machine to a state of its life",
-                Allow::Named(Verb::Write, Kind::Machine),
-            )
-            .writes_if_match()
-            .body::<StateChange>()
-            .done(),
-        )
-        .post(
-            "/v1/machines/{serial}/retire",
-            retire,
-            op(
-                "machine_retire",
-                "Takes a machine out of service",
-                Allow::Named(Verb::Write, Kind::Machine),
-            )
-            .writes_if_match()
-            .body::<Reason>()
-            .done(),
-        )
+endpoints! {
+    tag "machines";
+
+    /// Lists machines
+    MACHINE_LIST = GET "/v1/machines" => list,
+        Some(Read, Machine), query<Which>, list<Machine>;
+
+    /// Registers machines: all of them or none
+    MACHINE_REGISTER = POST "/v1/machines" => register,
+        Some(Write, Machine), writes, body<Register>, answer<Placements>;
+
+    /// Reads a machine
+    MACHINE_GET = GET "/v1/machines/{serial}" => get,
+        Named(Read, Machine), query<Read>, answer<Machine>;
+
+    /// Creates or updates a machine
+    MACHINE_DECLARE = PUT "/v1/machines/{serial}" => declare,
+        Named(Write, Machine), writes_if_match, body<Spec>, done;
+
+    /// Deletes a retired machine
+    MACHINE_DELETE = DELETE "/v1/machines/{serial}" => delete,
+        Named(Write, Machine), writes_if_match, done;
+
+    /// Sets and removes labels of a machine
+    MACHINE_SET_LABELS = POST "/v1/machines/{serial}/labels" => set_labels,
+        Named(Write, Machine), writes_if_match, body<Labels>, done;
+
+    /// Sets the lifecycle state of a machine
+    MACHINE_SET_STATE = POST "/v1/machines/{serial}/state" => set_state,
+        Named(Write, Machine), writes_if_match, body<StateChange>, done;
+
+    /// Takes a machine out of service
+    MACHINE_RETIRE = POST "/v1/machines/{serial}/retire" => retire,
+        Named(Write, Machine), writes_if_match, body<Reason>, done;
 }
 
 query! {

@@ -2,16 +2,15 @@
 
 use super::wire::{Blob, Kept};
 use super::{missing, named};
+use crate::endpoint::endpoints;
 use crate::files::{Asked, receive, store};
 use crate::objects::wire::{oid as oid_of, tid as tid_of};
-use crate::server::access::{Allow, Kind, Verb};
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
 use crate::server::params::{List, Read};
 use crate::server::problem::NOT_FOUND;
 use crate::server::request::{Call, Params, Path, sent_as_it_is};
-use crate::server::routes::{Routes, op};
 use axum::body::Body;
 use http::HeaderMap;
 use onward_node::Announced;
@@ -19,40 +18,20 @@ use onward_statemachine::{Command as AnyCommand, files, objects};
 
 const BLOBS: Cursors = Cursors("blobs of a storage");
 
-pub(super) fn routes(routes: Routes) -> Routes {
-    let all = "/v1/objects/storages/{storage}/blobs";
-    let one = "/v1/objects/storages/{storage}/blobs/{oid}/{tid}";
-    let read = |id, about| op(id, about, Allow::Named(Verb::Read, Kind::Storage));
-    routes
-        .get(
-            all,
-            list,
-            read(
-                "storage_blobs",
-                "Lists the revisions of a storage that have blobs",
-            )
-            .query::<List>()
-            .list::<Blob>(),
-        )
-        .get(
-            one,
-            get,
-            read("storage_blob_get", "Reads the blob of a revision")
-                .query::<Read>()
-                .answer_bytes(),
-        )
-        .put(
-            one,
-            put,
-            op(
-                "storage_blob_put",
-                "Gives a revision its blob, as one that was imported needs it",
-                Allow::Named(Verb::Write, Kind::Storage),
-            )
-            .writes()
-            .body_bytes()
-            .answer::<Kept>(),
-        )
+endpoints! {
+    tag "objects";
+
+    /// Lists the revisions of a storage that have blobs
+    STORAGE_BLOBS = GET "/v1/objects/storages/{storage}/blobs" => list,
+        Named(Read, Storage), query<List>, list<Blob>;
+
+    /// Reads the blob of a revision
+    STORAGE_BLOB_GET = GET "/v1/objects/storages/{storage}/blobs/{oid}/{tid}" => get,
+        Named(Read, Storage), query<Read>, answer_bytes;
+
+    /// Uploads the blob of an imported revision
+    STORAGE_BLOB_PUT = PUT "/v1/objects/storages/{storage}/blobs/{oid}/{tid}" => put,
+        Named(Write, Storage), writes, body_bytes, answer<Kept>;
 }
 
 async fn list(

@@ -1,11 +1,16 @@
 //! Storages, for clients.
 
+use super::blobs::{STORAGE_BLOB_GET, STORAGE_BLOB_PUT, STORAGE_BLOBS};
 use super::wire::{Blob, Imported, Kept, Pack, Programs, Settings, Storage};
-use crate::client::path::segment;
+use super::{
+    STORAGE_DROP, STORAGE_EXPORT, STORAGE_GET, STORAGE_IMPORT, STORAGE_LIST, STORAGE_PACK, STORAGE_PROGRAMS,
+    STORAGE_PUT,
+};
 use crate::client::{Answer, Broken, Call, Client, Done, Error, List, Paging};
 use crate::files::client::{Download, Progress, body, unreadable};
 use bytes::Bytes;
-use http::{Method, header};
+use http::header;
+use onward_statemachine::objects::{Oid, Tid};
 use serde::de::DeserializeOwned;
 use std::path::Path;
 use std::sync::Arc;
@@ -18,44 +23,37 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// How long a server may take nothing, or send nothing.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-fn path(name: &str, rest: &str) -> Result<String, Error> {
-    Ok(format!(
-        "/v1/objects/storages/{}{rest}",
-        segment("a storage", name)?
-    ))
-}
-
 /// Storages.
 impl Client {
     /// Lists storages.
     pub async fn storage_list(&self, page: Paging) -> List<Storage> {
-        self.read(Call::get("/v1/objects/storages").page(page)).await
+        self.read(STORAGE_LIST.call().page(page)).await
     }
 
     /// Lists the programs that are connected to the server that answers.
     pub async fn storage_programs(&self) -> Answer<Programs> {
-        self.read(Call::get("/v1/objects/programs")).await
+        self.read(STORAGE_PROGRAMS.call()).await
     }
 
-    /// Reads what is known of a storage.
+    /// Reads a storage.
     pub async fn storage_get(&self, name: &str) -> Answer<Storage> {
-        self.read(Call::get(path(name, "")?)).await
+        self.read(STORAGE_GET.with(&[&name])?).await
     }
 
-    /// Has a storage, and has it kept like this.
+    /// Creates a storage, or updates its settings.
     pub async fn storage_put(&self, name: &str, settings: &Settings) -> Done {
-        let call = Call::write(Method::PUT, path(name, "")?);
+        let call = STORAGE_PUT.with(&[&name])?;
         self.call(call.json(settings)).await
     }
 
     /// Drops a storage with all of its objects.
     pub async fn storage_drop(&self, name: &str) -> Done {
-        self.call(Call::write(Method::DELETE, path(name, "")?)).await
+        self.call(STORAGE_DROP.with(&[&name])?).await
     }
 
     /// Begins a pack.
     pub async fn storage_pack(&self, name: &str, pack: &Pack) -> Done {
-        let call = Call::write(Method::POST, path(name, "/pack")?);
+        let call = STORAGE_PACK.with(&[&name])?;
         self.call(call.json(pack)).await
     }
 
@@ -66,13 +64,13 @@ impl Client {
         source: &Path,
         progress: &Arc<Progress>,
     ) -> Answer<Imported> {
-        self.send_file(Method::POST, path(name, "/import")?, source, progress)
+        self.send_file(|| STORAGE_IMPORT.with(&[&name]), source, progress)
             .await
     }
 
     /// Lists the revisions of a storage that have blobs.
     pub async fn storage_blobs(&self, name: &str, page: Paging) -> List<Blob> {
-        self.read(Call::get(path(name, "/blobs")?).page(page)).await
+        self.read(STORAGE_BLOBS.with(&[&name])?.page(page)).await
     }
 
     /// Gives the revision of an object, by its oid and tid, a file of this machine as its blob.
@@ -83,13 +81,13 @@ impl Client {
         source: &Path,
         progress: &Arc<Progress>,
     ) -> Answer<Kept> {
-        let path = path(name, &format!("/blobs/{oid:016x}/{tid:016x}"))?;
-        self.send_file(Method::PUT, path, source, progress).await
+        let call = || STORAGE_BLOB_PUT.with(&[&name, &Oid(oid), &Tid(tid)]);
+        self.send_file(call, source, progress).await
     }
 
     /// Begins to read the blob of a revision.
     pub async fn storage_blob_get(&self, name: &str, (oid, tid): (u64, u64)) -> Result<Download, Error> {
-        let path = path(name, &format!("/blobs/{oid:016x}/{tid:016x}"))?;
+        let path = STORAGE_BLOB_GET.path_with(&[&name, &Oid(oid), &Tid(tid)])?;
         let call = self.fresh(Call::get(&*path));
         self.download(path, call).await
     }
@@ -97,8 +95,7 @@ impl Client {
     /// Sends a whole file, again and again until somebody has taken it.
     async fn send_file<T: DeserializeOwned>(
         &self,
-        method: Method,
-        path: String,
+        new_call: impl Fn() -> Result<Call, Error>,
         source: &Path,
         progress: &Arc<Progress>,
     ) -> Answer<T> {
@@ -108,14 +105,13 @@ impl Client {
         progress.size.store(size, Relaxed);
         let mut tries = 0;
         loop {
+            let call = new_call()?.header(header::CONTENT_LENGTH, size.to_string());
             // Whoever answers takes the file.
-            let (server, _) = self
-                .call_at::<serde_json::Value>(Call::get("/v1/objects/storages"))
-                .await?;
+            let (server, _) = self.call_at::<serde_json::Value>(STORAGE_LIST.call()).await?;
             progress.sent.store(0, Relaxed);
             let body = body(source, 0, size, progress).await;
             let body = body.map_err(|error| unreadable(source, &error))?;
-            let call = Call::write(method.clone(), &*path).header(header::CONTENT_LENGTH, size.to_string());
+
             let call = self.keyed(call);
             let sent = (&progress.sent, SILENCE_MAX);
             match self.transfer(server, &call, body, sent).await {
@@ -137,7 +133,7 @@ impl Client {
 
     /// Begins to read all transactions of a storage as a `Data.fs`.
     pub async fn storage_export(&self, name: &str) -> Result<Export, Error> {
-        let call = Call::get(path(name, "/export")?).long();
+        let call = STORAGE_EXPORT.with(&[&name])?.long();
         let (_, response) = self.open(&self.fresh(call)).await?;
         Ok(Export(response))
     }

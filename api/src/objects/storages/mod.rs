@@ -8,14 +8,14 @@ pub mod wire;
 
 pub use client::Export;
 
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, REVISION, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
 use crate::server::params::{List, Read};
 use crate::server::problem::{Coded, Problem};
 use crate::server::request::{Call, Fresh, Json, Params, Path, sent_as_it_is};
-use crate::server::routes::{Routes, op};
 use crate::wire::time;
 use axum::body::Body;
 use axum::response::Response;
@@ -27,78 +27,40 @@ use wire::{Imported, Pack, Program, Programs, Settings, Storage};
 
 const STORAGES: Cursors = Cursors("storages");
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let one = "/v1/objects/storages/{storage}";
-    let read = |id, about| op(id, about, Allow::Named(Verb::Read, Kind::Storage));
-    let write = |id, about| op(id, about, Allow::Named(Verb::Write, Kind::Storage)).writes();
-    blobs::routes(routes)
-        .get(
-            "/v1/objects/storages",
-            list,
-            op(
-                "storage_list",
-                "Lists storages of objects",
-                Allow::Some(Verb::Read, Kind::Storage),
-            )
-            .query::<List>()
-            .list::<Storage>(),
-        )
-        .get(
-            "/v1/objects/programs",
-            programs,
-            op(
-                "storage_programs",
-                "Lists the programs of ZODB that are connected to this node",
-                Allow::All(Verb::Read, Kind::Storage),
-            )
-            .answer::<Programs>(),
-        )
-        .get(
-            one,
-            get,
-            read("storage_get", "Reads what is known of a storage")
-                .query::<Read>()
-                .answer::<Storage>(),
-        )
-        .put(
-            one,
-            put,
-            write("storage_put", "Has a storage, and has it kept like this")
-                .body::<Settings>()
-                .done(),
-        )
-        .delete(
-            one,
-            drop_storage,
-            write("storage_drop", "Drops a storage with all of its objects").done(),
-        )
-        .post(
-            "/v1/objects/storages/{storage}/pack",
-            pack,
-            write(
-                "storage_pack",
-                "Begins a pack: what was replaced goes, and what nothing refers to",
-            )
-            .body::<Pack>()
-            .done(),
-        )
-        .post(
-            "/v1/objects/storages/{storage}/import",
-            import,
-            write("storage_import", "Takes over the transactions of a `Data.fs`")
-                .body_bytes()
-                .answer::<Imported>(),
-        )
-        .get(
-            "/v1/objects/storages/{storage}/export",
-            export,
-            read(
-                "storage_export",
-                "Reads all transactions of a storage as a `Data.fs`",
-            )
-            .query::<Read>()
-            .answer_bytes(),
-        )
+endpoints! {
+    tag "objects", and blobs::routes;
+
+    /// Lists storages of objects
+    STORAGE_LIST = GET "/v1/objects/storages" => list,
+        Some(Read, Storage), query<List>, list<Storage>;
+
+    /// Lists the programs of ZODB that are connected to this node
+    STORAGE_PROGRAMS = GET "/v1/objects/programs" => programs,
+        All(Read, Storage), answer<Programs>;
+
+    /// Reads a storage
+    STORAGE_GET = GET "/v1/objects/storages/{storage}" => get,
+        Named(Read, Storage), query<Read>, answer<Storage>;
+
+    /// Creates a storage, or updates its settings
+    STORAGE_PUT = PUT "/v1/objects/storages/{storage}" => put,
+        Named(Write, Storage), writes, body<Settings>, done;
+
+    /// Drops a storage with all of its objects
+    STORAGE_DROP = DELETE "/v1/objects/storages/{storage}" => drop_storage,
+        Named(Write, Storage), writes, done;
+
+    /// Starts a pack of a storage, which removes replaced revisions and unreferenced objects
+    STORAGE_PACK = POST "/v1/objects/storages/{storage}/pack" => pack,
+        Named(Write, Storage), writes, body<Pack>, done;
+
+    /// Imports the transactions of a `Data.fs`
+    STORAGE_IMPORT = POST "/v1/objects/storages/{storage}/import" => import,
+        Named(Write, Storage), writes, body_bytes, answer<Imported>;
+
+    /// Reads all transactions of a storage as a `Data.fs`
+    STORAGE_EXPORT = GET "/v1/objects/storages/{storage}/export" => export,
+        Named(Read, Storage), query<Read>, answer_bytes;
 }
 
 async fn programs(app: App) -> Answer {

@@ -1,32 +1,22 @@
 //! Services, for clients.
 
+use super::routes::{
+    SERVICE_DEREGISTER, SERVICE_GET, SERVICE_INSTANCES, SERVICE_LIST, SERVICE_REGISTER, SERVICE_REGISTER_ALL,
+    SERVICE_RENEW, SERVICE_SET_HEALTH, SERVICE_SET_MAINTENANCE,
+};
 use super::wire::{Health, Instance, Register, Registration, Service, SetHealth, SetMaintenance, Spec};
-use crate::client::path::segment;
-use crate::client::{Answer, Call, Client, Done, Error, List, Paging};
-use http::Method;
-
-fn instance_path(service: &str, instance: &str, rest: &str) -> Result<String, Error> {
-    let instance = segment("the name of an instance", instance)?;
-    Ok(format!(
-        "/v1/services/{}/instances/{instance}{rest}",
-        segment("the name of a service", service)?
-    ))
-}
+use crate::client::{Answer, Client, Done, List, Paging};
 
 /// Services.
 impl Client {
     /// Lists services.
     pub async fn service_list(&self, page: Paging) -> List<Service> {
-        self.read(Call::get("/v1/services").page(page)).await
+        self.read(SERVICE_LIST.call().page(page)).await
     }
 
     /// Lists the instances of a service, or only those that clients are sent to.
     pub async fn service_instances(&self, service: &str, serving: bool, page: Paging) -> List<Instance> {
-        let path = format!(
-            "/v1/services/{}/instances",
-            segment("the name of a service", service)?
-        );
-        let call = Call::get(path).page(page);
+        let call = SERVICE_INSTANCES.with(&[&service])?.page(page);
         self.read(if serving {
             call.query("serving", "true")
         } else {
@@ -37,7 +27,7 @@ impl Client {
 
     /// Reads an instance of a service.
     pub async fn service_get(&self, service: &str, instance: &str) -> Answer<Instance> {
-        self.read(Call::get(instance_path(service, instance, "")?)).await
+        self.read(SERVICE_GET.with(&[&service, &instance])?).await
     }
 
     /// Registers an instance of a service, or registers it as something else than before.
@@ -48,40 +38,36 @@ impl Client {
         spec: &Spec,
         expect: Option<u64>,
     ) -> Done {
-        let call = Call::write(Method::PUT, instance_path(service, instance, "")?);
+        let call = SERVICE_REGISTER.with(&[&service, &instance])?;
         self.call(call.json(spec).if_match(expect)).await
     }
 
     /// Registers instances of services: all of them or none.
     pub async fn service_register_all(&self, registrations: Vec<Registration>) -> Done {
-        let call = Call::write(Method::POST, "/v1/services");
+        let call = SERVICE_REGISTER_ALL.call();
         self.call(call.json(&Register { registrations })).await
     }
 
-    /// Says that an instance lives.
+    /// Renews the TTL of a service instance.
     pub async fn service_renew(&self, service: &str, instance: &str) -> Done {
-        self.call(Call::write(
-            Method::POST,
-            instance_path(service, instance, "/renew")?,
-        ))
-        .await
+        self.call(SERVICE_RENEW.with(&[&service, &instance])?).await
     }
 
-    /// Says whether an instance is well.
+    /// Sets the health of a service instance.
     pub async fn service_set_health(&self, service: &str, instance: &str, health: Health) -> Done {
-        let call = Call::write(Method::POST, instance_path(service, instance, "/health")?);
+        let call = SERVICE_SET_HEALTH.with(&[&service, &instance])?;
         self.call(call.json(&SetHealth { health })).await
     }
 
     /// Takes an instance out of service, or puts it back.
     pub async fn service_set_maintenance(&self, service: &str, instance: &str, on: bool) -> Done {
-        let call = Call::write(Method::POST, instance_path(service, instance, "/maintenance")?);
+        let call = SERVICE_SET_MAINTENANCE.with(&[&service, &instance])?;
         self.call(call.json(&SetMaintenance { on })).await
     }
 
     /// Deregisters an instance.
     pub async fn service_deregister(&self, service: &str, instance: &str, expect: Option<u64>) -> Done {
-        let call = Call::write(Method::DELETE, instance_path(service, instance, "")?);
+        let call = SERVICE_DEREGISTER.with(&[&service, &instance])?;
         self.call(call.if_match(expect)).await
     }
 }

@@ -1,8 +1,8 @@
 //! Instances of services in manifests.
 
 use super::wire::Spec;
+use crate::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
-use crate::server::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::wire::Invalid;
 use onward_statemachine::services::catalog::{self, BULK_MAX, Id, Registration};
 use onward_statemachine::{Command, Fault, Revision, View};

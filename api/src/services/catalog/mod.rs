@@ -6,8 +6,8 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
+use crate::history::{Happened, Life, Told, named, shown};
 use crate::server::access::Kind;
-use crate::server::history::{Happened, Life, Told, named, shown};
 use crate::server::problem::{Problem, codes};
 use crate::wire::Invalid;
 use onward_statemachine::services::catalog::{self, Command, Id};

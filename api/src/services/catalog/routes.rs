@@ -1,138 +1,62 @@
 //! `/v1/services`: services and their instances.
 
 use super::wire::{Instance, Register, Service, SetHealth, SetMaintenance, Spec};
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
 use crate::server::params::{List, Many, Page, Read, query};
 use crate::server::problem::NOT_FOUND;
 use crate::server::request::{Call, Conditional, Fresh, Json, LargeJson, Params, Path};
-use crate::server::routes::{Routes, op};
 use onward_statemachine::Command as AnyCommand;
 use onward_statemachine::services::catalog::{self, Command, Filter, Id, Registration};
 
 const SERVICES: Cursors = Cursors("services");
 const INSTANCES: Cursors = Cursors("service instances");
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let path = "/v1/services/{service}/instances/{instance}";
-    routes
-        .tag("services")
-        .get(
-            "/v1/services",
-            services,
-            op(
-                "service_list",
-                "Lists services",
-                Allow::Some(Verb::Read, Kind::Service),
-            )
-            .query::<List>()
-            .list::<Service>(),
-        )
-        .post(
-            "/v1/services",
-            register_all,
-            op(
-                "service_register_all",
-                "Registers instances of services: all of them or none",
-                Allow::Some(Verb::Write, Kind::Service),
-            )
-            .writes()
-            .body::<Register>()
-            .done(),
-        )
-        .get(
-            "/v1/services/{service}",
-            service,
-            op(
-                "service_summary",
-                "Reads a service",
-                Allow::Named(Verb::Read, Kind::Service),
-            )
-            .query::<Read>()
-            .answer::<Service>(),
-        )
-        .get(
-            "/v1/services/{service}/instances",
-            instances,
-            op(
-                "service_instances",
-                "Lists the instances of a service",
-                Allow::Named(Verb::Read, Kind::Service),
-            )
-            .query::<Which>()
-            .list::<Instance>(),
-        )
-        .get(
-            path,
-            instance,
-            op(
-                "service_get",
-                "Reads an instance of a service",
-                Allow::Named(Verb::Read, Kind::Service),
-            )
-            .query::<Read>()
-            .answer::<Instance>(),
-        )
-        .put(
-            path,
-            register,
-            op(
-                "service_register",
-                "Registers an instance, or registers it as something else than before",
-                Allow::Named(Verb::Write, Kind::Service),
-            )
-            .writes_if_match()
-            .body::<Spec>()
-            .done(),
-        )
-        .delete(
-            path,
-            deregister,
-            op(
-                "service_deregister",
-                "Deregisters an instance",
-                Allow::Named(Verb::Write, Kind::Service),
-            )
-            .writes_if_match()
-            .done(),
-        )
-        .post(
-            "/v1/services/{service}/instances/{instance}/renew",
-            renew,
-            op(
-                "service_renew",
-                "Says that an instance lives",
-                Allow::Named(Verb::Write, Kind::Service),
-            )
-            .writes()
-            .done(),
-        )
-        .post(
-            "/v1/services/{service}/instances/{instance}/health",
-            set_health,
-            op(
-                "service_set_health",
-                "Says whether an instance is well",
-                Allow::Named(Verb::Write, Kind::Service),
-            )
-            .writes()
-            .body::<SetHealth>()
-            .done(),
-        )
-        .post(
-            "/v1/services/{service}/instances/{instance}/maintenance",
-            set_maintenance,
-            op(
-                "service_set_maintenance",
-                "Takes an instance out of service, or puts it back",
-                Allow::Named(Verb::Write, Kind::Service),
-            )
-            .writes_if_match()
-            .body::<SetMaintenance>()
-            .done(),
-        )
+endpoints! {
+    tag "services";
+
+    /// Lists services
+    SERVICE_LIST = GET "/v1/services" => services,
+        Some(Read, Service), query<List>, list<Service>;
+
+    /// Registers instances of services: all of them or none
+    SERVICE_REGISTER_ALL = POST "/v1/services" => register_all,
+        Some(Write, Service), writes, body<Register>, done;
+
+    /// Reads a service
+    SERVICE_SUMMARY = GET "/v1/services/{service}" => service,
+        Named(Read, Service), query<Read>, answer<Service>;
+
+    /// Lists the instances of a service
+    SERVICE_INSTANCES = GET "/v1/services/{service}/instances" => instances,
+        Named(Read, Service), query<Which>, list<Instance>;
+
+    /// Reads an instance of a service
+    SERVICE_GET = GET "/v1/services/{service}/instances/{instance}" => instance,
+        Named(Read, Service), query<Read>, answer<Instance>;
+
+    /// Registers or updates an instance of a service
+    SERVICE_REGISTER = PUT "/v1/services/{service}/instances/{instance}" => register,
+        Named(Write, Service), writes_if_match, body<Spec>, done;
+
+    /// Deregisters an instance
+    SERVICE_DEREGISTER = DELETE "/v1/services/{service}/instances/{instance}" => deregister,
+        Named(Write, Service), writes_if_match, done;
+
+    /// Renews the TTL of a service instance
+    SERVICE_RENEW = POST "/v1/services/{service}/instances/{instance}/renew" => renew,
+        Named(Write, Service), writes, done;
+
+    /// Sets the health of a service instance
+    SERVICE_SET_HEALTH = POST "/v1/services/{service}/instances/{instance}/health" => set_health,
+        Named(Write, Service), writes, body<SetHealth>, done;
+
+    /// Takes an instance out of service, or puts it back
+    SERVICE_SET_MAINTENANCE = POST "/v1/services/{service}/instances/{instance}/maintenance" => set_maintenance,
+        Named(Write, Service), writes_if_match, body<SetMaintenance>, done;
 }
 
 query! {

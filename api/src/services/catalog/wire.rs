@@ -184,7 +184,7 @@ impl From<Health> for catalog::Health {
     }
 }
 
-/// Says whether an instance is well.
+/// Sets the health of a service instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetHealth {

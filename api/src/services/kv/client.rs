@@ -1,9 +1,9 @@
 //! Key-value pairs, for clients.
 
+use super::routes::{KV_DELETE, KV_DELETE_PREFIX, KV_GET, KV_LIST, KV_PUT, KV_TXN, KV_WATCH};
 use super::wire::{Change, Deleted, Pair, Txn, TxnResult};
 use crate::client::path::rest;
-use crate::client::{Answer, Call, Client, Done, Error, List, Paging, Stream};
-use http::Method;
+use crate::client::{Answer, Client, Done, Error, List, Paging, Stream};
 
 /// The path of a key.
 fn key(key: &[u8]) -> Result<String, Error> {
@@ -17,48 +17,47 @@ fn key(key: &[u8]) -> Result<String, Error> {
             Error::Usage(format!("key `{key}` cannot be part of a URL; use a transaction"))
         })?,
     };
-    Ok(format!("/v1/kv/{encoded}"))
+    Ok(KV_GET.path_with_rest(&encoded))
 }
 
 /// Key-value pairs.
 impl Client {
     /// Reads a key.
     pub async fn kv_get(&self, of: impl AsRef<[u8]>) -> Answer<Pair> {
-        self.read(Call::get(key(of.as_ref())?)).await
+        self.read(KV_GET.at(key(of.as_ref())?)).await
     }
 
     /// Puts a key.
     pub async fn kv_put(&self, at: impl AsRef<[u8]>, value: Vec<u8>, expect: Option<u64>) -> Done {
-        let call = Call::write(Method::PUT, key(at.as_ref())?);
+        let call = KV_PUT.at(key(at.as_ref())?);
         self.call(call.bytes(value).if_match(expect)).await
     }
 
     /// Deletes a key.
     pub async fn kv_delete(&self, at: impl AsRef<[u8]>, expect: Option<u64>) -> Answer<Deleted> {
-        let call = Call::write(Method::DELETE, key(at.as_ref())?);
+        let call = KV_DELETE.at(key(at.as_ref())?);
         self.call(call.if_match(expect)).await
     }
 
     /// Deletes all keys that begin with `prefix`.
     pub async fn kv_delete_prefix(&self, prefix: &str) -> Answer<Deleted> {
-        let call = Call::write(Method::DELETE, "/v1/kv");
+        let call = KV_DELETE_PREFIX.call();
         self.call(call.query("prefix", prefix)).await
     }
 
     /// Lists the pairs whose keys begin with `prefix`.
     pub async fn kv_list(&self, prefix: &str, page: Paging) -> List<Pair> {
-        self.read(Call::get("/v1/kv").query("prefix", prefix).page(page))
-            .await
+        self.read(KV_LIST.call().query("prefix", prefix).page(page)).await
     }
 
-    /// Compares, then does one thing or the other, in one revision.
+    /// Runs a transaction: compares keys, then applies one of two branches, in one revision.
     pub async fn kv_txn(&self, txn: &Txn) -> Answer<TxnResult> {
-        self.call(Call::write(Method::POST, "/v1/kv/txn").json(txn)).await
+        self.call(KV_TXN.call().json(txn)).await
     }
 
     /// Follows the changes of keys that begin with `prefix` after `after`, from now on without it.
     pub async fn kv_watch(&self, prefix: &str, after: Option<u64>) -> Result<Stream<Change>, Error> {
-        Stream::open(self, "/v1/kv/watch", vec![("prefix", prefix.to_owned())], after).await
+        Stream::open(self, KV_WATCH.path, vec![("prefix", prefix.to_owned())], after).await
     }
 }
 

@@ -1,8 +1,8 @@
 //! Key-value pairs in manifests.
 
 use super::wire::Put;
+use crate::manifest::{EXPORT_BYTES_MAX, Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
-use crate::server::manifest::{EXPORT_BYTES_MAX, Kind, PAGE_ROWS, TooMuch};
 use crate::wire::{Invalid, join_bytes};
 use onward_statemachine::services::kv::{self, Key};
 use onward_statemachine::{Command, Fault, Revision, View};

@@ -6,8 +6,8 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
+use crate::history::{Happened, Life, Told, shown, whole};
 use crate::server::access::Kind;
-use crate::server::history::{Happened, Life, Told, shown, whole};
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::services::kv::{self, Key};
 use onward_statemachine::{Event as Logged, Fault, View};

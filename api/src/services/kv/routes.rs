@@ -4,14 +4,14 @@
 //! path: to read the key `watch`, encode a letter of it (`GET /v1/kv/%77atch`), as [`crate::client`] does.
 
 use super::wire;
-use crate::server::access::{Allow, Kind, Verb};
+use crate::endpoint::endpoints;
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, page, raw};
 use crate::server::app::{App, LIST_BYTES_MAX};
 use crate::server::cursor::{List, Place, visible};
 use crate::server::params::{Page, Read, query};
 use crate::server::problem::{NOT_FOUND, Problem};
 use crate::server::request::{BytesOr, Call, Conditional, Fresh, LargeJson, Params, wants_bytes};
-use crate::server::routes::{Routes, op};
 use crate::server::stream::{Lens, follow};
 use http::{HeaderMap, Uri};
 use onward_statemachine::journal::Record;
@@ -23,94 +23,56 @@ use std::borrow::Cow;
 const ROOT: &str = "/v1/kv/";
 const PAIRS: List = List("key-value pairs");
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    let get_pair = || {
-        op(
-            "kv_get",
-            "Reads a key; raw bytes with `Accept: application/octet-stream`",
-            Allow::Named(Verb::Read, Kind::Kv),
-        )
-        .query::<Read>()
-        .answer::<wire::Pair>()
-        .answer_bytes()
-    };
-    let put_pair = || {
-        op("kv_put", "Puts a key", Allow::Named(Verb::Write, Kind::Kv))
-            .writes_if_match()
-            .body::<wire::Value>()
-            .body_bytes()
-            .done()
-    };
-    let delete_pair = || {
-        op(
-            "kv_delete",
-            "Deletes a key; done also where there was none",
-            Allow::Named(Verb::Write, Kind::Kv),
-        )
-        .writes_if_match()
-        .answer::<wire::Deleted>()
-    };
-    routes
-        .tag("kv")
-        .get("/v1/kv/{*key}", get, get_pair())
-        .put("/v1/kv/{*key}", put, put_pair())
-        .delete("/v1/kv/{*key}", delete, delete_pair())
-        .get(
-            "/v1/kv",
-            list,
-            op(
-                "kv_list",
-                "Lists pairs by prefix",
-                Allow::Some(Verb::Read, Kind::Kv),
-            )
-            .query::<Prefix>()
-            .list::<wire::Pair>(),
-        )
-        .delete(
-            "/v1/kv",
-            delete_prefix,
-            op(
-                "kv_delete_prefix",
-                "Deletes all keys that begin with `prefix`",
-                Allow::Some(Verb::Write, Kind::Kv),
-            )
-            .query::<Doomed>()
-            .writes()
-            .answer::<wire::Deleted>(),
-        )
-        .post(
-            "/v1/kv/txn",
-            txn,
-            op(
-                "kv_txn",
-                "Compares, then does one thing or the other, in one revision",
-                Allow::Some(Verb::Read, Kind::Kv),
-            )
-            .writes()
-            .body::<wire::Txn>()
-            .answer::<wire::TxnResult>(),
-        )
-        .get("/v1/kv/txn", get, at("kv_get_txn", get_pair()))
-        .put("/v1/kv/txn", put, at("kv_put_txn", put_pair()))
-        .delete("/v1/kv/txn", delete, at("kv_delete_txn", delete_pair()))
-        .get(
-            "/v1/kv/watch",
-            watch,
-            op(
-                "kv_watch",
-                "Streams the changes of keys that begin with `prefix`",
-                Allow::Some(Verb::Read, Kind::Kv),
-            )
-            .query::<Watch>()
-            .stream::<wire::Change>(),
-        )
-        .put("/v1/kv/watch", put, at("kv_put_watch", put_pair()))
-        .delete("/v1/kv/watch", delete, at("kv_delete_watch", delete_pair()))
-}
+endpoints! {
+    tag "kv";
 
-/// The same operation on the key that is called as an operation is.
-fn at(id: &'static str, operation: crate::server::routes::Operation) -> crate::server::routes::Operation {
-    operation.named(id)
+    /// Reads a key; raw bytes with `Accept: application/octet-stream`
+    KV_GET = GET "/v1/kv/{*key}" => get,
+        Named(Read, Kv), query<Read>, answer<wire::Pair>, answer_bytes;
+
+    /// Puts a key
+    KV_PUT = PUT "/v1/kv/{*key}" => put,
+        Named(Write, Kv), writes_if_match, body<wire::Value>, body_bytes, done;
+
+    /// Deletes a key; a missing key is no error
+    KV_DELETE = DELETE "/v1/kv/{*key}" => delete,
+        Named(Write, Kv), writes_if_match, answer<wire::Deleted>;
+
+    /// Lists pairs by prefix
+    KV_LIST = GET "/v1/kv" => list,
+        Some(Read, Kv), query<Prefix>, list<wire::Pair>;
+
+    /// Deletes all keys that begin with `prefix`
+    KV_DELETE_PREFIX = DELETE "/v1/kv" => delete_prefix,
+        Some(Write, Kv), query<Doomed>, writes, answer<wire::Deleted>;
+
+    /// Runs a transaction: compares keys, then applies one of two branches, in one revision
+    KV_TXN = POST "/v1/kv/txn" => txn,
+        Some(Read, Kv), writes, body<wire::Txn>, answer<wire::TxnResult>;
+
+    /// Reads a key; raw bytes with `Accept: application/octet-stream`
+    KV_GET_TXN = GET "/v1/kv/txn" => get,
+        Named(Read, Kv), query<Read>, answer<wire::Pair>, answer_bytes;
+
+    /// Puts a key
+    KV_PUT_TXN = PUT "/v1/kv/txn" => put,
+        Named(Write, Kv), writes_if_match, body<wire::Value>, body_bytes, done;
+
+    /// Deletes a key; a missing key is no error
+    KV_DELETE_TXN = DELETE "/v1/kv/txn" => delete,
+        Named(Write, Kv), writes_if_match, answer<wire::Deleted>;
+
+    /// Streams the changes of keys that begin with `prefix`
+    KV_WATCH = GET "/v1/kv/watch" => watch,
+        Some(Read, Kv), query<Watch>, stream<wire::Change>;
+
+    /// Puts a key
+    KV_PUT_WATCH = PUT "/v1/kv/watch" => put,
+        Named(Write, Kv), writes_if_match, body<wire::Value>, body_bytes, done;
+
+    /// Deletes a key; a missing key is no error
+    KV_DELETE_WATCH = DELETE "/v1/kv/watch" => delete,
+        Named(Write, Kv), writes_if_match, answer<wire::Deleted>;
 }
 
 query! {

@@ -189,7 +189,7 @@ pub struct Deleted {
     pub deleted: u64,
 }
 
-/// Compares, then does one thing or the other, in one revision.
+/// Runs a transaction: compares keys, then applies one of two branches, in one revision.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = KvTxn)]

@@ -5,7 +5,7 @@ mod schema;
 
 use super::Site;
 use crate::problem;
-use crate::server::routes;
+use crate::router::routes;
 use crate::wire::{JournalPage, Page, Stamped, apps, catalog, history, ipam, rollouts};
 use schema::{Direction, Schemas, compare, unknown};
 use serde::de::DeserializeOwned;

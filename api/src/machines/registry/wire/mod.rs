@@ -402,7 +402,7 @@ impl From<SetLabels> for registry::Command {
     }
 }
 
-/// Takes a machine to a state of its life.
+/// Sets the lifecycle state of a machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StateChange {
@@ -477,7 +477,7 @@ impl From<Retire> for registry::Command {
     }
 }
 
-/// Forgets a retired machine.
+/// Deletes a retired machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = DeleteMachine)]

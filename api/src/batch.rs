@@ -2,27 +2,19 @@
 
 use crate::areas;
 use crate::deployments::instances;
-use crate::server::access::{Allow, Verb};
+use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::request::{Call, LargeJson};
-use crate::server::routes::{Routes, op};
 use crate::wire::{Batch, Results};
 use onward_statemachine::{Command, Reply};
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes.tag("events").post(
-        "/v1/batch",
-        batch,
-        op(
-            "batch",
-            "All of these commands or none, in one revision",
-            Allow::Any(Verb::Write),
-        )
-        .writes()
-        .body::<Batch>()
-        .answer::<Results>(),
-    )
+endpoints! {
+    tag "events";
+
+    /// Applies commands in one revision: all of them or none
+    BATCH = POST "/v1/batch" => batch,
+        Any(Write), writes, body<Batch>, answer<Results>;
 }
 
 async fn batch(app: App, call: Call, LargeJson(batch): LargeJson<Batch>) -> Answer {

@@ -1,16 +1,18 @@
 //! `/v1/diff`, `/v1/why`: what changed, and what made an object as it is.
 
+pub(crate) mod client;
+
 use crate::areas::{Subject, touched};
-use crate::server::access::{Allow, Kind, Verb, forbidden};
+use crate::endpoint::endpoints;
+use crate::journal::Areas;
+use crate::manifest::compare;
+use crate::server::access::{Kind, forbidden};
 use crate::server::answer::{Answer, Seen};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
-use crate::server::journal::Areas;
-use crate::server::manifest::compare;
 use crate::server::params::{Many, Page, query};
 use crate::server::problem::{DIFF_TOO_LARGE, Problem, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Present};
-use crate::server::routes::{Routes, op};
 use crate::server::stream::{Lens, compacted};
 use crate::wire::history::{Became, Change, Diff, Why};
 use onward_access::Sight;
@@ -127,31 +129,16 @@ const SUBJECTS_MAX: usize = 200_000;
 /// The most objects that one page of a comparison looks at.
 const COMPARED_MAX: usize = 20_000;
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes
-        .tag("history")
-        .get(
-            "/v1/diff",
-            diff,
-            op(
-                "diff",
-                "What changed between two revisions, object by object",
-                Allow::Any(Verb::Read),
-            )
-            .query::<Between>()
-            .answer::<Diff>(),
-        )
-        .get(
-            "/v1/why",
-            why,
-            op(
-                "why",
-                "The events that made an object what it is, with who demanded them",
-                Allow::Any(Verb::Read),
-            )
-            .query::<Of>()
-            .answer::<Why>(),
-        )
+endpoints! {
+    tag "history";
+
+    /// Lists the changes between two revisions, object by object
+    DIFF = GET "/v1/diff" => diff,
+        Any(Read), query<Between>, answer<Diff>;
+
+    /// Lists the events that led to an object's state, with their authors
+    WHY = GET "/v1/why" => why,
+        Any(Read), query<Of>, answer<Why>;
 }
 
 query! {

@@ -1,13 +1,12 @@
 //! `/v1/events` and `/v1/journal`: everything that happened, as a stream and by the page.
 
-use crate::server::access::{Allow, Verb};
+use crate::endpoint::endpoints;
+use crate::history::{shows, visible};
 use crate::server::answer::Answer;
 use crate::server::app::App;
-use crate::server::history::{shows, visible};
 use crate::server::params::{Many, Page, query};
 use crate::server::problem::{Problem, QUERY_INVALID};
 use crate::server::request::{Params, Present};
-use crate::server::routes::{Routes, op};
 use crate::server::stream::{Lens, compacted, follow};
 use crate::wire;
 use axum::response::Response;
@@ -18,31 +17,16 @@ use onward_statemachine::{Event, Millis, Revision, history};
 /// The records that one page looks at, however few of them are wanted.
 const SCAN_MAX: usize = 20_000;
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes
-        .tag("events")
-        .get(
-            "/v1/events",
-            stream,
-            op(
-                "events",
-                "Streams the journal, one message a revision",
-                Allow::Any(Verb::Read),
-            )
-            .query::<Following>()
-            .stream::<wire::Entry>(),
-        )
-        .get(
-            "/v1/journal",
-            list,
-            op(
-                "journal",
-                "Reads the journal by the page; `next_after` is the `after` of the next one",
-                Allow::Any(Verb::Read),
-            )
-            .query::<Reading>()
-            .answer::<wire::JournalPage>(),
-        )
+endpoints! {
+    tag "events";
+
+    /// Streams the journal, one message a revision
+    EVENTS = GET "/v1/events" => stream,
+        Any(Read), query<Following>, stream<wire::Entry>;
+
+    /// Reads the journal by the page; `next_after` is the `after` of the next one
+    JOURNAL = GET "/v1/journal" => list,
+        Any(Read), query<Reading>, answer<wire::JournalPage>;
 }
 
 query! {

@@ -3,7 +3,7 @@
 //! Applying is one atomic batch of the declarations that differ from what is there, each on condition that its object
 //! is still as the difference was taken from. Objects that the manifest does not name are left alone.
 
-mod routes;
+pub(crate) mod routes;
 
 use crate::areas::{Compared, KINDS, Wanted, commands};
 use crate::machines::netboot;

@@ -2,55 +2,31 @@
 
 use super::{Draft, EXPORT_BYTES_MAX, Manifest, TooMuch, draft};
 use crate::areas::{KINDS, export};
-use crate::server::access::{Allow, Kind, Verb, forbidden};
+use crate::endpoint::endpoints;
+use crate::server::access::{Kind, forbidden};
 use crate::server::answer::{Answer, Seen};
 use crate::server::app::App;
 use crate::server::params::{Many, Read, query};
 use crate::server::problem::{self, EXPORT_TOO_LARGE, PLAN_STALE, Problem, QUERY_INVALID};
 use crate::server::request::{Call, Fresh, LargeJson, Params};
-use crate::server::routes::{Routes, op};
 use crate::wire::manifest as wire;
 use onward_statemachine::{Outcome, Reply};
 use std::collections::BTreeSet;
 
-pub(crate) fn routes(routes: Routes) -> Routes {
-    routes
-        .tag("manifests")
-        .post(
-            "/v1/plan",
-            plan,
-            op(
-                "plan",
-                "What applying a manifest would do",
-                Allow::Any(Verb::Read),
-            )
-            .query::<Read>()
-            .body::<wire::Manifest>()
-            .answer::<wire::Plan>(),
-        )
-        .post(
-            "/v1/apply",
-            apply,
-            op(
-                "apply",
-                "Makes everything as a manifest declares it, in one revision or not at all",
-                Allow::Any(Verb::Write),
-            )
-            .writes()
-            .body::<wire::Manifest>()
-            .answer::<wire::Plan>(),
-        )
-        .get(
-            "/v1/export",
-            write,
-            op(
-                "export",
-                "Everything as a manifest declares it",
-                Allow::Any(Verb::Read),
-            )
-            .query::<What>()
-            .answer::<wire::Exported>(),
-        )
+endpoints! {
+    tag "manifests";
+
+    /// Shows the changes that applying a manifest would make
+    PLAN = POST "/v1/plan" => plan,
+        Any(Read), query<Read>, body<wire::Manifest>, answer<wire::Plan>;
+
+    /// Applies a manifest, in one revision or not at all
+    APPLY = POST "/v1/apply" => apply,
+        Any(Write), writes, body<wire::Manifest>, answer<wire::Plan>;
+
+    /// Exports all declarations as a manifest
+    EXPORT = GET "/v1/export" => write,
+        Any(Read), query<What>, answer<wire::Exported>;
 }
 
 query! {

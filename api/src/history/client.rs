@@ -1,10 +1,13 @@
 //! What goes over all areas: the journal, batches, differences, manifests.
 
-use super::{Answer, Call, Client, Error, Paging, Stream};
+use super::{DIFF, WHY};
+use crate::batch::BATCH;
+use crate::client::{Answer, Client, Error, Paging, Stream};
+use crate::journal::{EVENTS, JOURNAL};
+use crate::manifest::routes::{APPLY, EXPORT, PLAN};
 use crate::wire::history::{Diff, Why};
 use crate::wire::manifest::{Exported, Manifest, Plan};
 use crate::wire::{Batch, Entry, JournalPage, Results, Time};
-use http::Method;
 
 /// Which part of the journal.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -29,10 +32,9 @@ pub struct JournalFilter {
 }
 
 impl Client {
-    /// All of these commands or none, in one revision.
+    /// Applies commands in one revision: all of them or none.
     pub async fn batch(&self, batch: &Batch) -> Answer<Results> {
-        self.call(Call::write(Method::POST, "/v1/batch").json(batch))
-            .await
+        self.call(BATCH.call().json(batch)).await
     }
 
     /// A page of the journal.
@@ -47,7 +49,8 @@ impl Client {
         filter: &JournalFilter,
         limit: usize,
     ) -> Answer<JournalPage> {
-        let mut call = Call::get("/v1/journal")
+        let mut call = JOURNAL
+            .call()
             .maybe("after", which.after)
             .maybe("before", which.before)
             .query("limit", limit.to_string());
@@ -64,7 +67,8 @@ impl Client {
 
     /// A page of what changed between two revisions, up to the present without `to`.
     pub async fn diff(&self, from: u64, to: Option<u64>, areas: &[String], page: Paging) -> Answer<Diff> {
-        let mut call = Call::get("/v1/diff")
+        let mut call = DIFF
+            .call()
             .query("from", from.to_string())
             .maybe("to", to)
             .page(page);
@@ -77,7 +81,8 @@ impl Client {
     /// A page of the events that made an object what it is, those before `before`; with `all`, also what happened
     /// before it was created.
     pub async fn why(&self, object: &str, before: Option<u64>, all: bool, limit: usize) -> Answer<Why> {
-        let call = Call::get("/v1/why")
+        let call = WHY
+            .call()
             .query("object", object)
             .maybe("before", before)
             .maybe("all", all.then_some(true))
@@ -88,23 +93,22 @@ impl Client {
     /// Follows the journal after `after`, from now on without it.
     pub async fn events(&self, after: Option<u64>, areas: &[String]) -> Result<Stream<Entry>, Error> {
         let areas = areas.iter().map(|area| ("area", area.clone())).collect();
-        Stream::open(self, "/v1/events", areas, after).await
+        Stream::open(self, EVENTS.path, areas, after).await
     }
 
     /// What applying `manifest` would do.
     pub async fn plan(&self, manifest: &Manifest) -> Answer<Plan> {
-        self.read(Call::ask("/v1/plan").json(manifest)).await
+        self.read(PLAN.call().read_only().json(manifest)).await
     }
 
     /// Makes everything as `manifest` declares it, in one revision or not at all.
     pub async fn apply(&self, manifest: &Manifest) -> Answer<Plan> {
-        self.call(Call::write(Method::POST, "/v1/apply").json(manifest))
-            .await
+        self.call(APPLY.call().json(manifest)).await
     }
 
     /// Everything of these kinds (of all without any) as a manifest declares it.
     pub async fn export(&self, kinds: &[String]) -> Answer<Exported> {
-        let mut call = Call::get("/v1/export");
+        let mut call = EXPORT.call();
         for kind in kinds {
             call = call.query("kind", kind);
         }

@@ -1,0 +1,74 @@
+//! Puts the routes of all areas together.
+
+use crate::areas;
+use crate::server::access::{Allow, Gate, Kind, Verb};
+use crate::server::app::{App, Dependencies};
+use crate::server::metrics::Metrics;
+use crate::server::problem::{METHOD_NOT_ALLOWED, Problem, ROUTE_NOT_FOUND};
+use crate::server::routes::Routes;
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::middleware::{self, Next};
+use axum::routing::get;
+use http::{Method, Uri};
+use std::sync::atomic::Ordering::Relaxed;
+
+/// The API of one node. To learn the peer's address for the journal, serve it with
+/// `into_make_service_with_connect_info::<SocketAddr>()`.
+pub fn router(dependencies: Dependencies) -> Router {
+    let routes = routes();
+    let metrics = Metrics {
+        routes: routes.stats.clone(),
+        ..Metrics::default()
+    };
+    let app = App::new(dependencies, metrics);
+    routes
+        .into_router(&app)
+        .fallback(no_route)
+        .method_not_allowed_fallback(no_method)
+        .with_state(app)
+}
+
+/// The files below `boot/`, which machines load without credentials: `GET /boot/v1/files/NAME`, whole or in part.
+pub fn boot_files(dependencies: Dependencies) -> Router {
+    let app = App::new(dependencies, Metrics::default());
+    Router::new()
+        .route("/boot/v1/files/{*name}", get(crate::files::for_machines))
+        .with_state(app)
+}
+
+/// Keeps earlier boot documents (`?at=`) for those who may read boot templates. A password that was taken out of a template is
+/// still in them, and an earlier state costs the node disk and time.
+pub fn guard_past_documents(dependencies: Dependencies, documents: Router) -> Router {
+    let app = App::new(dependencies, Metrics::default());
+    let gate = Gate::new(app, "", Allow::All(Verb::Read, Kind::BootTemplate));
+    let guard = async |State(gate): State<Gate>, mut request: Request, next: Next| {
+        let query = request.uri().query().unwrap_or_default();
+        if query.split('&').any(|pair| pair.starts_with("at=")) && !gate.opens(&mut request) {
+            gate.admit(&mut request).await?;
+        }
+        Ok::<_, Problem>(next.run(request).await)
+    };
+    documents.route_layer(middleware::from_fn_with_state(gate, guard))
+}
+
+/// Every route of the API.
+pub(crate) fn routes() -> Routes {
+    areas::add_routes(Routes::new())
+}
+
+async fn no_route(State(app): State<App>, uri: Uri) -> Problem {
+    app.metrics.unrouted.fetch_add(1, Relaxed);
+    let path = uri.path();
+    ROUTE_NOT_FOUND.because(format!(
+        "nothing is served at `{path}`; /v1/openapi.json lists every route"
+    ))
+}
+
+async fn no_method(State(app): State<App>, method: Method, uri: Uri) -> Problem {
+    app.metrics.unrouted.fetch_add(1, Relaxed);
+    let path = uri.path();
+    METHOD_NOT_ALLOWED.because(format!(
+        "`{path}` does not take {method}; the header `Allow` says what it takes"
+    ))
+}
