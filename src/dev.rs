@@ -59,14 +59,14 @@ const PORTS_EACH: u16 = 60;
 
 #[derive(Debug, Serialize)]
 struct Announcement<'a> {
-    nodes: Vec<Announced<'a>>,
+    nodes: Vec<NodeOutput<'a>>,
     /// With `--secure`: what clients need.
     #[serde(flatten)]
     access: Option<Access>,
 }
 
 #[derive(Debug, Serialize)]
-struct Announced<'a> {
+struct NodeOutput<'a> {
     id: u64,
     pid: u32,
     dir: &'a Path,
@@ -211,7 +211,7 @@ async fn start(
             .map(|port| (port.name, (port.setting)(&mut config).to_string()))
             .collect();
         listens.insert("http", format!("{scheme}://{}", config.http.listen));
-        Some(Announced {
+        Some(NodeOutput {
             id: node.id,
             pid: child.id()?,
             dir: &node.dir,

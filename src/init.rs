@@ -1,7 +1,7 @@
 //! `onward init`: the first server of a cluster that knows its clients, and its members each other.
 
 use crate::config::{self, Config, template};
-use crate::manager::Kept;
+use crate::manager::InheritedSockets;
 use crate::serve;
 use anyhow::{Context, ensure};
 use clap::Args;
@@ -22,7 +22,7 @@ pub struct Arguments {
     #[arg(long, value_name = "NAME", default_value = "onward")]
     cluster: String,
     #[command(flatten)]
-    place: Place,
+    place: ServerPaths,
 }
 
 /// Where a server keeps its data unless it is told otherwise.
@@ -30,7 +30,7 @@ pub const DATA_DIR: &str = "/var/lib/onward";
 
 /// Where a new server has its files.
 #[derive(Debug, Args)]
-pub struct Place {
+pub struct ServerPaths {
     /// Where the server is to keep its data
     #[arg(
         long,
@@ -55,7 +55,7 @@ pub struct Place {
 
 /// What was made, for programs.
 #[derive(Debug, Serialize)]
-struct Made {
+struct InitOutput {
     cluster: String,
     config: PathBuf,
     data_dir: PathBuf,
@@ -91,7 +91,7 @@ pub async fn run(global: &Global, arguments: Arguments) -> anyhow::Result<()> {
     settings.push(("cluster", cluster));
     let config = write(&place, &data_dir, settings)?;
     require_access(&data_dir)?;
-    let made = Made {
+    let made = InitOutput {
         cluster: config.cluster.clone(),
         server: config.http_advertise(),
         authority: keys.fingerprint(),
@@ -122,7 +122,7 @@ pub fn listen_on(address: IpAddr) -> anyhow::Result<Vec<(&'static str, String)>>
 
 /// Writes the configuration of a new server.
 pub fn write(
-    place: &Place,
+    place: &ServerPaths,
     data_dir: &Path,
     mut settings: Vec<(&'static str, String)>,
 ) -> anyhow::Result<Config> {
@@ -151,19 +151,19 @@ pub fn hand_over(data_dir: &Path) -> std::io::Result<()> {
     give(&keys)
 }
 
-impl Place {
+impl ServerPaths {
     /// Runs the server, if that is asked for.
     pub async fn run(self) -> anyhow::Result<()> {
         if !self.serve {
             return Ok(());
         }
         let flags = config::Flags::file(self.config);
-        Box::pin(serve::run(flags, Kept::default())).await
+        Box::pin(serve::run(flags, InheritedSockets::default())).await
     }
 }
 
-fn text(made: &Made, serves: bool) -> String {
-    let Made {
+fn text(made: &InitOutput, serves: bool) -> String {
+    let InitOutput {
         cluster,
         config,
         data_dir,

@@ -1,7 +1,7 @@
 //! `onward join`: one more server of a cluster, by the invitation that `onward cluster invite` prints.
 
 use crate::config::{self, Config, template};
-use crate::init::{self, Place};
+use crate::init::{self, ServerPaths};
 use crate::ports::PORTS;
 use crate::private;
 use anyhow::{Context, bail, ensure};
@@ -35,12 +35,12 @@ pub struct Arguments {
     #[arg(long, value_name = "IP")]
     address: Option<IpAddr>,
     #[command(flatten)]
-    place: Place,
+    place: ServerPaths,
 }
 
 /// What was made, for programs.
 #[derive(Debug, Serialize)]
-struct Made {
+struct JoinOutput {
     cluster: String,
     config: PathBuf,
     data_dir: PathBuf,
@@ -165,7 +165,7 @@ async fn join(
     arguments: &Arguments,
     existing: Option<Config>,
     data_dir: PathBuf,
-) -> anyhow::Result<Made> {
+) -> anyhow::Result<JoinOutput> {
     let place = &arguments.place;
     if let Some(config) = &existing {
         ensure!(
@@ -212,7 +212,7 @@ async fn join(
         }
     };
     init::require_access(&data_dir)?;
-    Ok(Made {
+    Ok(JoinOutput {
         cluster: admission.cluster,
         config: place.config.clone(),
         data_dir,
@@ -296,7 +296,7 @@ fn own_address(server: &Url) -> anyhow::Result<IpAddr> {
     Ok(socket.local_addr()?.ip())
 }
 
-fn text(made: &Made, serves: bool) -> String {
+fn text(made: &JoinOutput, serves: bool) -> String {
     let config = made.config.display();
     let start = match serves {
         true => "It starts now.".to_owned(),

@@ -54,7 +54,7 @@ enum Command {
     /// Make the first server of a cluster that requires access: its keys, and its configuration with a comment for each setting
     #[command(after_help = INIT_EXAMPLES)]
     Init(init::Arguments),
-    /// Make one more server of a cluster, by the secret that `onward cluster invite` prints and standard input has
+    /// Join this server to a cluster, with the secret from `onward cluster invite` on standard input
     #[command(after_help = JOIN_EXAMPLES)]
     Join(join::Arguments),
     /// Turn access on for a cluster that was formed without, one server at a time; says what is next
@@ -69,7 +69,7 @@ enum Command {
     /// Make a new cluster out of a backup: the data directory of its first member
     #[command(after_help = RESTORE_EXAMPLES)]
     Restore(restore::Arguments),
-    /// Look at every byte of a backup, or of a stopped node's data directory
+    /// Verify every byte of a backup, or of a stopped node's data directory
     #[command(after_help = VERIFY_EXAMPLES)]
     Verify(verify::Arguments),
     /// Write manual pages, one for each command
@@ -151,9 +151,9 @@ fn main() -> ExitCode {
     if !matches!(command, Command::Client(_) | Command::Man(_)) {
         private::begin();
     }
-    let kept = match command {
-        Command::Serve(_) => manager::Kept::take(),
-        _ => Ok(manager::Kept::default()),
+    let inherited = match command {
+        Command::Serve(_) => manager::InheritedSockets::take(),
+        _ => Ok(manager::InheritedSockets::default()),
     };
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -168,8 +168,8 @@ fn main() -> ExitCode {
             Command::Client(command) => return onward_cli::run(global, command, self::program).await,
             Command::Serve(flags) => {
                 start_logging(&serving);
-                match kept {
-                    Ok(kept) => serve::run(*flags, kept).await,
+                match inherited {
+                    Ok(inherited) => serve::run(*flags, inherited).await,
                     Err(error) => Err(error),
                 }
             }

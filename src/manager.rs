@@ -16,7 +16,7 @@ const BACKLOG: u32 = 4096;
 
 /// Listening sockets that the service manager kept.
 #[derive(Default)]
-pub struct Kept(Vec<Socket>);
+pub struct InheritedSockets(Vec<Socket>);
 
 struct Socket {
     /// What the manager calls it.
@@ -25,10 +25,10 @@ struct Socket {
     listener: std::net::TcpListener,
 }
 
-impl Kept {
+impl InheritedSockets {
     /// Takes over what the manager gives this process. Only for the first lines of `main`: it changes the environment,
     /// which no other thread may read meanwhile.
-    pub fn take() -> anyhow::Result<Kept> {
+    pub fn take() -> anyhow::Result<InheritedSockets> {
         let names = std::env::var("LISTEN_FDNAMES").unwrap_or_default();
         let mut names = names.split(':');
         let mut given = listenfd::ListenFd::from_env();
@@ -46,7 +46,7 @@ impl Kept {
                 listener,
             });
         }
-        Ok(Kept(sockets))
+        Ok(InheritedSockets(sockets))
     }
 
     /// Listens on an address: by the socket that was kept for it, or by a new one, which the manager is given to keep.

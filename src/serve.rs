@@ -4,9 +4,9 @@
 //! no new requests, requests under way, appliers, and the log last.
 
 use crate::config::{Config, Flags};
-use crate::http::tls::Shown;
+use crate::http::tls::ServerCertificates;
 use crate::join::Admission;
-use crate::manager::{self, Kept};
+use crate::manager::{self, InheritedSockets};
 use crate::members::ByStreams;
 use crate::servers::{self, Bound};
 use crate::{founding, private};
@@ -31,7 +31,7 @@ const APP_GRACE: Duration = Duration::from_secs(10);
 const START_GRACE: Duration = Duration::from_secs(1);
 
 /// Runs a node until SIGINT or SIGTERM, or until its cluster removes it.
-pub async fn run(flags: Flags, kept: Kept) -> anyhow::Result<()> {
+pub async fn run(flags: Flags, inherited: InheritedSockets) -> anyhow::Result<()> {
     let mut signals = crate::signals()?;
     if flags.exit_with_parent {
         exit_with_parent()?;
@@ -42,7 +42,7 @@ pub async fn run(flags: Flags, kept: Kept) -> anyhow::Result<()> {
     founding::permit(&flags, &config)?;
     private::close_data(&config);
     let data_dir = config.data_dir.clone();
-    let mut start = Box::pin(Server::start(config, kept));
+    let mut start = Box::pin(Server::start(config, inherited));
     let started = tokio::select! {
         started = &mut start => started,
         // A node that joins may wait long for its cluster.
@@ -108,11 +108,11 @@ struct Server {
 }
 
 impl Server {
-    async fn start(config: Config, mut kept: Kept) -> anyhow::Result<Server> {
+    async fn start(config: Config, mut inherited: InheritedSockets) -> anyhow::Result<Server> {
         let keys = KeyRing::load(&config.data_dir)?;
-        let shown = Shown::of(&config, keys.as_ref())?;
-        let bound = Bound::new(&config, &mut kept, shown.as_ref())?;
-        kept.none_left()?;
+        let shown = ServerCertificates::of(&config, keys.as_ref())?;
+        let bound = Bound::new(&config, &mut inherited, shown.as_ref())?;
+        inherited.none_left()?;
         let peers = manager::listen("peer.listen", config.peer.listen)?.into_std()?;
         let peer_address = peers.local_addr()?;
         let required = Required::at_start(&config.data_dir)?;

@@ -5,9 +5,9 @@
 
 use crate::config::Config;
 use crate::http::local::Socket;
-use crate::http::tls::{self, Shown};
-use crate::http::{self, Https, Served};
-use crate::manager::Kept;
+use crate::http::tls::{self, ServerCertificates};
+use crate::http::{self, Https, ServerOptions};
+use crate::manager::InheritedSockets;
 use crate::{access, secrets};
 use anyhow::Context;
 use axum::Router;
@@ -65,13 +65,17 @@ pub struct Bound {
 
 impl Bound {
     /// Takes the ports, and checks the settings as far as that needs no log.
-    pub fn new(config: &Config, kept: &mut Kept, shown: Option<&Shown>) -> anyhow::Result<Bound> {
+    pub fn new(
+        config: &Config,
+        inherited: &mut InheritedSockets,
+        shown: Option<&ServerCertificates>,
+    ) -> anyhow::Result<Bound> {
         let s3 = config.backup.s3.as_ref();
         if s3.is_none_or(|s3| s3.credentials_secret.is_none()) {
             Destination::of(&config.backup, None)?;
         }
         Ok(Bound {
-            http: kept.listen("http.listen", config.http.listen)?,
+            http: inherited.listen("http.listen", config.http.listen)?,
             https: shown.map(|shown| shown.https(config)).transpose()?,
             http_certificate: shown.and_then(|shown| shown.files.clone()),
             dns: dns::bind(&config.dns).context("dns.listen")?,
@@ -81,7 +85,7 @@ impl Bound {
             zeo: zeo::bind(&config.zeo)?,
             deployments: deployments::bind(
                 config.deployments(),
-                kept.listen("ingress.listen", config.ingress.listen)?,
+                inherited.listen("ingress.listen", config.ingress.listen)?,
             )?,
         })
     }
@@ -259,7 +263,7 @@ impl Node {
             let members = cluster.status().members.into_iter();
             members.map(|member| member.http_url).collect()
         };
-        let served = Served {
+        let served = ServerOptions {
             router,
             https,
             hosts: Hosts::new(

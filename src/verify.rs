@@ -21,7 +21,7 @@ pub struct Arguments {
 
 /// What was found, for programs.
 #[derive(Debug, Serialize)]
-struct Found<'a> {
+struct VerifyOutput<'a> {
     path: String,
     ok: bool,
     cluster_id: Option<String>,
@@ -73,7 +73,7 @@ pub fn run(global: &Global, arguments: &Arguments) -> Result<bool> {
     Ok(found.ok)
 }
 
-fn found<'a>(arguments: &Arguments, verdict: &'a Verdict) -> Found<'a> {
+fn found<'a>(arguments: &Arguments, verdict: &'a Verdict) -> VerifyOutput<'a> {
     let looked = |looked: &'a Looked| Part {
         part: &looked.part,
         items: looked.items,
@@ -84,7 +84,7 @@ fn found<'a>(arguments: &Arguments, verdict: &'a Verdict) -> Found<'a> {
         place: &finding.place,
         what: &finding.what,
     };
-    Found {
+    VerifyOutput {
         path: arguments.path.display().to_string(),
         ok: verdict.findings.is_empty(),
         cluster_id: verdict.cluster.as_ref().map(|(id, _)| id.to_string()),
@@ -98,7 +98,7 @@ fn found<'a>(arguments: &Arguments, verdict: &'a Verdict) -> Found<'a> {
     }
 }
 
-fn text(found: &Found<'_>) -> String {
+fn text(found: &VerifyOutput<'_>) -> String {
     let mut out = String::new();
     let width = found.looked.iter().map(|part| part.part.len()).max().unwrap_or(0);
     for Part {

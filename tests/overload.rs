@@ -19,22 +19,22 @@ fn limit(cluster: &Cluster, id: u64, proposals_max: i64) -> Process {
 
 /// What became of a write, as its client was told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Told {
+enum WriteOutcome {
     Done,
     NotDone,
     Unknown,
 }
 
 /// One write: a key that nobody else writes, to one of the nodes.
-fn put(cluster: &Cluster, client: usize, key: &str) -> Told {
+fn put(cluster: &Cluster, client: usize, key: &str) -> WriteOutcome {
     let node = &cluster.nodes[client % cluster.nodes.len()];
     let put = cluster.http.put(format!("{}/v1/kv/{key}", node.http));
     let put = put.header("Content-Type", "application/octet-stream").body("x");
     let answer = put.send().expect("an overloaded node answers");
     let status = answer.status().as_u16();
     match status {
-        200 => Told::Done,
-        504 => Told::Unknown,
+        200 => WriteOutcome::Done,
+        504 => WriteOutcome::Unknown,
         429 | 503 => {
             let wait = answer
                 .headers()
@@ -44,7 +44,7 @@ fn put(cluster: &Cluster, client: usize, key: &str) -> Told {
             assert!(seconds.is_some(), "{wait:?}");
             let problem: serde_json::Value = answer.json().expect("a problem document");
             assert!(status == 503 || problem["code"] == "overloaded", "{problem}");
-            Told::NotDone
+            WriteOutcome::NotDone
         }
         _ => panic!("{status}: {}", answer.text().unwrap_or_default()),
     }
@@ -55,7 +55,7 @@ fn press(cluster: &Cluster, clients: usize, enough: usize) {
     let (turned_away, acknowledged) = (AtomicUsize::new(0), AtomicUsize::new(0));
     let done = AtomicBool::new(false);
     let until = Instant::now() + TIMEOUT;
-    let puts: Vec<(String, Told)> = std::thread::scope(|scope| {
+    let puts: Vec<(String, WriteOutcome)> = std::thread::scope(|scope| {
         let writers: Vec<_> = (0..clients)
             .map(|client| {
                 let (turned_away, acknowledged, done) = (&turned_away, &acknowledged, &done);
@@ -68,9 +68,9 @@ fn press(cluster: &Cluster, clients: usize, enough: usize) {
                         let key = format!("overload/{client}/{number}");
                         let told = put(cluster, client, &key);
                         match told {
-                            Told::Done => acknowledged.fetch_add(1, Ordering::Relaxed),
-                            Told::NotDone => turned_away.fetch_add(1, Ordering::Relaxed),
-                            Told::Unknown => 0,
+                            WriteOutcome::Done => acknowledged.fetch_add(1, Ordering::Relaxed),
+                            WriteOutcome::NotDone => turned_away.fetch_add(1, Ordering::Relaxed),
+                            WriteOutcome::Unknown => 0,
                         };
                         let both = [turned_away, acknowledged];
                         if both.iter().all(|count| count.load(Ordering::Relaxed) > enough) {
@@ -94,12 +94,12 @@ fn press(cluster: &Cluster, clients: usize, enough: usize) {
     let there = cluster.pairs(1, "overload/", "linearizable");
     for (key, told) in puts {
         match told {
-            Told::Done => assert!(
+            WriteOutcome::Done => assert!(
                 there.contains_key(&key),
                 "{key} was acknowledged and is not there"
             ),
-            Told::NotDone => assert!(!there.contains_key(&key), "{key} was turned away and was done"),
-            Told::Unknown => {}
+            WriteOutcome::NotDone => assert!(!there.contains_key(&key), "{key} was turned away and was done"),
+            WriteOutcome::Unknown => {}
         }
     }
 }

@@ -191,6 +191,35 @@ fn the_api_has_layers() {
     }
 }
 
+/// Names that say what was done to a thing, and not what it is. ARCHITECTURE.md has the terms.
+const GIVEN_UP: &str = "Announced Asked Ballot Begun Compared Counted Explained Found Given Happened Heard Held \
+    Kept Known Looks Made Marked Needed News NotDone Noted Of Place Places Raised Said Seen \
+    Sent Served Settled Shown Sight Speaks Standing Taken Told Tops Tried Voted Voter Wanted \
+    Way Ports";
+
+#[test]
+fn types_are_nouns_of_the_field() {
+    // The client library has released these.
+    let released = [
+        ("api/src/dns/zones/wire.rs", "Explained"),
+        ("api/src/objects/storages/wire.rs", "Kept"),
+    ];
+    for (path, text) in all_sources() {
+        let words: Vec<_> = text.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
+        for pair in words
+            .windows(2)
+            .filter(|pair| matches!(pair[0], "struct" | "enum" | "trait" | "type"))
+        {
+            let (path, name) = (path.to_str().expect("UTF-8"), pair[1]);
+            let is_given_up = GIVEN_UP.split(' ').any(|word| word == name);
+            assert!(
+                !is_given_up || released.contains(&(path, name)),
+                "{path}: name what `{name}` is"
+            );
+        }
+    }
+}
+
 #[test]
 fn bincode_is_named_in_the_codec_only() {
     only_in(&["statemachine/src/core/codec.rs"], &["bincode"]);

@@ -59,10 +59,10 @@ fn unread(path: &Path, error: io::Error) -> FilesError {
 pub struct CertificateFiles {
     certificate: PathBuf,
     key: PathBuf,
-    shown: RwLock<Shown>,
+    shown: RwLock<ServedCertificate>,
 }
 
-struct Shown {
+struct ServedCertificate {
     certified: Arc<CertifiedKey>,
     validity: Option<Validity>,
     /// What is wrong with the files since they changed.
@@ -82,12 +82,12 @@ pub struct CertificateStatus {
 }
 
 /// What is in the files, or why they cannot be read.
-type Found = Result<(Vec<u8>, Vec<u8>), String>;
+type FileContents = Result<(Vec<u8>, Vec<u8>), String>;
 
 fn certified(
     (certificate, key): (&Path, &Path),
     (chain, secret): &(Vec<u8>, Vec<u8>),
-) -> Result<Shown, FilesError> {
+) -> Result<ServedCertificate, FilesError> {
     let content = |path: &Path| {
         let path = path.to_owned();
         move |why| FilesError::Content { path, why }
@@ -99,14 +99,14 @@ fn certified(
         key: key.to_owned(),
         why,
     })?;
-    Ok(Shown {
+    Ok(ServedCertificate {
         validity: certified.cert.first().and_then(Validity::of),
         certified: Arc::new(certified),
         wrong: None,
     })
 }
 
-impl Shown {
+impl ServedCertificate {
     /// Says what is not right with a certificate that is about to be used all the same.
     fn warn(&self, certificate: &Path) {
         let certificate = certificate.display();
@@ -167,7 +167,7 @@ impl CertificateFiles {
         }))
     }
 
-    async fn read(&self) -> Found {
+    async fn read(&self) -> FileContents {
         let read = async |path: &Path| {
             let read = tokio::fs::read(path).await;
             read.map_err(|error| unread(path, error).to_string())
@@ -198,7 +198,7 @@ impl CertificateFiles {
     }
 
     /// Takes what was found in the files, if it is new and right.
-    fn take(&self, found: &Found) -> Result<(), String> {
+    fn take(&self, found: &FileContents) -> Result<(), String> {
         let found = found.as_ref().map_err(String::clone)?;
         let next = certified((&self.certificate, &self.key), found).map_err(|error| error.to_string())?;
         let mut shown = self.shown.write().unwrap_or_else(PoisonError::into_inner);

@@ -33,7 +33,7 @@ pub struct KeyRing(Arc<Ring>);
 struct Ring {
     /// `None` where the keys are in no directory.
     data_dir: Option<PathBuf>,
-    held: Mutex<Held>,
+    held: Mutex<RingState>,
     members: Arc<Trust>,
     api: Arc<Trust>,
     vault: Vault,
@@ -44,13 +44,13 @@ struct Ring {
 }
 
 #[derive(Clone)]
-struct Held {
+struct RingState {
     keys: Keys,
     next: Option<Keys>,
     step: Step,
 }
 
-impl Held {
+impl RingState {
     /// What this server proves itself with.
     fn shown(&self) -> &Keys {
         match (&self.next, self.step) {
@@ -90,7 +90,7 @@ impl KeyRing {
         };
         Ok(Some(KeyRing::new(
             Some(data_dir.to_owned()),
-            Held { keys, next, step },
+            RingState { keys, next, step },
         )?))
     }
 
@@ -99,7 +99,7 @@ impl KeyRing {
     /// # Errors
     /// If they sign no certificates.
     pub fn fixed(keys: Keys) -> Result<Self, KeysError> {
-        let held = Held {
+        let held = RingState {
             keys,
             next: None,
             step: Step::Settled,
@@ -107,7 +107,7 @@ impl KeyRing {
         KeyRing::new(None, held)
     }
 
-    fn new(data_dir: Option<PathBuf>, held: Held) -> Result<Self, KeysError> {
+    fn new(data_dir: Option<PathBuf>, held: RingState) -> Result<Self, KeysError> {
         let trust =
             |keys: &Keys| Trust::new(&keys.members).and_then(|members| Ok((members, Trust::new(&keys.api)?)));
         let (members, api) = trust(&held.keys).map_err(KeysError::NotMade)?;
@@ -124,12 +124,12 @@ impl KeyRing {
         Ok(ring)
     }
 
-    fn held(&self) -> MutexGuard<'_, Held> {
+    fn held(&self) -> MutexGuard<'_, RingState> {
         self.0.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Has all that share the ring go by these from now on.
-    fn go_by(&self, held: Held) -> Result<(), KeysError> {
+    fn go_by(&self, held: RingState) -> Result<(), KeysError> {
         let trusted = |of: fn(&Keys) -> &Arc<Authority>| held.trusted().map(of).cloned().collect::<Vec<_>>();
         self.0
             .members
@@ -228,7 +228,7 @@ impl KeyRing {
         }
         remove_folder(&folder)?;
         next.save_as(self.data_dir(), NEXT)?;
-        self.go_by(Held {
+        self.go_by(RingState {
             next: Some(next.clone()),
             step: Step::Trusts,
             ..held
@@ -246,7 +246,7 @@ impl KeyRing {
         }
         let path = self.data_dir().join(NEXT).join(SHOWN_FILE);
         write_file(&path, "").map_err(io_error(&path))?;
-        self.go_by(Held {
+        self.go_by(RingState {
             step: Step::Shows,
             ..held
         })
@@ -259,7 +259,7 @@ impl KeyRing {
     pub fn settle(&self) -> Result<(), KeysError> {
         let Some(keys) = self.next() else { return Ok(()) };
         Keys::replace_by_next(self.data_dir())?;
-        self.go_by(Held {
+        self.go_by(RingState {
             keys,
             next: None,
             step: Step::Settled,

@@ -28,7 +28,7 @@ pub use opener::Opener;
 pub use pem::{NotInFile, certificates as certificates_in};
 pub use renewal::{KeyRetirement, Renewal, RenewalError};
 pub use secret::{hash, hash_digits, new_secret};
-pub use session::{Caller, Denied, Name, Need, NotProposed, Seen, Session, Sight};
+pub use session::{AuthorizedView, Caller, Denied, Name, Need, NotProposed, ReadResult, Session};
 pub use tls::{ApiTls, MemberTls};
 pub use vault::{FirstKey, Vault, VaultError};
 

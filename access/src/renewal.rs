@@ -51,7 +51,7 @@ enum Request {
 
 /// How far a server is.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-struct Standing {
+struct RenewalState {
     shows_next: bool,
     next: Option<String>,
 }
@@ -113,8 +113,8 @@ impl Renewal {
     }
 
     /// The keys that are to come: those of a renewal that was broken off, first of all if a server shows them already.
-    fn next(&self, standings: &[Standing]) -> Result<Keys, KeysError> {
-        let mut known: Vec<&Standing> = standings
+    fn next(&self, standings: &[RenewalState]) -> Result<Keys, KeysError> {
+        let mut known: Vec<&RenewalState> = standings
             .iter()
             .filter(|standing| standing.next.is_some())
             .collect();
@@ -125,7 +125,7 @@ impl Renewal {
         }
     }
 
-    async fn ask(&self, others: &[NodeId], request: &Request) -> Result<Vec<Standing>, RenewalError> {
+    async fn ask(&self, others: &[NodeId], request: &Request) -> Result<Vec<RenewalState>, RenewalError> {
         let asked = others.iter().map(async |node| {
             let answered = tokio::time::timeout(STEP_DEADLINE, ask(&*self.members, *node, request)).await;
             answered
@@ -195,15 +195,15 @@ impl Applier for KeyRetirement {
     }
 }
 
-fn standing(ring: &KeyRing) -> Standing {
-    Standing {
+fn standing(ring: &KeyRing) -> RenewalState {
+    RenewalState {
         shows_next: ring.step() == Step::Shows,
         next: ring.next().map(|keys| keys.to_text()),
     }
 }
 
 /// Takes a step on this server.
-fn take(ring: &KeyRing, request: Request) -> Result<Standing, KeysError> {
+fn take(ring: &KeyRing, request: Request) -> Result<RenewalState, KeysError> {
     match request {
         Request::Look => {}
         Request::Trust { keys } => ring.trust(&Keys::from_text(&keys)?)?,
@@ -212,11 +212,11 @@ fn take(ring: &KeyRing, request: Request) -> Result<Standing, KeysError> {
     Ok(standing(ring))
 }
 
-async fn ask(members: &dyn Members, node: NodeId, request: &Request) -> io::Result<Standing> {
+async fn ask(members: &dyn Members, node: NodeId, request: &Request) -> io::Result<RenewalState> {
     let mut stream = members.connect(node, SERVICE).await?;
     stream.write_all(&serde_json::to_vec(request)?).await?;
     stream.shutdown().await?;
-    let answer: Result<Standing, String> = serde_json::from_slice(&read(&mut stream).await?)?;
+    let answer: Result<RenewalState, String> = serde_json::from_slice(&read(&mut stream).await?)?;
     answer.map_err(io::Error::other)
 }
 

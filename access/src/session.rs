@@ -1,4 +1,4 @@
-//! The road from a front end to the state and the log. Every request takes it in the name of a caller, whose rights are
+//! Authorized access to state and log. Every request takes it in the name of a caller, whose rights are
 //! looked up in the very state that is read, so that a revocation holds for reads as it does for writes.
 
 use crate::uses::Uses;
@@ -7,7 +7,7 @@ use onward_statemachine::access::{
     Grants, Kind, Objects, Refusal, Verb, built_in, grants_of, is_required, missing, reading,
 };
 use onward_statemachine::{
-    Command, Fault, Found, Millis, Order, Outcome, Revision, View, Visit, history, system,
+    Command, Fault, Millis, Order, Outcome, Revision, ValueVisitor, View, Visit, history, system,
 };
 use std::sync::{Arc, LazyLock};
 
@@ -105,7 +105,7 @@ pub enum NotProposed {
 
 /// What a read saw, and of when that is.
 #[derive(Debug)]
-pub struct Seen<T> {
+pub struct ReadResult<T> {
     pub value: T,
     pub revision: Revision,
     /// How old a local answer is, in ms.
@@ -113,15 +113,15 @@ pub struct Seen<T> {
 }
 
 /// State, with what the caller may see of it.
-pub struct Sight<'a> {
+pub struct AuthorizedView<'a> {
     view: &'a dyn View,
     grants: &'a Grants,
 }
 
-impl<'a> Sight<'a> {
+impl<'a> AuthorizedView<'a> {
     /// All of `view`.
     pub fn whole(view: &'a dyn View) -> Self {
-        Sight {
+        AuthorizedView {
             view,
             grants: &Grants::All,
         }
@@ -147,8 +147,8 @@ impl<'a> Sight<'a> {
     }
 }
 
-impl View for Sight<'_> {
-    fn find(&self, key: &[u8], found: Found<'_>) -> Result<(), Fault> {
+impl View for AuthorizedView<'_> {
+    fn find(&self, key: &[u8], found: ValueVisitor<'_>) -> Result<(), Fault> {
         self.view.find(key, found)
     }
     fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Fault> {
@@ -241,11 +241,11 @@ impl Session {
     ///
     /// # Errors
     /// Where the caller may not.
-    pub fn look<T>(&self, read: impl FnOnce(&Sight<'_>) -> Result<T, Fault>) -> Result<T, Refusal> {
+    pub fn look<T>(&self, read: impl FnOnce(&AuthorizedView<'_>) -> Result<T, Fault>) -> Result<T, Refusal> {
         let now = self.proposer.now();
         self.reader.read(|view| {
             Ok(match self.grants(view, now)? {
-                Ok(grants) => Ok(read(&Sight {
+                Ok(grants) => Ok(read(&AuthorizedView {
                     view,
                     grants: &grants,
                 })?),
@@ -262,24 +262,24 @@ impl Session {
         &self,
         freshness: Freshness,
         at: Option<Revision>,
-        read: impl FnOnce(&Sight<'_>) -> Result<T, Fault> + Send,
-    ) -> Result<Seen<T>, Denied> {
+        read: impl FnOnce(&AuthorizedView<'_>) -> Result<T, Fault> + Send,
+    ) -> Result<ReadResult<T>, Denied> {
         let stamp = self.reader.barrier(freshness).await?;
         if let Some(at) = at {
             let value = self.read_at(at, read).await?;
             // The past is put together from what the present has.
             let head = self.reader.read(|view| Ok(system::clock(view)?.revision));
-            self.vouched(freshness, head).await?;
-            return Ok(Seen {
+            self.confirm_state(freshness, head).await?;
+            return Ok(ReadResult {
                 value,
                 revision: at,
                 age_ms: None,
             });
         }
         let (revision, value) = self.look(|view| Ok((system::clock(view)?.revision, read(view)?)))?;
-        self.vouched(freshness, revision).await?;
+        self.confirm_state(freshness, revision).await?;
         let age_ms = (freshness == Freshness::Local).then_some(stamp.age_ms);
-        Ok(Seen {
+        Ok(ReadResult {
             value,
             revision,
             age_ms,
@@ -287,9 +287,9 @@ impl Session {
     }
 
     /// Waits until others vouch for what was read at `seen`, unless whoever asked takes what this node has.
-    async fn vouched(&self, freshness: Freshness, seen: Revision) -> Result<(), ReadError> {
+    async fn confirm_state(&self, freshness: Freshness, seen: Revision) -> Result<(), ReadError> {
         if freshness == Freshness::Linearizable {
-            self.reader.vouched(seen).await?;
+            self.reader.confirm_state(seen).await?;
         }
         Ok(())
     }
@@ -299,7 +299,7 @@ impl Session {
     async fn read_at<T>(
         &self,
         at: Revision,
-        read: impl FnOnce(&Sight<'_>) -> Result<T, Fault> + Send,
+        read: impl FnOnce(&AuthorizedView<'_>) -> Result<T, Fault> + Send,
     ) -> Result<T, Denied> {
         let (head, now) = (self.reader.stamp().applied, self.proposer.now());
         let found = self.reader.read(|view| {
@@ -308,7 +308,7 @@ impl Session {
                 Err(refusal) => return Ok(Err(refusal)),
             };
             if history::check(view, at, head)?.is_ok() && history::is_present(view, at)? {
-                let value = read(&Sight {
+                let value = read(&AuthorizedView {
                     view,
                     grants: &grants,
                 })?;
@@ -322,7 +322,7 @@ impl Session {
         };
         let past = self.past(at).await?;
         Ok(past.read(|view| {
-            read(&Sight {
+            read(&AuthorizedView {
                 view,
                 grants: &grants,
             })
@@ -359,7 +359,7 @@ impl Session {
             }
             Caller::Token(token) => token,
         };
-        match self.look(|sight| missing(sight.view, sight.grants, command))? {
+        match self.look(|view| missing(view.view, view.grants, command))? {
             None => Ok(()),
             Some(missing) => Err(Refusal::Forbidden {
                 token: token.clone(),

@@ -92,10 +92,10 @@ commands! {
     /// Registers machines.
     #[serde(rename = "machine_register")]
     MachineRegisterFull(registry::wire::Register): Registry;
-    /// Has a machine, and has it so, by what the first release knew of one.
+    /// Creates or updates a machine, with the fields of the first release.
     #[serde(skip_deserializing)]
     MachineDeclare(compat::machines::Declare): Registry;
-    /// Has a machine, and has it so.
+    /// Creates or updates a machine.
     #[serde(rename = "machine_declare")]
     MachineDeclareFull(registry::wire::Declare): Registry;
     /// Sets and removes labels of a machine.
@@ -110,7 +110,7 @@ commands! {
     AddressPlanSet(ipam::wire::SetPlan): Ipam;
     /// Deletes the address plan.
     AddressPlanClear(Expect): Ipam;
-    /// Has a boot template.
+    /// Creates or replaces a boot template.
     BootTemplateSet(netboot::wire::Set): Netboot;
     /// Deletes a boot template.
     BootTemplateDelete(netboot::wire::Delete): Netboot;
@@ -134,11 +134,11 @@ commands! {
     /// Declares an app.
     #[serde(rename = "app_set")]
     AppSetFull(apps::wire::Set): Apps;
-    /// Lets an app go.
+    /// Deletes an app.
     AppDelete(apps::wire::AppName): Apps by apps::delete;
     /// Starts a stopped app.
     AppStart(apps::wire::AppName): Apps by apps::start;
-    /// Lets no instance of an app run.
+    /// Stops all instances of an app.
     AppStop(apps::wire::AppName): Apps by apps::stop;
     /// Gives up the data that an app waits for, so that it runs without them.
     AppDataGiveUp(data::GiveUp): AppData;
@@ -160,29 +160,29 @@ commands! {
     RoleSet(access::wire::SetRole): Access;
     /// Deletes a role that no token has.
     RoleDelete(access::wire::DeleteRole): Access;
-    /// Lets whoever has a secret sign in.
+    /// Creates a token from the hash of its secret.
     TokenCreate(access::wire::CreateToken): Access;
     /// Revokes a token.
     TokenRevoke(access::wire::TokenName): Access;
     /// Deletes a secret.
     SecretRemove(secrets::wire::SecretName): Secrets;
-    /// Lets a machine fetch its documents with secrets.
+    /// Announces a boot, for which a machine may fetch each document with secrets once.
     BootAnnounce(boots::wire::Announce): Boots;
     /// Removes a file.
     FileRemove(files::wire::Remove): Files;
     /// Forgets a machine that was discovered.
     DiscoveredForget(progress::wire::Forget): Progress;
-    /// Has a machine switched on or off.
+    /// Switches a machine on or off.
     MachinePower(power::wire::OrderOf): Power;
     /// Reboots machines, a few at a time.
     RebootStart(reboots::wire::Start): Reboots;
     /// Creates a version of an asset from uploaded files.
     AssetPut(assets::wire::Put): Assets;
-    /// Lets machines have a version of an asset.
+    /// Releases a version of an asset to machines.
     AssetRelease(assets::wire::ReleaseOf): Assets;
-    /// Has a machine get another document, once.
+    /// Overrides a boot document of a machine for its next request.
     BootOnce(boots::wire::OnceOf): Boots;
-    /// Has a zone of DNS with the records of a master file and no others.
+    /// Creates or replaces a zone from a master file.
     ZoneReplace(zones::wire::Replace): Zones;
     /// Changes records of a zone.
     ZoneChange(zones::wire::Change): Zones;
@@ -217,8 +217,8 @@ subjects! {
     Kv(log::services::kv::Key);
     Object(log::objects::Oid);
     App(log::deployments::apps::Name);
-    Build(builds::Of);
-    Release(releases::Of);
+    Build(builds::BuildId);
+    Release(releases::ReleaseId);
     Rollout(instances::RolloutOf);
     Instance(instances::InstanceOf);
     Role(access::Role);

@@ -30,13 +30,13 @@ macro_rules! areas {
         }
 
         /// Finds what an event happened to.
-        pub(crate) fn touched(
+        pub(crate) fn affected_objects(
             event: &onward_statemachine::Event,
             found: &mut std::collections::BTreeSet<Subject>,
         ) {
-            use crate::history::Happened as _;
+            use crate::history::AffectedObjects as _;
             match event {
-                $($(onward_statemachine::Event::$Log(event) => event.touched(found),)+)*
+                $($(onward_statemachine::Event::$Log(event) => event.affected_objects(found),)+)*
             }
         }
 
@@ -108,7 +108,7 @@ macro_rules! subjects {
         }
 
         const _: () = {
-            use crate::history::{Life, Told};
+            use crate::history::{Life, HistoryObject};
             use crate::server::problem::Problem;
             use onward_statemachine::{Fault, View};
             use std::collections::BTreeSet;
@@ -117,22 +117,22 @@ macro_rules! subjects {
             impl fmt::Display for Subject {
                 fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                     match self {
-                        $(Subject::$Subject(subject) => Told::write(subject, f),)*
+                        $(Subject::$Subject(subject) => HistoryObject::write(subject, f),)*
                     }
                 }
             }
 
             impl Subject {
-                pub(crate) const FORMS: &[&str] = &[$(<$($type)::+ as Told>::FORM),*];
+                pub(crate) const FORMS: &[&str] = &[$(<$($type)::+ as HistoryObject>::FORM),*];
 
-                pub(crate) fn place(&self) -> (crate::server::access::Kind, std::borrow::Cow<'_, [u8]>) {
+                pub(crate) fn access_key(&self) -> (crate::server::access::Kind, std::borrow::Cow<'_, [u8]>) {
                     match self {
-                        $(Subject::$Subject(subject) => Told::place(subject),)*
+                        $(Subject::$Subject(subject) => HistoryObject::access_key(subject),)*
                     }
                 }
 
                 pub(crate) fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
-                    $(if let Some(subject) = <$($type)::+ as Told>::parse(text)? {
+                    $(if let Some(subject) = <$($type)::+ as HistoryObject>::parse(text)? {
                         return Ok(Some(Subject::$Subject(subject)));
                     })*
                     Ok(None)
@@ -140,31 +140,31 @@ macro_rules! subjects {
 
                 pub(crate) fn stored(self, view: &dyn View) -> Result<Self, Fault> {
                     Ok(match self {
-                        $(Subject::$Subject(subject) => Subject::$Subject(Told::stored(subject, view)?),)*
+                        $(Subject::$Subject(subject) => Subject::$Subject(HistoryObject::stored(subject, view)?),)*
                     })
                 }
 
-                pub(crate) fn met(&self, event: &onward_statemachine::Event) -> bool {
+                pub(crate) fn is_affected_by(&self, event: &onward_statemachine::Event) -> bool {
                     match self {
-                        $(Subject::$Subject(subject) => Told::met(subject, event),)*
+                        $(Subject::$Subject(subject) => HistoryObject::is_affected_by(subject, event),)*
                     }
                 }
 
-                pub(crate) fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+                pub(crate) fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
                     match self {
-                        $(Subject::$Subject(subject) => Told::life(subject, view),)*
+                        $(Subject::$Subject(subject) => HistoryObject::lifetime(subject, view),)*
                     }
                 }
 
                 pub(crate) fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
                     match self {
-                        $(Subject::$Subject(subject) => Told::value(subject, view),)*
+                        $(Subject::$Subject(subject) => HistoryObject::value(subject, view),)*
                     }
                 }
 
                 pub(crate) fn parts(&self, view: &dyn View, found: &mut BTreeSet<Subject>) -> Result<(), Fault> {
                     match self {
-                        $(Subject::$Subject(subject) => Told::parts(subject, view, found),)*
+                        $(Subject::$Subject(subject) => HistoryObject::parts(subject, view, found),)*
                     }
                 }
             }
@@ -187,13 +187,13 @@ macro_rules! kinds {
 
         /// What is declared, in the types of the log.
         #[derive(Clone)]
-        pub(crate) enum Wanted {
-            $($Kind(<$($type)::+ as crate::manifest::Kind>::Wanted),)*
+        pub(crate) enum Desired {
+            $($Kind(<$($type)::+ as crate::manifest::Kind>::Desired),)*
         }
 
         /// A declaration beside what is there.
-        pub(crate) struct Compared {
-            pub wanted: Wanted,
+        pub(crate) struct Comparison {
+            pub wanted: Desired,
             pub before: Option<Declaration>,
             pub after: Declaration,
             /// The revision at which the object was last modified; 0 where there is none.
@@ -215,32 +215,32 @@ macro_rules! kinds {
                 }
 
                 /// What a caller must be allowed to read to see it.
-                pub(crate) fn place(&self) -> Result<(crate::server::access::Kind, Vec<u8>), Invalid> {
+                pub(crate) fn access_key(&self) -> Result<(crate::server::access::Kind, Vec<u8>), Invalid> {
                     match self {
-                        $(Declaration::$Kind(object) => Kind::place(object),)*
+                        $(Declaration::$Kind(object) => Kind::access_key(object),)*
                     }
                 }
 
-                pub(crate) fn wanted(self) -> Result<Wanted, Invalid> {
+                pub(crate) fn wanted(self) -> Result<Desired, Invalid> {
                     Ok(match self {
-                        $(Declaration::$Kind(object) => Wanted::$Kind(Kind::wanted(object)?),)*
+                        $(Declaration::$Kind(object) => Desired::$Kind(Kind::wanted(object)?),)*
                     })
                 }
             }
 
-            impl Wanted {
-                pub(crate) fn compared(self, view: &dyn View) -> Result<Compared, Fault> {
+            impl Desired {
+                pub(crate) fn compared(self, view: &dyn View) -> Result<Comparison, Fault> {
                     Ok(match self {
-                        $(Wanted::$Kind(wanted) => {
+                        $(Desired::$Kind(wanted) => {
                             type Object = $($type)::+;
                             let wanted = Object::stored(wanted, view)?;
                             let (before, modified) = Object::present(&wanted, view)?.unzip();
-                            Compared {
+                            Comparison {
                                 after: Declaration::$Kind(Object::shown(&wanted, before.as_ref())),
                                 before: before.map(Declaration::$Kind),
                                 modified: modified.unwrap_or(Revision(0)),
                                 needs_deploy: Object::needs_deploy(&wanted, view)?,
-                                wanted: Wanted::$Kind(wanted),
+                                wanted: Desired::$Kind(wanted),
                             }
                         })*
                     })
@@ -250,12 +250,12 @@ macro_rules! kinds {
 
         /// What makes everything so, each object on condition that it was last modified at its revision.
         pub(crate) fn commands(
-            changes: &[(Wanted, onward_statemachine::Revision)],
+            changes: &[(Desired, onward_statemachine::Revision)],
         ) -> Vec<onward_statemachine::Command> {
             let mut commands = Vec::new();
             $({
                 let changes = changes.iter().filter_map(|(wanted, modified)| match wanted {
-                    Wanted::$Kind(wanted) => Some((wanted.clone(), *modified)),
+                    Desired::$Kind(wanted) => Some((wanted.clone(), *modified)),
                     _ => None,
                 });
                 commands.extend(<$($type)::+ as crate::manifest::Kind>::commands(changes.collect()));
@@ -265,7 +265,7 @@ macro_rules! kinds {
 
         /// Everything of `kinds` as a manifest declares it; of key-value pairs, those whose keys begin with `prefix`.
         pub(crate) fn export(
-            view: &onward_access::Sight<'_>,
+            view: &onward_access::AuthorizedView<'_>,
             kinds: &std::collections::BTreeSet<&'static str>,
             prefix: &[u8],
         ) -> Result<Result<Vec<Value>, crate::manifest::TooMuch>, onward_statemachine::Fault> {
@@ -276,7 +276,7 @@ macro_rules! kinds {
                         objects
                             .into_iter()
                             .filter(|object| {
-                                let place = crate::manifest::Kind::place(object);
+                                let place = crate::manifest::Kind::access_key(object);
                                 place.is_ok_and(|(kind, name)| view.may_read(kind, &name))
                             })
                             .map(|object| crate::manifest::json(&Declaration::$Kind(object))),

@@ -146,7 +146,7 @@ async fn list(app: App, Params(query): Params<Reading>) -> Answer {
     } else {
         oldest_of(page, before, &lens)
     };
-    crate::server::answer::Seen {
+    crate::server::answer::ReadResult {
         value,
         revision,
         age_ms: seen.age_ms,

@@ -50,24 +50,24 @@ impl Handover {
 
 /// How another node comes to lead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum HandoverMethod {
     Nothing,
     Transfer,
     Signal(Signal),
 }
 
 /// What is measured: in which way, under which name, for how long it is watched, below what the median must stay.
-const WAYS: [(Way, &str, u64, Option<u64>); 4] = [
-    (Way::Nothing, "nothing", 1_000, None),
-    (Way::Transfer, "`cluster transfer`", 1_000, Some(50)),
+const WAYS: [(HandoverMethod, &str, u64, Option<u64>); 4] = [
+    (HandoverMethod::Nothing, "nothing", 1_000, None),
+    (HandoverMethod::Transfer, "`cluster transfer`", 1_000, Some(50)),
     (
-        Way::Signal(Signal::SIGTERM),
+        HandoverMethod::Signal(Signal::SIGTERM),
         "SIGTERM of the leader",
         1_000,
         Some(50),
     ),
     (
-        Way::Signal(Signal::SIGKILL),
+        HandoverMethod::Signal(Signal::SIGKILL),
         "SIGKILL of the leader",
         4_000,
         Some(1_000),
@@ -110,17 +110,17 @@ pub async fn measure(programs: &Programs, dir: &Path, rounds: u32) -> Result<Vec
 }
 
 /// Has another node lead; says which one has ended over it.
-async fn bring_about(way: Way, system: &System) -> Result<Option<usize>> {
+async fn bring_about(way: HandoverMethod, system: &System) -> Result<Option<usize>> {
     match way {
-        Way::Nothing => Ok(None),
-        Way::Transfer => {
+        HandoverMethod::Nothing => Ok(None),
+        HandoverMethod::Transfer => {
             let mut client = Client::connect(Kind::Onward, system.endpoints[0]).await?;
             let body = Bytes::from_static(b"{}");
             let path = "/v1/cluster/transfer";
             client.send(Method::POST, path, "application/json", body).await?;
             Ok(None)
         }
-        Way::Signal(signal) => {
+        HandoverMethod::Signal(signal) => {
             let leader = leader(&system.endpoints).await?;
             system.signal(leader, signal)?;
             Ok(Some(leader))
@@ -168,19 +168,19 @@ async fn get(endpoint: SocketAddr, path: &str) -> Result<serde_json::Value> {
 
 /// Writers that retry on the next node, and when their writes were acknowledged.
 struct Writes {
-    seen: Arc<Seen>,
+    seen: Arc<WriteLog>,
     _writers: JoinSet<()>,
 }
 
 #[derive(Default)]
-struct Seen {
+struct WriteLog {
     acknowledged_at: Mutex<Vec<Instant>>,
     failed: AtomicU64,
 }
 
 impl Writes {
     fn start(endpoints: &[SocketAddr]) -> Self {
-        let seen = Arc::new(Seen::default());
+        let seen = Arc::new(WriteLog::default());
         let mut writers = JoinSet::new();
         for writer in 0..WRITERS {
             writers.spawn(write(writer, endpoints.to_vec(), seen.clone()));
@@ -213,7 +213,7 @@ impl Writes {
     }
 }
 
-async fn write(writer: usize, endpoints: Vec<SocketAddr>, seen: Arc<Seen>) {
+async fn write(writer: usize, endpoints: Vec<SocketAddr>, seen: Arc<WriteLog>) {
     let values = Values::new(load::VALUE_BYTES);
     let mut place = writer;
     let mut client = None;

@@ -210,7 +210,7 @@ impl Bench<'_> {
         Ok(idle)
     }
 
-    fn begin(&self) -> Result<Begun> {
+    fn begin(&self) -> Result<Testbed> {
         let version = first_line_of(Command::new(&self.programs.onward).arg("--version"));
         let etcd = self.programs.etcd.as_ref();
         let run = Run {
@@ -224,17 +224,17 @@ impl Bench<'_> {
             quick: self.quick,
         };
         let processors = ProcessorTime::now()?;
-        Ok(Begun { run, processors })
+        Ok(Testbed { run, processors })
     }
 }
 
 /// What a part is measured on.
-struct Begun {
+struct Testbed {
     run: Run,
     processors: ProcessorTime,
 }
 
-impl Begun {
+impl Testbed {
     fn end<T>(self, found: T) -> Result<report::Part<T>> {
         let steal = Some(self.processors.steal_since()?);
         let run = Run { steal, ..self.run };

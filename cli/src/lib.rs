@@ -48,10 +48,10 @@ commands! {
             "machine import rack-3.csv",
         ])]
         Machine(machines::Command) => machines::run,
-        /// Manage what machines boot
+        /// Manage the boot scripts and first-boot configuration of machines
         #[command(subcommand, after_help = examples!["boot template list", "boot template render S1001 ipxe"])]
         Boot(boot::Command) => boot::run,
-        /// Store what machines boot from in versions, and let machines have them
+        /// Store versions of kernels and images, and release them to machines
         #[command(subcommand, visible_alias = "assets", after_help = examples![
             "asset put debian 12.6 vmlinuz initrd.gz",
             "asset release debian 12.6 --percent 10",
@@ -63,7 +63,7 @@ commands! {
             "service list",
         ])]
         Service(catalog::Command) => catalog::run,
-        /// Manage zones of DNS and their records
+        /// Manage DNS zones and their records
         #[command(subcommand, after_help = examples![
             "dns zone import example.org example.org.zone",
             "dns record set example.org www A 10.0.0.7",
@@ -85,7 +85,7 @@ commands! {
             "object history 1",
         ])]
         Object(objects::Command) => objects::run,
-        /// Declare apps, run them, and see how they are
+        /// Declare, start, stop and inspect apps
         #[command(subcommand, visible_alias = "apps", after_help = examples!["app list", "app get hello"])]
         App(app::Command) => app::run,
         /// Deploy a branch, tag or commit of an app, and follow the rollout until the app serves
@@ -115,14 +115,14 @@ commands! {
             "exec hello --instance 4 -- python3 manage.py check",
         ])]
         Exec(exec::Exec) => exec::exec,
-        /// Run a command once, with all that a new instance of an app would have
+        /// Run a command once, in the environment of a new instance of an app
         #[command(after_help = examples![
             "run hello -- python3 manage.py migrate",
             "run hello --release 3 -- sh",
             "run hello -- sh -c 'psql $DATABASE_URL' < dump.sql",
         ])]
         Run(exec::Run) => exec::run,
-        /// See what apps run at times, and run it now
+        /// List scheduled jobs, and run one now
         #[command(subcommand, visible_alias = "jobs", after_help = examples!["job list hello", "job run hello backup"])]
         Job(job::Command) => job::run,
         /// List the releases of an app
@@ -134,7 +134,7 @@ commands! {
         /// Show the rollouts of an app
         #[command(subcommand, visible_alias = "rollouts", after_help = examples!["rollout list hello", "rollout get hello 4"])]
         Rollout(deploy::Command) => deploy::run,
-        /// See which apps run on which node, and drain nodes before work on their machines
+        /// List the apps of each node, and drain nodes before maintenance
         #[command(subcommand, visible_alias = "nodes", after_help = examples!["node list", "node drain 3"])]
         Node(node::Command) => node::run,
         /// Create tokens, by which people and programs sign in, and revoke them
@@ -149,7 +149,7 @@ commands! {
         /// Set secrets, which apps are given and nobody is shown
         #[command(subcommand, visible_alias = "secrets", after_help = examples!["secret put db-password", "secret list"])]
         Secret(secret::Command) => secret::run,
-        /// Show who the cluster takes you for, and what you may do
+        /// Show your token and its permissions
         #[command(after_help = examples!["whoami"])]
         Whoami(()) => token::whoami,
         /// Read the event log, and set how much of it is kept
@@ -183,13 +183,13 @@ commands! {
 pub enum Command {
     #[command(flatten)]
     Online(Box<Online>),
-    /// Keep the cluster and a token, which is read from standard input, for later commands
+    /// Save the cluster's address and a token, read from standard input, for later commands
     #[command(after_help = examples![
         "login https://10.0.0.1:7400 --authority 5f2c...",
         "login https://10.0.0.1:7400 --ca site.pem < token",
     ])]
     Login(login::SignIn),
-    /// Remove what `login` keeps
+    /// Remove the saved address and token
     #[command(after_help = examples!["logout"])]
     Logout,
     /// Print a completion script for a shell

@@ -3,7 +3,7 @@
 //! Every call that writes is held against the journals, whichever the workload; what it must have done, and what reads
 //! were told, is known for those workloads that write it down in a form that the checker's models answer in, too.
 
-use crate::checker::log_index::{Claim, Demand, Level, Query, Said};
+use crate::checker::log_index::{Claim, Demand, Level, Query, Statement};
 use crate::history::{Call, Outcome};
 use serde_json::{Value, json};
 
@@ -15,11 +15,11 @@ pub fn of(workload: &str, call: &Call) -> Option<Claim> {
         (Some(command), Outcome::Ok, _)
             if (workload, call.invoke.f.as_str()) == ("idempotency", "refuse") =>
         {
-            Said::Failed { command }
+            Statement::Failed { command }
         }
         (Some(command), Outcome::Ok, Some(revision)) => {
             let (events, answer) = done(workload, call).unwrap_or_default();
-            Said::Wrote {
+            Statement::Wrote {
                 command,
                 revision,
                 events,
@@ -27,9 +27,9 @@ pub fn of(workload: &str, call: &Call) -> Option<Claim> {
             }
         }
         // It was done, and no revision says where: that much is known of one whose outcome is not.
-        (Some(command), Outcome::Ok | Outcome::Info, _) => Said::Unknown { command },
-        (Some(command), Outcome::Fail, _) => Said::Failed { command },
-        (None, Outcome::Ok, Some(revision)) => Said::Read {
+        (Some(command), Outcome::Ok | Outcome::Info, _) => Statement::Unknown { command },
+        (Some(command), Outcome::Fail, _) => Statement::Failed { command },
+        (None, Outcome::Ok, Some(revision)) => Statement::Read {
             level: level(&call.invoke.f, &call.invoke.value),
             revision,
             answers: read(workload, call).unwrap_or_default(),
@@ -272,7 +272,7 @@ mod tests {
         }
     }
 
-    fn said(workload: &str, call: &Call) -> Option<Said> {
+    fn said(workload: &str, call: &Call) -> Option<Statement> {
         of(workload, call).map(|claim| claim.said)
     }
 
@@ -280,7 +280,7 @@ mod tests {
     fn writes_claim_what_they_did_and_reads_what_they_saw() {
         let key = json!({"key": "register/1", "put": 5});
         let write = call("write", key.clone(), Outcome::Ok, Value::Null, true);
-        let wrote = Said::Wrote {
+        let wrote = Statement::Wrote {
             command: Uuid::nil(),
             revision: 9,
             events: vec![json!({"area": "kv", "event": "put", "key": "register/1", "value": "5"})],
@@ -288,15 +288,15 @@ mod tests {
         };
         assert_eq!(said("register", &write), Some(wrote));
         for (outcome, expected) in [
-            (Outcome::Info, Said::Unknown { command: Uuid::nil() }),
-            (Outcome::Fail, Said::Failed { command: Uuid::nil() }),
+            (Outcome::Info, Statement::Unknown { command: Uuid::nil() }),
+            (Outcome::Fail, Statement::Failed { command: Uuid::nil() }),
         ] {
             let call = call("write", key.clone(), outcome, Value::Null, true);
             assert_eq!(said("register", &call), Some(expected));
         }
         let seen = json!({"value": 5, "modified": 9});
         let read = call("read", json!({"key": "register/1"}), Outcome::Ok, seen, false);
-        let saw = Said::Read {
+        let saw = Statement::Read {
             level: Level::Linearizable,
             revision: 9,
             answers: vec![(

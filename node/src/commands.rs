@@ -46,7 +46,7 @@ pub enum Input {
 
 /// What comes from a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Said {
+pub enum CommandEvent {
     Output(Vec<u8>),
     Errors(Vec<u8>),
     /// It ended, with this status: 128 and the number of the signal, if one ended it. Nothing comes after that.
@@ -62,7 +62,7 @@ pub trait CommandInput: Send {
 /// The way from a command, which is ended if this is dropped before.
 pub trait CommandOutput: Send {
     /// What comes next; `None` after the end.
-    fn next(&mut self) -> BoxFuture<'_, Option<Said>>;
+    fn next(&mut self) -> BoxFuture<'_, Option<CommandEvent>>;
 }
 
 /// A command that was started.

@@ -59,7 +59,7 @@ pub trait Files: Send + Sync + 'static {
 
 /// What an upload says of itself beforehand.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Announced {
+pub struct UploadHeader {
     /// Without it, the upload cannot go on after a break.
     pub digest: Option<Digest>,
     pub size: Option<u64>,
@@ -73,7 +73,7 @@ pub trait FileStore: Files {
     fn received(&self, digest: Digest) -> BoxFuture<'_, u64>;
 
     /// Begins an upload, or goes on with one.
-    fn receive(&self, announced: Announced) -> BoxFuture<'_, Result<Box<dyn Upload>, FilesError>>;
+    fn receive(&self, announced: UploadHeader) -> BoxFuture<'_, Result<Box<dyn Upload>, FilesError>>;
 
     /// The bytes of content from an offset on; from another member while it is not here.
     fn read(&self, digest: Digest, from: u64) -> BoxFuture<'_, Result<Box<dyn FilePieces>, FilesError>>;

@@ -25,16 +25,16 @@ pub mod testing;
 pub use backups::{Backup, BackupError, BackupPieces, Backups, Schedule, ScheduleStatus, ScheduledBackup};
 pub use cluster::{Cluster, ClusterStatus, Disk, Member, Role};
 pub use commands::{
-    AppCommand, CommandInput, CommandOutput, Commands, Input, RunningCommand, Said, Terminal, Within,
+    AppCommand, CommandEvent, CommandInput, CommandOutput, Commands, Input, RunningCommand, Terminal, Within,
 };
 pub use controllers::{Controllers, Hardware, Sensor};
-pub use files::{Announced, FilePieces, FileStore, Files, FilesError, Upload};
+pub use files::{FilePieces, FileStore, Files, FilesError, Upload, UploadHeader};
 pub use listen::is_default_taken;
-pub use logs::{Logs, Output, Piece, Place, Start};
+pub use logs::{LogPosition, Logs, Output, Piece, Start};
 pub use members::{Connection, Members, Serve, Stream};
 pub use membership::{Change, ChangeError, ChangeRefusal, Changed, JoinStep, UnderWay};
 pub use metric::{BOUNDS_US, Histogram, Metric, Reading, Times};
-pub use names::{Explained, Names, SeenQuery};
+pub use names::{Names, QueryTrace, RecentQuery};
 pub use programs::{Program, Programs};
 pub use propose::{Proposal, ProposeError, Proposer};
 pub use read::{Freshness, Past, PastError, ReadError, Reader, Stamp};

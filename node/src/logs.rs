@@ -27,7 +27,7 @@ pub enum Output {
 
 /// A place in an output. The output grows, and its file may be rotated meanwhile.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct LogPosition {
     /// Which rotated file was the older part.
     pub aside: u64,
     /// How far into the newer part, in bytes.
@@ -39,7 +39,7 @@ pub enum Start {
     /// So many lines before the end.
     Last(u64),
     /// At a place that an earlier piece named; the default is the beginning.
-    At(Place),
+    At(LogPosition),
 }
 
 /// Some bytes of an output.
@@ -47,7 +47,7 @@ pub enum Start {
 pub struct Piece {
     /// Whole lines, as far as there are any; none at the present end.
     pub bytes: Vec<u8>,
-    pub next: Place,
+    pub next: LogPosition,
     /// Whether nothing more was written yet.
     pub end: bool,
 }

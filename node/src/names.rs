@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 /// What a question came to, and why.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Explained {
+pub struct QueryTrace {
     /// The code of the answer, as `NOERROR`.
     pub code: String,
     pub is_authoritative: bool,
@@ -19,7 +19,7 @@ pub struct Explained {
 
 /// A question that somebody asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SeenQuery {
+pub struct RecentQuery {
     /// When, in seconds since 1970.
     pub second: u64,
     pub client: Option<IpAddr>,
@@ -34,13 +34,13 @@ pub struct SeenQuery {
 /// Answers questions of DNS.
 pub trait Names: Send + Sync + 'static {
     /// What a client with this address would be told, and why.
-    fn explain(&self, name: Name, kind: u16, client: IpAddr) -> BoxFuture<'_, Explained>;
+    fn explain(&self, name: Name, kind: u16, client: IpAddr) -> BoxFuture<'_, QueryTrace>;
 
     /// The zone with the names of services and machines, which no other one can have.
     fn own_zone(&self) -> Name;
 
     /// Some of the last questions, the newest first.
-    fn seen(&self) -> Vec<SeenQuery>;
+    fn seen(&self) -> Vec<RecentQuery>;
 
     fn metrics(&self) -> Vec<Metric>;
 }

@@ -65,7 +65,7 @@ pub enum ProposeError {
     },
     /// Nothing was done: the command would break every node.
     #[error("the command was rejected before it reached the log: {0}")]
-    Poisonous(String),
+    Rejected(String),
     /// It may have been done, or may yet be. Only proposing again under the same id tells.
     #[error("the outcome of command {0} is unknown; propose it again under the same id to learn it")]
     Unknown(CommandId),

@@ -34,7 +34,7 @@ pub enum ReadError {
         "no majority of the voters was found to have had the state of this node at revision {at}; ask again, or ask \
          another node. `local` reads are still answered"
     )]
-    NotVouched {
+    StateUnconfirmed {
         /// The revision that was read.
         at: Revision,
     },
@@ -91,7 +91,7 @@ pub trait Reader: Send + Sync + 'static {
     /// Waits until a majority of the voters is known to have had the same state as this node at `seen`, the revision of a
     /// view that was read. A linearizable read is answered only after that; reads that are `local` or `at_least` do not wait.
     /// A node whose state differed stops, and this never returns.
-    fn vouched(&self, seen: Revision) -> BoxFuture<'_, Result<(), ReadError>>;
+    fn confirm_state(&self, seen: Revision) -> BoxFuture<'_, Result<(), ReadError>>;
 
     /// The last applied revision and its age.
     fn stamp(&self) -> Stamp;

@@ -18,7 +18,7 @@ const TYPE: &str = "application/dns-message";
 const BYTES_MAX: usize = 65_535;
 
 #[derive(Deserialize)]
-struct Asked {
+struct Parameters {
     dns: Option<String>,
 }
 
@@ -29,7 +29,11 @@ pub fn router(queries: Queries) -> Router {
         .with_state(queries)
 }
 
-async fn by_get(State(queries): State<Queries>, Query(asked): Query<Asked>, request: Request) -> Response {
+async fn by_get(
+    State(queries): State<Queries>,
+    Query(asked): Query<Parameters>,
+    request: Request,
+) -> Response {
     let client = client(&request);
     // Padding is not sent (RFC 8484, 6), and some send it.
     let text = asked.dns.as_deref().map(|text| text.trim_end_matches('='));

@@ -1,6 +1,6 @@
 //! The Unix socket in the data directory: the API for whoever may open that file, without TLS.
 
-use super::places::{Limits, Place};
+use super::slots::{Limits, Slot};
 use super::{DRAIN_TIMEOUT, Routes, serve_requests};
 use anyhow::anyhow;
 use axum::Router;
@@ -75,13 +75,13 @@ impl Socket {
             match peer {
                 Ok((uid, stream)) => {
                     let peer = Peer::local(uid);
-                    let place = Arc::new(Place::new(peer.clone(), Limits::default()));
+                    let slot = Arc::new(Slot::new(peer.clone(), Limits::default()));
                     let routes = Routes {
                         router: router.clone(),
                         restricted: None,
                         guard: None,
                     };
-                    let serving = serve_requests(stream, place, peer, routes, stop.clone());
+                    let serving = serve_requests(stream, slot, peer, routes, stop.clone());
                     connections.spawn(async move {
                         if let Err(error) = serving.await {
                             tracing::debug!(%error, uid, "a connection to the socket ended");

@@ -5,7 +5,7 @@ mod doh;
 pub mod local;
 pub mod names;
 pub mod open;
-mod places;
+mod slots;
 #[cfg(test)]
 mod tests;
 pub mod tls;
@@ -22,8 +22,8 @@ use nix::sys::socket::{setsockopt, sockopt};
 use onward_access::{ApiTls, Required};
 use onward_api::{Hosts, Peer};
 use onward_node::Task;
-pub use places::Limits;
-use places::{Place, Places};
+pub use slots::Limits;
+use slots::{Slot, Slots};
 use std::error::Error;
 use std::io;
 use std::pin::pin;
@@ -54,7 +54,7 @@ const FIRST_TIMEOUT: Duration = Duration::from_millis(500);
 const TLS_HANDSHAKE: u8 = 0x16;
 
 /// What the listener serves.
-pub struct Served {
+pub struct ServerOptions {
     pub router: Router,
     /// `None` on a node without keys, which speaks no TLS.
     pub https: Option<Https>,
@@ -93,7 +93,7 @@ fn server(requests: connection::Started) -> auto::Builder<connection::Started> {
 
 /// Waits for what a client does first, which must not take long, and less once the node stops.
 async fn in_time<T>(
-    place: &Place,
+    slot: &Slot,
     stop: &CancellationToken,
     step: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
@@ -103,7 +103,7 @@ async fn in_time<T>(
     };
     tokio::select! {
         done = step => done,
-        () = place.silence() => Err(io::ErrorKind::TimedOut.into()),
+        () = slot.silence() => Err(io::ErrorKind::TimedOut.into()),
         () = stopping => Err(io::ErrorKind::TimedOut.into()),
     }
 }
@@ -118,16 +118,16 @@ async fn speaks_tls(stream: &TcpStream) -> io::Result<bool> {
 /// Serves one connection, on the thread that this is called on.
 async fn serve_connection(
     stream: io::Result<std::net::TcpStream>,
-    place: Arc<Place>,
-    served: Arc<Served>,
+    slot: Arc<Slot>,
+    served: Arc<ServerOptions>,
     stop: CancellationToken,
 ) -> Ended {
     let stream = TcpStream::from_std(stream?)?;
-    let (peer, plain) = (place.peer().clone(), Routes::of(&served, false));
+    let (peer, plain) = (slot.peer().clone(), Routes::of(&served, false));
     let Some(Https { tls, required, open }) = &served.https else {
-        return serve_requests(stream, place, peer, plain, stop).await;
+        return serve_requests(stream, slot, peer, plain, stop).await;
     };
-    if !in_time(&place, &stop, speaks_tls(&stream)).await? {
+    if !in_time(&slot, &stop, speaks_tls(&stream)).await? {
         let was_required = required.get();
         let plain = Routes {
             restricted: Some((required.clone(), open.clone())),
@@ -138,21 +138,21 @@ async fn serve_connection(
             tokio::time::sleep(DRAIN_TIMEOUT).await;
         };
         return tokio::select! {
-            ended = serve_requests(stream, place, peer, plain, stop) => ended,
+            ended = serve_requests(stream, slot, peer, plain, stop) => ended,
             () = cut_off, if !was_required => Ok(()),
         };
     }
     let accepted = TlsAcceptor::from(tls.server.clone()).accept(stream);
-    let stream = in_time(&place, &stop, accepted).await?;
+    let stream = in_time(&slot, &stop, accepted).await?;
     let encrypted = Routes::of(&served, true);
     let Some(chain) = stream.get_ref().1.peer_certificates() else {
-        return serve_requests(stream, place, peer, encrypted, stop).await;
+        return serve_requests(stream, slot, peer, encrypted, stop).await;
     };
     let mut former_keys = tls.ended.clone();
     former_keys.mark_unchanged();
     let peer = peer.with_certificate(tls.name_of(chain));
     tokio::select! {
-        ended = serve_requests(stream, place, peer, encrypted, stop) => ended,
+        ended = serve_requests(stream, slot, peer, encrypted, stop) => ended,
         // The certificate was issued by keys that have been put away.
         Ok(()) = former_keys.changed() => Ok(()),
     }
@@ -164,11 +164,11 @@ struct Routes {
     /// Once access is required, this one takes the place of `router`.
     restricted: Option<(Required, Router)>,
     /// What to look at before either, for connections from the network: whether the request came with TLS.
-    guard: Option<(Arc<Served>, bool)>,
+    guard: Option<(Arc<ServerOptions>, bool)>,
 }
 
 impl Routes {
-    fn of(served: &Arc<Served>, is_encrypted: bool) -> Self {
+    fn of(served: &Arc<ServerOptions>, is_encrypted: bool) -> Self {
         Routes {
             router: served.router.clone(),
             restricted: None,
@@ -181,7 +181,7 @@ impl Routes {
 /// answered.
 async fn serve_requests(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    place: Arc<Place>,
+    slot: Arc<Slot>,
     peer: Peer,
     routes: Routes,
     stop: CancellationToken,
@@ -191,7 +191,7 @@ async fn serve_requests(
     let restricted = routes.restricted;
     let restricted =
         restricted.map(|(required, router)| (required, TowerToHyperService::new(peer.layer(router))));
-    let asked = Arc::clone(&place);
+    let asked = Arc::clone(&slot);
     let service = service_fn(move |request| {
         let under_way = asked.request();
         let refused = guard
@@ -212,7 +212,7 @@ async fn serve_requests(
         let stopping = async {
             stop.cancelled().await;
             let first = async {
-                while !place.has_asked() {
+                while !slot.has_asked() {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
             };
@@ -221,10 +221,10 @@ async fn serve_requests(
         let is_silent = tokio::select! {
             biased;
             ended = connection.as_mut() => return ended,
-            () = place.silence() => true,
+            () = slot.silence() => true,
             () = stopping => false,
         };
-        if is_silent && !place.has_asked() {
+        if is_silent && !slot.has_asked() {
             return Ok(());
         }
         connection.as_mut().graceful_shutdown();
@@ -252,9 +252,9 @@ fn prepare(stream: &TcpStream) -> io::Result<()> {
 ///
 /// Each connection stays on one of as many threads as there are processors. In tokio's pool, one thread waits for what comes in
 /// and wakes another to look for more; with few clients that is a tenth of what a write costs.
-pub async fn serve(listener: TcpListener, served: Served, task: Task, stop: CancellationToken) {
+pub async fn serve(listener: TcpListener, served: ServerOptions, task: Task, stop: CancellationToken) {
     task.set("serves");
-    let places = Places::new(served.limits);
+    let slots = Slots::new(served.limits);
     let served = Arc::new(served);
     let connections = TaskTracker::new();
     let threads = LocalPoolHandle::new(std::thread::available_parallelism().map_or(1, usize::from));
@@ -277,15 +277,15 @@ pub async fn serve(listener: TcpListener, served: Served, task: Task, stop: Canc
         }
         let taken = tokio::select! {
             () = stop.cancelled() => break,
-            taken = places.take(Peer::at(from.ip())) => taken,
+            taken = slots.take(Peer::at(from.ip())) => taken,
         };
         let (served, stop, counted) = (served.clone(), stop.clone(), connections.token());
         let stream = stream.into_std();
         threads.spawn_pinned(move || async move {
-            let place = Arc::clone(&taken.place);
+            let slot = Arc::clone(&taken.slot);
             let ended = tokio::select! {
-                ended = serve_connection(stream, Arc::clone(&place), served, stop) => ended,
-                () = place.wanted() => Ok(()),
+                ended = serve_connection(stream, Arc::clone(&slot), served, stop) => ended,
+                () = slot.wanted() => Ok(()),
             };
             if let Err(error) = ended {
                 tracing::debug!(%error, %from, "http connection ended");

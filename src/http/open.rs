@@ -32,7 +32,7 @@ fn open_to(networks: Networks, router: Router) -> Router {
             request.extensions_mut().insert(boot::Client(address));
         }
         if onward_api::is_browser(request.headers()) {
-            request.extensions_mut().insert(boot::Looks);
+            request.extensions_mut().insert(boot::Preview);
         }
         async move {
             match is_allowed {

@@ -1,7 +1,7 @@
 //! Who gets a place, and for how long. Clients are sockets here, since some of them say nothing.
 
-use super::places::Limits;
-use super::{Https, Served, serve};
+use super::slots::Limits;
+use super::{Https, ServerOptions, serve};
 use axum::Router;
 use axum::extract::Request;
 use axum::routing::{any, get};
@@ -37,7 +37,7 @@ async fn listen(limits: Limits, https: Option<Https>) -> SocketAddr {
         }
         "you"
     };
-    let served = Served {
+    let served = ServerOptions {
         router: Router::new()
             .route("/v1/whoami", get(who))
             .fallback(any(async || "done")),

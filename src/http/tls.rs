@@ -10,15 +10,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// What a node with keys shows those who connect to it by TLS.
-pub struct Shown {
+pub struct ServerCertificates {
     keys: KeyRing,
     /// The certificate of another authority, if the settings name one.
     pub files: Option<Arc<CertificateFiles>>,
 }
 
-impl Shown {
+impl ServerCertificates {
     /// `None` on a node without keys.
-    pub fn of(config: &Config, keys: Option<&KeyRing>) -> anyhow::Result<Option<Shown>> {
+    pub fn of(config: &Config, keys: Option<&KeyRing>) -> anyhow::Result<Option<ServerCertificates>> {
         let files = config.http.certificate.clone().zip(config.http.key.clone());
         let Some(keys) = keys.cloned() else {
             ensure!(
@@ -30,7 +30,7 @@ impl Shown {
         };
         let files = files.map(|(certificate, key)| CertificateFiles::open(certificate, key));
         let files = files.transpose().context("http.certificate")?;
-        Ok(Some(Shown { keys, files }))
+        Ok(Some(ServerCertificates { keys, files }))
     }
 
     /// What HTTPS takes.
@@ -42,7 +42,7 @@ impl Shown {
 
 /// What DNS over TLS takes. A node without keys shows a certificate that nobody can check: clients that insist on no name
 /// speak to it all the same (RFC 7858, 4.1), and nobody reads along.
-pub fn for_dns(config: &Config, shown: Option<&Shown>) -> anyhow::Result<Arc<ServerConfig>> {
+pub fn for_dns(config: &Config, shown: Option<&ServerCertificates>) -> anyhow::Result<Arc<ServerConfig>> {
     let tls = match shown {
         Some(shown) => shown.https(config)?,
         None => KeyRing::fixed(Keys::new()?)?.api_tls(names(config), None)?,

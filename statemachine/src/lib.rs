@@ -37,9 +37,9 @@ pub mod testing;
 
 pub use crate::areas::{Command, Event, Refusal, Reply};
 pub use crate::core::{
-    Actor, Changes, CommandId, DiskEffect, Fault, Found, Generation, MemoryStore, Millis, NameError, NodeId,
-    Order, Page, Revision, Span, Stop, Txn, View, Visit, check_label, check_label_key, check_label_value,
-    check_length, codec, every, mutant,
+    Actor, Changes, CommandId, DiskEffect, Fault, Generation, MemoryStore, Millis, NameError, NodeId, Order,
+    Page, Revision, Span, Stop, Txn, ValueVisitor, View, Visit, check_label, check_label_key,
+    check_label_value, check_length, codec, every, mutant,
 };
 pub use crate::log::{
     Envelope, Outcome, backup, backup_checksum, history, idempotency, journal, membership, replica_hash,

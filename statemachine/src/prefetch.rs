@@ -34,7 +34,7 @@ mod tests {
     use super::*;
     use crate::apply;
     use crate::core::{
-        Actor, CommandId, Fault, Found, MemoryStore, Millis, Order, Revision, Txn, View, Visit,
+        Actor, CommandId, Fault, MemoryStore, Millis, Order, Revision, Txn, ValueVisitor, View, Visit,
     };
     use crate::services::kv::{self, Key, Op, Selection};
     use std::cell::RefCell;
@@ -49,7 +49,7 @@ mod tests {
     }
 
     impl View for Watched {
-        fn find(&self, key: &[u8], found: Found<'_>) -> Result<(), Fault> {
+        fn find(&self, key: &[u8], found: ValueVisitor<'_>) -> Result<(), Fault> {
             self.read.borrow_mut().insert(key.to_vec());
             self.store.find(key, found)
         }

@@ -19,12 +19,12 @@ const PAGE: usize = 1000;
 /// Those that the caller may see, with what to do about them.
 pub(crate) fn alarm(app: &App) -> Option<String> {
     let now = app.dependencies.proposer.now();
-    let ending = app.session.look(|sight| {
+    let ending = app.session.look(|view| {
         let mut ending = Vec::new();
-        for token in every(|after| access::tokens(sight, after, PAGE)) {
+        for token in every(|after| access::tokens(view, after, PAGE)) {
             let (name, token) = token?;
-            if sight.may_read(Kind::Token, name.as_bytes())
-                && let Some(when) = ending_of(sight, now, &name, &token)?
+            if view.may_read(Kind::Token, name.as_bytes())
+                && let Some(when) = ending_of(view, now, &name, &token)?
             {
                 ending.push(format!("`{name}` {when}"));
             }

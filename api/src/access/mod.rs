@@ -8,7 +8,7 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::history::{Happened, Life, Told, named, shown, whole};
+use crate::history::{AffectedObjects, HistoryObject, Life, named, shown, whole};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use crate::server::routes::Routes;
@@ -44,8 +44,8 @@ pub(crate) fn routes(routes: Routes) -> Routes {
     renewal::routes(join::routes(routes::routes(routes)))
 }
 
-impl Happened for Happening {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for Happening {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         match self {
             Happening::Required => {
                 found.insert(Subject::Settings(crate::system::Settings));
@@ -70,7 +70,7 @@ impl Happened for Happening {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Role(String);
 
-impl Told for Role {
+impl HistoryObject for Role {
     const FORM: &'static str = "role/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -79,10 +79,10 @@ impl Told for Role {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "role/{}", self.0)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::Role, self.0.as_bytes().into())
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         match event {
             Logged::Access(Happening::RoleSet { name, .. } | Happening::RoleDeleted { name }) => {
                 *name == self.0
@@ -90,7 +90,7 @@ impl Told for Role {
             _ => false,
         }
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(access::role(view, &self.0)?.map(|role| whole(role.created, role.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
@@ -102,7 +102,7 @@ impl Told for Role {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Token(String);
 
-impl Told for Token {
+impl HistoryObject for Token {
     const FORM: &'static str = "token/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -111,10 +111,10 @@ impl Told for Token {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "token/{}", self.0)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::Token, self.0.as_bytes().into())
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         match event {
             Logged::Access(Happening::TokenCreated { name, .. } | Happening::TokenRevoked { name }) => {
                 *name == self.0
@@ -122,7 +122,7 @@ impl Told for Token {
             _ => false,
         }
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(access::token(view, &self.0)?.map(|token| whole(token.created, token.created)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

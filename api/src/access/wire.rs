@@ -99,7 +99,7 @@ impl From<DeleteRole> for access::Command {
     }
 }
 
-/// Lets whoever has a secret sign in.
+/// Creates a token from the hash of its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateToken {
@@ -109,7 +109,7 @@ pub struct CreateToken {
     pub hash: String,
     /// 1 to 16 roles.
     pub roles: Vec<String>,
-    /// When it ends; never without it.
+    /// When the token expires; never if this is left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Time>,
 }
@@ -146,7 +146,7 @@ impl From<TokenName> for access::Command {
 pub struct Token {
     pub name: String,
     pub roles: Vec<String>,
-    /// When it ends.
+    /// When the token ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Time>,
     /// Whether that has passed.
@@ -188,13 +188,13 @@ impl Token {
     }
 }
 
-/// Who asks, as the server sees it.
+/// The caller, as the server sees them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct WhoAmI {
     /// The token that signed in; missing where everything is allowed without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<Token>,
-    /// What it may do.
+    /// What the caller may do.
     pub rules: Vec<String>,
 }
 
@@ -217,7 +217,7 @@ pub struct Invited {
     pub authority: String,
 }
 
-/// Has the cluster renew its keys.
+/// Renews the keys of the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RenewKeys {
@@ -299,7 +299,7 @@ pub enum Event {
     },
     /// An invitation expired.
     InvitationEnded {},
-    /// Somebody signed in with these tokens, for the first time in this hour.
+    /// These tokens were used for the first time in this hour.
     TokensUsed {
         names: Vec<String>,
     },

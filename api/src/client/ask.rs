@@ -32,7 +32,7 @@ const READY_MAX: Duration = Duration::from_millis(700);
 const TELL_AFTER: Duration = Duration::from_millis(1500);
 
 /// How one try at one server ended.
-pub(super) enum Tried<T> {
+pub(super) enum AttemptResult<T> {
     /// With an answer, which is final.
     Answered(T),
     /// With a no, which is final.
@@ -65,23 +65,23 @@ struct Failures {
 }
 
 impl Failures {
-    fn note<T>(&mut self, index: usize, server: &Url, failed: Tried<T>) {
+    fn note<T>(&mut self, index: usize, server: &Url, failed: AttemptResult<T>) {
         self.hopeless.remove(&index);
         self.closed.remove(&index);
         let reason = match failed {
-            Tried::NotDone { reason, retry_after } => {
+            AttemptResult::NotDone { reason, retry_after } => {
                 self.retry_after = self.retry_after.max(retry_after);
                 reason
             }
-            Tried::Closed { reason } => {
+            AttemptResult::Closed { reason } => {
                 self.closed.insert(index);
                 reason
             }
-            Tried::Lost { reason } => {
+            AttemptResult::Lost { reason } => {
                 self.lost = true;
                 reason
             }
-            Tried::Foreign { reason } => {
+            AttemptResult::Foreign { reason } => {
                 let error = Error::Unreadable {
                     server: server.to_string(),
                     reason: reason.clone(),
@@ -89,12 +89,12 @@ impl Failures {
                 self.hopeless.insert(index, error);
                 reason
             }
-            Tried::Distrusted { reason } => {
+            AttemptResult::Distrusted { reason } => {
                 let error = Error::Usage(format!("{}: {reason}", server.as_str().trim_end_matches('/')));
                 self.hopeless.insert(index, error);
                 reason
             }
-            Tried::Answered(_) | Tried::Refused(_) => return,
+            AttemptResult::Answered(_) | AttemptResult::Refused(_) => return,
         };
         let server = server.as_str().trim_end_matches('/');
         self.reasons.insert(index, format!("{server}: {reason}"));
@@ -131,7 +131,7 @@ impl Client {
         attempt: impl Fn(usize, Duration) -> F,
     ) -> Result<(usize, T), Error>
     where
-        F: Future<Output = Tried<T>>,
+        F: Future<Output = AttemptResult<T>>,
     {
         let began = Instant::now();
         let deadline = began + self.deadline;
@@ -160,12 +160,12 @@ impl Client {
                 Some((index, tried)) = under_way.next() => {
                     asked.retain(|asked| *asked != index);
                     match tried {
-                        Tried::Answered(answer) => {
+                        AttemptResult::Answered(answer) => {
                             self.patience.is_answered();
                             self.preferred.store(index, Relaxed);
                             return Ok((index, answer));
                         }
-                        Tried::Refused(problem) => {
+                        AttemptResult::Refused(problem) => {
                             self.patience.is_answered();
                             self.preferred.store(index, Relaxed);
                             let sent_before = failures.lost || !asked.is_empty();

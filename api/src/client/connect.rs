@@ -33,21 +33,21 @@ impl Trust {
 
 /// What servers ask of the connections to them. Lists of servers that are alike in it share an HTTP client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum ConnectionOptions {
     Plain,
     /// At least one of them speaks TLS.
     Encrypted,
     Socket(PathBuf),
 }
 
-impl Way {
+impl ConnectionOptions {
     /// The way to these servers, all of which can be asked.
-    pub(super) fn to(servers: &[Url]) -> Result<Way, Error> {
-        let mut way = Way::Plain;
+    pub(super) fn to(servers: &[Url]) -> Result<ConnectionOptions, Error> {
+        let mut way = ConnectionOptions::Plain;
         for server in servers {
             match server.scheme() {
                 "http" => {}
-                "https" => way = Way::Encrypted,
+                "https" => way = ConnectionOptions::Encrypted,
                 "unix" if servers.len() > 1 => {
                     return Err(Error::Usage(format!(
                         "server `{server}` is a Unix socket, which stands alone"
@@ -55,7 +55,7 @@ impl Way {
                 }
                 "unix" if server.path().starts_with('/') && server.host_str().is_none_or(str::is_empty) => {
                     let path: Vec<u8> = percent_decode_str(server.path()).collect();
-                    way = Way::Socket(OsStr::from_bytes(&path).into());
+                    way = ConnectionOptions::Socket(OsStr::from_bytes(&path).into());
                 }
                 _ => {
                     return Err(Error::Usage(format!(
@@ -75,17 +75,21 @@ impl Way {
             .connect_timeout(CONNECT_TIMEOUT)
             .http1_only()
             .redirect(match self {
-                Way::Plain => reqwest::redirect::Policy::default(),
-                Way::Encrypted | Way::Socket(_) => reqwest::redirect::Policy::none(),
+                ConnectionOptions::Plain => reqwest::redirect::Policy::default(),
+                ConnectionOptions::Encrypted | ConnectionOptions::Socket(_) => {
+                    reqwest::redirect::Policy::none()
+                }
             })
             .no_proxy();
         client = match (self, trust) {
-            (Way::Encrypted, Trust::System) => client,
-            (Way::Encrypted, Trust::Authority(pem)) => client.tls_certs_only(certificates(pem)?),
+            (ConnectionOptions::Encrypted, Trust::System) => client,
+            (ConnectionOptions::Encrypted, Trust::Authority(pem)) => {
+                client.tls_certs_only(certificates(pem)?)
+            }
             // Without this it would read the certificates of the system, and fail where there are none.
-            (Way::Plain | Way::Socket(_), _) => client.tls_certs_only([]),
+            (ConnectionOptions::Plain | ConnectionOptions::Socket(_), _) => client.tls_certs_only([]),
         };
-        if let Way::Socket(path) = self {
+        if let ConnectionOptions::Socket(path) = self {
             client = client.unix_socket(path.as_path());
         }
         client.build().map_err(|error| {

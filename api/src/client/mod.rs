@@ -40,7 +40,7 @@ pub use stream::Stream;
 pub(crate) use transfer::Broken;
 
 use crate::wire::{Nothing, Page, Stamped};
-use connect::{Way, is_exposed};
+use connect::{ConnectionOptions, is_exposed};
 use http::HeaderValue;
 use patience::Patience;
 use std::sync::Arc;
@@ -76,7 +76,7 @@ pub(crate) type List<T> = Answer<Page<T>>;
 #[derive(Debug, Clone)]
 pub struct Client {
     http: reqwest::Client,
-    way: Way,
+    way: ConnectionOptions,
     trust: Trust,
     servers: Arc<[Url]>,
     /// The server that answered last.
@@ -108,7 +108,7 @@ impl Client {
         if servers.is_empty() {
             return Err(Error::Usage("no server is given".to_owned()));
         }
-        let way = Way::to(&servers)?;
+        let way = ConnectionOptions::to(&servers)?;
         Ok(Client {
             http: way.client(&trust)?,
             way,
@@ -189,7 +189,7 @@ impl Client {
     /// A client of this server alone, otherwise the same.
     pub fn of(&self, server: Url) -> Result<Self, Error> {
         let servers = vec![server];
-        let way = Way::to(&servers)?;
+        let way = ConnectionOptions::to(&servers)?;
         let client = Client {
             http: if way == self.way {
                 self.http.clone()

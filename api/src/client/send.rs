@@ -1,6 +1,6 @@
 //! Sending a request until somebody answers it.
 
-use super::ask::Tried;
+use super::ask::AttemptResult;
 use super::connect::distrusted;
 use super::{Client, Consistency, Error, Paging, Url};
 use crate::wire::{Problem, Stamped};
@@ -196,7 +196,7 @@ impl Client {
             .await
     }
 
-    async fn attempt(&self, call: &Call, index: usize, timeout: Duration) -> Tried<Vec<u8>> {
+    async fn attempt(&self, call: &Call, index: usize, timeout: Duration) -> AttemptResult<Vec<u8>> {
         let response = match self.request(call, index).timeout(timeout).send().await {
             Ok(response) => response,
             Err(error) => return self.unanswered(index, &error).await,
@@ -207,7 +207,7 @@ impl Client {
             Err(error) => return self.unanswered(index, &error).await,
         };
         if status.is_success() && !page {
-            return Tried::Answered(body);
+            return AttemptResult::Answered(body);
         }
         judge(status, ours, &body)
     }
@@ -218,7 +218,7 @@ impl Client {
             .await
     }
 
-    async fn begin(&self, call: &Call, index: usize, timeout: Duration) -> Tried<reqwest::Response> {
+    async fn begin(&self, call: &Call, index: usize, timeout: Duration) -> AttemptResult<reqwest::Response> {
         let begun = async {
             let response = match self.request(call, index).send().await {
                 Ok(response) => response,
@@ -227,7 +227,7 @@ impl Client {
             let (status, ours) = (response.status(), is_ours(&response));
             let opened = status == StatusCode::SWITCHING_PROTOCOLS;
             if opened || (status.is_success() && !is_page(&response)) {
-                return Tried::Answered(response);
+                return AttemptResult::Answered(response);
             }
             match response.bytes().await {
                 Ok(body) => judge(status, ours, &body),
@@ -235,7 +235,7 @@ impl Client {
             }
         };
         let ended = tokio::time::timeout(timeout, begun).await;
-        ended.unwrap_or_else(|_| Tried::Lost {
+        ended.unwrap_or_else(|_| AttemptResult::Lost {
             reason: format!("no answer in {timeout:.1?}"),
         })
     }
@@ -268,19 +268,19 @@ impl Client {
     }
 
     /// What a try without an answer means.
-    pub(super) async fn unanswered<T>(&self, index: usize, error: &reqwest::Error) -> Tried<T> {
+    pub(super) async fn unanswered<T>(&self, index: usize, error: &reqwest::Error) -> AttemptResult<T> {
         let reason = innermost(error);
         if error.is_connect() {
             if let Some(reason) = distrusted(&self.servers[index], error).await {
-                return Tried::Distrusted { reason };
+                return AttemptResult::Distrusted { reason };
             }
             let retry_after = Duration::ZERO;
             return match error.is_timeout() {
-                true => Tried::NotDone { reason, retry_after },
-                false => Tried::Closed { reason },
+                true => AttemptResult::NotDone { reason, retry_after },
+                false => AttemptResult::Closed { reason },
             };
         }
-        Tried::Lost { reason }
+        AttemptResult::Lost { reason }
     }
 
     pub(super) fn url(&self, index: usize, path: &str) -> Url {
@@ -309,7 +309,7 @@ pub(super) fn is_page(response: &reqwest::Response) -> bool {
 
 /// What an answer that is not a success means. What is `ours` carries a revision: it says no for a reason, if only as
 /// the text that firmware can show.
-pub(super) fn judge<T>(status: StatusCode, ours: bool, body: &[u8]) -> Tried<T> {
+pub(super) fn judge<T>(status: StatusCode, ours: bool, body: &[u8]) -> AttemptResult<T> {
     let busy = matches!(
         status,
         StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS
@@ -318,26 +318,26 @@ pub(super) fn judge<T>(status: StatusCode, ours: bool, body: &[u8]) -> Tried<T> 
         if ours && busy {
             let reason = plain(status, body).detail;
             let retry_after = Duration::ZERO;
-            return Tried::NotDone { reason, retry_after };
+            return AttemptResult::NotDone { reason, retry_after };
         }
         if ours && status.is_client_error() {
-            return Tried::Refused(Box::new(plain(status, body)));
+            return AttemptResult::Refused(Box::new(plain(status, body)));
         }
         let reason = format!("it answered {status}, and not as the HTTP API of Onward does");
         // A proxy says so too while what is behind it is away, and may have passed the request on.
         return match status.is_server_error() {
-            true => Tried::Lost { reason },
-            false => Tried::Foreign { reason },
+            true => AttemptResult::Lost { reason },
+            false => AttemptResult::Foreign { reason },
         };
     };
     let reason = problem.detail.clone();
     match status {
-        _ if busy => Tried::NotDone {
+        _ if busy => AttemptResult::NotDone {
             reason,
             retry_after: Duration::from_millis(problem.retry_after_ms.unwrap_or(0).min(5_000)),
         },
-        StatusCode::GATEWAY_TIMEOUT => Tried::Lost { reason },
-        _ => Tried::Refused(Box::new(problem)),
+        StatusCode::GATEWAY_TIMEOUT => AttemptResult::Lost { reason },
+        _ => AttemptResult::Refused(Box::new(problem)),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Bodies that are too large to be sent twice: to one server, once. What to do after a break, the caller knows.
 
-use super::ask::Tried;
+use super::ask::AttemptResult;
 use super::send::{Call, is_ours, is_page, judge};
 use super::{Client, Error};
 use serde::de::DeserializeOwned;
@@ -40,7 +40,7 @@ impl Client {
             };
             let (status, ours, page) = (response.status(), is_ours(&response), is_page(&response));
             match response.bytes().await {
-                Ok(body) if status.is_success() && !page => Tried::Answered(body.to_vec()),
+                Ok(body) if status.is_success() && !page => AttemptResult::Answered(body.to_vec()),
                 Ok(body) => judge(status, ours, &body),
                 Err(error) => self.unanswered(index, &error).await,
             }
@@ -58,15 +58,15 @@ impl Client {
         };
         let tried = tokio::select! {
             tried = request => tried,
-            () = silent => Tried::Lost { reason: format!("the server took nothing for {silence_max:?}") },
+            () = silent => AttemptResult::Lost { reason: format!("the server took nothing for {silence_max:?}") },
         };
         match tried {
-            Tried::Answered(body) => self.read_json(index, &body).map_err(Broken::Final),
-            Tried::Refused(problem) => Err(Broken::Final(Error::Refused(problem))),
-            Tried::NotDone { reason, .. } | Tried::Closed { reason } | Tried::Lost { reason } => {
-                Err(Broken::Passing(reason))
-            }
-            Tried::Foreign { reason } | Tried::Distrusted { reason } => {
+            AttemptResult::Answered(body) => self.read_json(index, &body).map_err(Broken::Final),
+            AttemptResult::Refused(problem) => Err(Broken::Final(Error::Refused(problem))),
+            AttemptResult::NotDone { reason, .. }
+            | AttemptResult::Closed { reason }
+            | AttemptResult::Lost { reason } => Err(Broken::Passing(reason)),
+            AttemptResult::Foreign { reason } | AttemptResult::Distrusted { reason } => {
                 let server = self.server(index);
                 Err(Broken::Final(Error::Unreadable { server, reason }))
             }

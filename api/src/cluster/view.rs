@@ -1,6 +1,6 @@
 //! Whose view is shown. A node answers what it knows itself, and passes on what another one does where it is asked to.
 
-use crate::server::answer::Seen;
+use crate::server::answer::ReadResult;
 use crate::server::app::App;
 use crate::server::problem::{Problem, QUERY_INVALID};
 use crate::wire::Stamped;
@@ -14,14 +14,14 @@ pub(super) async fn answer_of<T: DeserializeOwned>(
     node: NodeId,
     path: &str,
     query: &[(&str, String)],
-) -> Option<Seen<T>> {
+) -> Option<ReadResult<T>> {
     let asked = app
         .members
         .get(&*app.dependencies.cluster, node, path, query)
         .await;
     let answer = asked.ok().filter(|answer| answer.status == StatusCode::OK)?;
     let stamped: Stamped<T> = serde_json::from_slice(&answer.body).ok()?;
-    Some(Seen {
+    Some(ReadResult {
         value: stamped.value,
         revision: Revision(stamped.revision),
         age_ms: stamped.age_ms,
@@ -34,7 +34,7 @@ pub(super) async fn of_leader<T: DeserializeOwned>(
     view: &str,
     path: &str,
     query: &[(&str, String)],
-) -> Result<Option<(NodeId, Seen<T>)>, Problem> {
+) -> Result<Option<(NodeId, ReadResult<T>)>, Problem> {
     if view != "leader" {
         return Err(QUERY_INVALID.because(format!("query parameter `view` is `{view}`; it takes `leader`")));
     }

@@ -11,7 +11,7 @@ pub(crate) mod nodes;
 pub(crate) mod releases;
 
 use crate::areas::Subject;
-use crate::history::Happened;
+use crate::history::AffectedObjects;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
@@ -41,8 +41,8 @@ fn app_of(event: &Event) -> Option<&Name> {
 /// Events of parts of an app happen to the app, which finds its parts.
 macro_rules! happens_to_app {
     ($($event:ty),*) => {$(
-        impl Happened for $event {
-            fn touched(&self, found: &mut BTreeSet<Subject>) {
+        impl AffectedObjects for $event {
+            fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
                 found.insert(Subject::App(self.app().clone()));
             }
         }

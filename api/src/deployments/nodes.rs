@@ -4,7 +4,7 @@ use super::apps::wire::Event;
 use crate::areas::Subject;
 use crate::client::{Answer as Answered, Client, Done};
 use crate::endpoint::endpoints;
-use crate::history::Happened;
+use crate::history::AffectedObjects;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::params::Read as ReadParams;
@@ -41,7 +41,7 @@ pub struct Node {
     /// What people say of it; apps may ask for it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// What it offers, once it has said so.
+    /// What the node offers, once it has said so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offer: Option<Offer>,
     /// The memory that the apps on it may take together, as far as they are limited, in MiB.
@@ -50,7 +50,7 @@ pub struct Node {
     /// Since when it is to run none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drained_since: Option<Time>,
-    /// Who drained it.
+    /// Who drained the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drained_by: Option<String>,
 }
@@ -59,9 +59,9 @@ pub struct Node {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = NodeOffer)]
 pub struct Offer {
-    /// Whether it has a container engine that it may use.
+    /// Whether the node has a container engine that it may use.
     pub containers: bool,
-    /// Whether it runs plain processes.
+    /// Whether the node runs plain processes.
     pub processes: bool,
     /// The memory of the machine, in MiB.
     pub memory_mib: u32,
@@ -124,7 +124,7 @@ fn read(view: &dyn View) -> Result<Nodes, Fault> {
         node.drained_since = Some(time(since));
         node.drained_by = Some(by.to_string());
     }
-    for (id, nodes::Place { labels, offer, .. }) in nodes::places(view)? {
+    for (id, nodes::NodeProfile { labels, offer, .. }) in nodes::places(view)? {
         let node = at(&mut found, id);
         (node.labels, node.offer) = (labels, offer.map(Offer::from));
     }
@@ -186,8 +186,8 @@ impl From<nodes::Event> for Event {
     }
 }
 
-impl Happened for nodes::Event {
-    fn touched(&self, _: &mut BTreeSet<Subject>) {}
+impl AffectedObjects for nodes::Event {
+    fn affected_objects(&self, _: &mut BTreeSet<Subject>) {}
 }
 
 /// Nodes as places for apps.

@@ -2,7 +2,7 @@
 
 use super::routes::{FOR_MACHINES, name, name_behind};
 use super::wire;
-use crate::server::answer::{AGE_MS, Answer, REVISION, Seen};
+use crate::server::answer::{AGE_MS, Answer, REVISION, ReadResult};
 use crate::server::app::App;
 use crate::server::params::Read;
 use crate::server::problem::{Coded, NOT_FOUND, REVISION_COMPACTED};
@@ -21,22 +21,22 @@ use std::convert::Infallible;
 use std::io;
 
 /// What a request for content says of it.
-pub(crate) struct Asked {
+pub(crate) struct ContentRequest {
     method: Method,
     headers: HeaderMap,
 }
 
-impl<S: Sync> FromRequestParts<S> for Asked {
+impl<S: Sync> FromRequestParts<S> for ContentRequest {
     type Rejection = Infallible;
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
-        Ok(Asked {
+        Ok(ContentRequest {
             method: parts.method.clone(),
             headers: parts.headers.clone(),
         })
     }
 }
 
-pub(super) async fn get(app: App, asked: Asked, uri: Uri, Params(read): Params<Read>) -> Answer {
+pub(super) async fn get(app: App, asked: ContentRequest, uri: Uri, Params(read): Params<Read>) -> Answer {
     let name = name(&uri)?;
     let found = app.read(read.fresh, |view| files::get(view, &name)).await?;
     let found = found.or_else(|| {
@@ -54,7 +54,7 @@ pub(super) async fn get(app: App, asked: Asked, uri: Uri, Params(read): Params<R
 }
 
 /// A file below `boot/`, from what this node has: machines boot without a majority.
-pub(crate) async fn for_machines(State(app): State<App>, asked: Asked, uri: Uri) -> Answer {
+pub(crate) async fn for_machines(State(app): State<App>, asked: ContentRequest, uri: Uri) -> Answer {
     let name = format!("boot/{}", name_behind(&uri, FOR_MACHINES)?);
     let fresh = Fresh {
         local: true,
@@ -72,7 +72,7 @@ pub(crate) async fn for_machines(State(app): State<App>, asked: Asked, uri: Uri)
 /// The content of a file by its digest, for backups.
 pub(super) async fn content(
     app: App,
-    asked: Asked,
+    asked: ContentRequest,
     Path(digest): Path<String>,
     Params(read): Params<Read>,
 ) -> Answer {
@@ -83,11 +83,11 @@ pub(super) async fn content(
     Ok(asked.answer(&app, &found).await?)
 }
 
-impl Asked {
+impl ContentRequest {
     pub(crate) async fn answer(
         &self,
         app: &App,
-        found: &Seen<(Digest, u64)>,
+        found: &ReadResult<(Digest, u64)>,
     ) -> Result<Response, FilesError> {
         let (digest, size) = found.value;
         let tag = format!("\"{digest}\"");

@@ -7,11 +7,11 @@ mod routes;
 pub mod wire;
 
 pub use client::{Download, Progress};
-pub(crate) use get::{Asked, for_machines};
+pub(crate) use get::{ContentRequest, for_machines};
 pub(crate) use put::receive;
 
 use crate::areas::Subject;
-use crate::history::{Happened, Life, Told, named, shown, whole};
+use crate::history::{AffectedObjects, HistoryObject, Life, named, shown, whole};
 use crate::server::access::Kind;
 use crate::server::app::App;
 use crate::server::problem::{
@@ -58,8 +58,8 @@ impl From<FilesError> for Problem {
     }
 }
 
-impl Happened for Happening {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for Happening {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         match self {
             Happening::Put { name, .. } | Happening::Removed { name } => {
                 found.insert(Subject::File(File(name.clone())));
@@ -74,7 +74,7 @@ impl Happened for Happening {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct File(String);
 
-impl Told for File {
+impl HistoryObject for File {
     const FORM: &'static str = "file/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -83,16 +83,16 @@ impl Told for File {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "file/{}", self.0)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::File, self.0.as_bytes().into())
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         matches!(
             event,
             Logged::Files(Happening::Put { name, .. } | Happening::Removed { name }) if *name == self.0
         )
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(files::get(view, &self.0)?.map(|file| whole(file.created, file.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

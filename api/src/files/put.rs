@@ -2,7 +2,7 @@
 
 use super::routes::name;
 use super::{store, wire};
-use crate::server::answer::{Answer, Seen};
+use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::params::query;
 use crate::server::problem::{BODY_INVALID, Coded, Problem, UPLOAD_SIZE, not_proposed};
@@ -10,7 +10,7 @@ use crate::server::request::{Conditional, Fresh, Json, Params, sent_as_it_is};
 use axum::body::Body;
 use http::{HeaderMap, Uri, header};
 use http_body_util::BodyExt;
-use onward_node::{Announced, FileStore, ProposeError, Upload};
+use onward_node::{FileStore, ProposeError, Upload, UploadHeader};
 use onward_statemachine::files::{self, Digest, FEATURE_LEVEL};
 use onward_statemachine::{Command, Fault, Revision, Stop, View, system};
 use std::time::Duration;
@@ -33,7 +33,7 @@ query! {
 }
 
 /// What is known of a file that is to be put.
-struct Wanted<'a> {
+struct PutRequest<'a> {
     name: &'a str,
     digest: Option<Digest>,
     size: Option<u64>,
@@ -58,7 +58,11 @@ async fn wait_for_level(app: &App) -> Result<(), Problem> {
 }
 
 /// Refuses at once what the log would refuse after all was sent. Says whether the file has this content already.
-async fn check(app: &App, store: &dyn FileStore, wanted: &Wanted<'_>) -> Result<Seen<bool>, Problem> {
+async fn check(
+    app: &App,
+    store: &dyn FileStore,
+    wanted: &PutRequest<'_>,
+) -> Result<ReadResult<bool>, Problem> {
     let decide = |view: &dyn View| -> Result<Result<bool, Problem>, Fault> {
         let file = files::get(view, wanted.name)?;
         let is_there = file.is_some_and(|file| Some(file.digest) == wanted.digest);
@@ -74,7 +78,7 @@ async fn check(app: &App, store: &dyn FileStore, wanted: &Wanted<'_>) -> Result<
     };
     wait_for_level(app).await?;
     let seen = app.read(Fresh::default(), |view| decide(view)).await?;
-    Ok(Seen {
+    Ok(ReadResult {
         value: seen.value?,
         revision: seen.revision,
         age_ms: seen.age_ms,
@@ -84,7 +88,7 @@ async fn check(app: &App, store: &dyn FileStore, wanted: &Wanted<'_>) -> Result<
 pub(super) async fn begin(app: App, uri: Uri, Json(upload): Json<wire::Upload>) -> Answer {
     let (name, store) = (name(&uri)?, store(&app)?);
     let digest = wire::digest(&upload.digest)?;
-    let wanted = Wanted {
+    let wanted = PutRequest {
         name: &name,
         digest: Some(digest),
         size: Some(upload.size),
@@ -117,7 +121,7 @@ pub(super) async fn put(
         })
     });
     let size = size.transpose()?;
-    let wanted = Wanted {
+    let wanted = PutRequest {
         name: &name,
         digest,
         size,
@@ -125,8 +129,8 @@ pub(super) async fn put(
     };
     let begun = begin_at(&app, &*store, &wanted, &headers, from).await;
     let kept = match begun {
-        Ok(Begun::There(digest, size)) => Ok((digest, size)),
-        Ok(Begun::Coming(upload)) => after_rest(receive(upload, body).await, &headers),
+        Ok(UploadStart::There(digest, size)) => Ok((digest, size)),
+        Ok(UploadStart::Coming(upload)) => after_rest(receive(upload, body).await, &headers),
         Err(problem) => after_rest(Err((problem, Some(body))), &headers),
     };
     let (digest, size) = kept?;
@@ -143,7 +147,7 @@ pub(super) async fn put(
     done.answer_with(&wire::Content { digest, size })
 }
 
-enum Begun {
+enum UploadStart {
     /// Nothing is to come: the same was put before.
     There(Digest, u64),
     Coming(Box<dyn Upload>),
@@ -152,19 +156,19 @@ enum Begun {
 async fn begin_at(
     app: &App,
     store: &dyn FileStore,
-    wanted: &Wanted<'_>,
+    wanted: &PutRequest<'_>,
     headers: &HeaderMap,
     from: u64,
-) -> Result<Begun, Problem> {
+) -> Result<UploadStart, Problem> {
     sent_as_it_is(headers)?;
     let is_there = check(app, store, wanted).await?.value;
-    let Wanted { digest, size, .. } = *wanted;
+    let PutRequest { digest, size, .. } = *wanted;
     if let Some((digest, size)) = digest.zip(size).filter(|(_, size)| is_there && *size == from) {
         store.keep(digest, size).await?;
-        return Ok(Begun::There(digest, size));
+        return Ok(UploadStart::There(digest, size));
     }
-    let upload = store.receive(Announced { digest, size, from }).await?;
-    Ok(Begun::Coming(upload))
+    let upload = store.receive(UploadHeader { digest, size, from }).await?;
+    Ok(UploadStart::Coming(upload))
 }
 
 /// Why an upload ended early, and the rest of its body, if anything may still come.

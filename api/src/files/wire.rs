@@ -103,7 +103,7 @@ pub enum Event {
         digest: String,
         size: u64,
     },
-    /// It keeps nothing any more.
+    /// The holder released its content.
     Released {
         holder: String,
     },

@@ -2,12 +2,12 @@
 
 pub(crate) mod client;
 
-use crate::areas::{Subject, touched};
+use crate::areas::{Subject, affected_objects};
 use crate::endpoint::endpoints;
 use crate::journal::Areas;
 use crate::manifest::compare;
 use crate::server::access::{Kind, forbidden};
-use crate::server::answer::{Answer, Seen};
+use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
 use crate::server::params::{Many, Page, query};
@@ -15,7 +15,7 @@ use crate::server::problem::{DIFF_TOO_LARGE, Problem, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Present};
 use crate::server::stream::{Lens, compacted};
 use crate::wire::history::{Became, Change, Diff, Why};
-use onward_access::Sight;
+use onward_access::AuthorizedView;
 use onward_statemachine::journal::{self, Record};
 use onward_statemachine::{Event, Fault, Revision, View, system};
 use serde_json::Value;
@@ -27,7 +27,7 @@ use std::fmt;
 pub(crate) type Life = (Revision, Option<Revision>);
 
 /// An object that history tells of. It is written `KIND/NAME`, and its value is the JSON that its own route answers.
-pub(crate) trait Told: Sized {
+pub(crate) trait HistoryObject: Sized {
     /// How a request writes it; empty where none can ask for it.
     const FORM: &'static str = "";
     /// The object that a request names so, if it is one of these.
@@ -36,17 +36,17 @@ pub(crate) trait Told: Sized {
     }
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
     /// What a caller must be allowed to read to see it.
-    fn place(&self) -> (Kind, Cow<'_, [u8]>);
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>);
     /// The same, spelled as it is stored.
     fn stored(self, _view: &dyn View) -> Result<Self, Fault> {
         Ok(self)
     }
     /// Whether `event` happened to it, or to a part of it.
-    fn met(&self, _event: &Event) -> bool {
+    fn is_affected_by(&self, _event: &Event) -> bool {
         false
     }
     /// Between which revisions its events are, where it is there.
-    fn life(&self, _view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, _view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(None)
     }
     /// What it is, as its own route reads it; `None` where it is not there.
@@ -58,35 +58,35 @@ pub(crate) trait Told: Sized {
 }
 
 /// Events, with what they happened to.
-pub(crate) trait Happened {
-    fn touched(&self, found: &mut BTreeSet<Subject>);
+pub(crate) trait AffectedObjects {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>);
 }
 
 /// Whether the caller may see an event: everything that it happened to.
-pub(crate) fn shows(sight: &Sight<'_>, event: &Event) -> bool {
-    if sight.is_whole() {
+pub(crate) fn shows(view: &AuthorizedView<'_>, event: &Event) -> bool {
+    if view.is_whole() {
         return true;
     }
     let mut subjects = BTreeSet::new();
-    touched(event, &mut subjects);
+    affected_objects(event, &mut subjects);
     match subjects.is_empty() {
-        true => sight.may_read(Kind::Settings, b""),
-        false => subjects.iter().all(|subject| may_read(sight, subject)),
+        true => view.may_read(Kind::Settings, b""),
+        false => subjects.iter().all(|subject| may_read(view, subject)),
     }
 }
 
 /// Takes out of records what the caller may not see.
-pub(crate) fn visible(sight: &Sight<'_>, records: &mut [(Revision, Record)]) {
-    if !sight.is_whole() {
+pub(crate) fn visible(view: &AuthorizedView<'_>, records: &mut [(Revision, Record)]) {
+    if !view.is_whole() {
         for (_, record) in records {
-            record.events.retain(|event| shows(sight, event));
+            record.events.retain(|event| shows(view, event));
         }
     }
 }
 
-fn may_read(sight: &Sight<'_>, subject: &Subject) -> bool {
-    let (kind, name) = subject.place();
-    sight.may_read(kind, &name)
+fn may_read(view: &AuthorizedView<'_>, subject: &Subject) -> bool {
+    let (kind, name) = subject.access_key();
+    view.may_read(kind, &name)
 }
 
 /// The name in `text`, where that is `KIND/NAME`.
@@ -138,7 +138,7 @@ endpoints! {
 
     /// Lists the events that led to an object's state, with their authors
     WHY = GET "/v1/why" => why,
-        Any(Read), query<Of>, answer<Why>;
+        Any(Read), query<BuildId>, answer<Why>;
 }
 
 query! {
@@ -155,7 +155,7 @@ query! {
     }
 }
 query! {
-    Of {
+    BuildId {
         /// which: `kv/KEY`, `machine/SERIAL`, `service/NAME`, `app/NAME`, `object/OID`, ...
         object: Option<Vec<u8>>,
         /// only what happened before this revision
@@ -173,7 +173,7 @@ async fn diff(app: App, Params(query): Params<Between>) -> Answer {
         .from
         .ok_or_else(|| QUERY_INVALID.because("query parameter `from` is missing: a revision"))?;
     let head = app.read(query.fresh.0, |_| Ok(())).await?.revision;
-    let place = query.page.cursor.as_deref().map(Place::of).transpose()?;
+    let place = query.page.cursor.as_deref().map(DiffPosition::of).transpose()?;
     // Pages after the first are of the same revisions, whatever has happened since.
     let to = place.map(|place| place.to).or(query.to).unwrap_or(head);
     if query.to.is_some_and(|wanted| wanted != to) {
@@ -207,7 +207,7 @@ async fn diff(app: App, Params(query): Params<Between>) -> Answer {
         })
         .await?;
     let (items, next) = seen.value;
-    let next = next.map(|number| Place { to, number }.cursor());
+    let next = next.map(|number| DiffPosition { to, number }.cursor());
     let (from, to) = (from.0, to.0);
     let value = Diff {
         from,
@@ -215,7 +215,7 @@ async fn diff(app: App, Params(query): Params<Between>) -> Answer {
         items,
         next,
     };
-    Seen {
+    ReadResult {
         value,
         revision: head,
         age_ms: None,
@@ -242,7 +242,7 @@ async fn changed(
                     .iter()
                     .filter(|event| areas.wants(event))
                     .for_each(|event| {
-                        touched(event, &mut subjects);
+                        affected_objects(event, &mut subjects);
                     });
                 false
             })
@@ -266,19 +266,19 @@ async fn changed(
 /// Where a comparison goes on: a place in the order of what its revisions touched, which is the same whenever they are
 /// compared.
 #[derive(Clone, Copy)]
-struct Place {
+struct DiffPosition {
     to: Revision,
     number: usize,
 }
 
-impl Place {
-    fn of(cursor: &str) -> Result<Place, Problem> {
+impl DiffPosition {
+    fn of(cursor: &str) -> Result<DiffPosition, Problem> {
         let position = CHANGES.position(cursor)?;
         let [to, number]: [[u8; 8]; 2] = match position.as_chunks() {
             ([to, number], []) => [*to, *number],
             _ => return Err(CHANGES.foreign()),
         };
-        Ok(Place {
+        Ok(DiffPosition {
             to: Revision(u64::from_be_bytes(to)),
             number: usize::try_from(u64::from_be_bytes(number)).map_err(|_| CHANGES.foreign())?,
         })
@@ -335,12 +335,12 @@ struct Story(Subject);
 
 impl Story {
     fn entry(&self, revision: Revision, mut record: Record) -> crate::wire::Entry {
-        record.events.retain(|event: &Event| self.0.met(event));
+        record.events.retain(|event: &Event| self.0.is_affected_by(event));
         (revision, record).into()
     }
 }
 
-async fn why(app: App, Params(query): Params<Of>) -> Answer {
+async fn why(app: App, Params(query): Params<BuildId>) -> Answer {
     let object = query.object.ok_or_else(|| {
         QUERY_INVALID.because("query parameter `object` is missing, as in `?object=kv/site/name`")
     })?;
@@ -353,9 +353,9 @@ async fn why(app: App, Params(query): Params<Of>) -> Answer {
         let story = Story(subject.stored(view)?);
         let subject = &story.0;
         if !may_read(view, subject) {
-            return Ok(Err(forbidden(&app.session, subject.place())));
+            return Ok(Err(forbidden(&app.session, subject.access_key())));
         }
-        let life = subject.life(view)?;
+        let life = subject.lifetime(view)?;
         let floor = system::gate(view)?.journal_floor;
         let head = system::clock(view)?.revision;
         let first = match life {
@@ -368,7 +368,7 @@ async fn why(app: App, Params(query): Params<Of>) -> Answer {
             .unwrap_or(Revision(u64::MAX))
             .min(Revision(last.0 + 1));
         let page = journal::read_back(view, before, first, limit, WHY_SCAN_MAX, |record| {
-            record.events.iter().any(|event| subject.met(event))
+            record.events.iter().any(|event| subject.is_affected_by(event))
         })?;
         let items = page.records.into_iter().rev();
         Ok(Ok(Why {
@@ -384,7 +384,7 @@ async fn why(app: App, Params(query): Params<Of>) -> Answer {
     let seen = seen.await?;
     let revision = seen.revision;
     let value = seen.value.map_err(|problem: Problem| problem.at(revision))?;
-    Seen {
+    ReadResult {
         value,
         revision,
         age_ms: seen.age_ms,

@@ -5,12 +5,12 @@
 
 pub(crate) mod routes;
 
-use crate::areas::{Compared, KINDS, Wanted, commands};
+use crate::areas::{Comparison, Desired, KINDS, commands};
 use crate::machines::netboot;
 use crate::server::access;
 use crate::wire::Invalid;
 use crate::wire::manifest::{Action, Declaration, Difference, Plan, Step};
-use onward_access::Sight;
+use onward_access::AuthorizedView;
 use onward_statemachine::apply::apply_envelope;
 use onward_statemachine::{Actor, Command, CommandId, Envelope, Fault, Outcome, Revision, Txn, View, system};
 pub(crate) use routes::{routes, shown};
@@ -30,37 +30,37 @@ pub(crate) struct TooMuch;
 /// A kind of object that manifests declare. The type is the declaration as clients write it.
 pub(crate) trait Kind: Sized {
     /// The declaration in the types of the log.
-    type Wanted: Clone + Send + Sync;
+    type Desired: Clone + Send + Sync;
     /// The kind by which callers are allowed to see it.
     const OF: access::Kind;
     /// What a caller must be allowed to read to see it.
-    fn place(&self) -> Result<(access::Kind, Vec<u8>), Invalid> {
+    fn access_key(&self) -> Result<(access::Kind, Vec<u8>), Invalid> {
         Ok((Self::OF, self.name()?.into_bytes()))
     }
     /// By which no other object of its kind in a manifest is called.
     fn name(&self) -> Result<String, Invalid>;
-    fn wanted(self) -> Result<Self::Wanted, Invalid>;
+    fn wanted(self) -> Result<Self::Desired, Invalid>;
     /// The same, spelled as it is stored.
-    fn stored(wanted: Self::Wanted, _view: &dyn View) -> Result<Self::Wanted, Fault> {
+    fn stored(wanted: Self::Desired, _view: &dyn View) -> Result<Self::Desired, Fault> {
         Ok(wanted)
     }
     /// The object as it is, and the revision at which it was last modified.
-    fn present(wanted: &Self::Wanted, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault>;
+    fn present(wanted: &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault>;
     /// The declaration as an export would write it, with what it leaves to the cluster as that has it.
-    fn shown(wanted: &Self::Wanted, present: Option<&Self>) -> Self;
+    fn shown(wanted: &Self::Desired, present: Option<&Self>) -> Self;
     /// Whether an app runs as declared only after a deploy.
-    fn needs_deploy(_wanted: &Self::Wanted, _view: &dyn View) -> Result<bool, Fault> {
+    fn needs_deploy(_wanted: &Self::Desired, _view: &dyn View) -> Result<bool, Fault> {
         Ok(false)
     }
     /// What makes objects so, each on condition that it was last modified at its revision; 0 for "does not exist".
-    fn commands(changes: Vec<(Self::Wanted, Revision)>) -> Vec<Command>;
+    fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command>;
     /// All objects of the kind; of key-value pairs, those whose keys begin with `prefix`.
     fn all(view: &dyn View, prefix: &[u8]) -> Result<Result<Vec<Self>, TooMuch>, Fault>;
 }
 
 /// A manifest that was understood.
 pub(crate) struct Manifest {
-    wanted: Vec<Wanted>,
+    wanted: Vec<Desired>,
     /// What a caller must be allowed to read to compare it with what is there.
     places: Vec<(access::Kind, Vec<u8>)>,
 }
@@ -82,7 +82,7 @@ impl Manifest {
                 let reason = format!("{kind} `{name}` is declared twice in one manifest");
                 return Err(Invalid::new(format!("objects[{place}]"), reason));
             }
-            places.push(object.place().map_err(at)?);
+            places.push(object.access_key().map_err(at)?);
             let rank = KINDS.iter().position(|known| *known == kind);
             declared.push((rank, object.wanted().map_err(at)?));
         }
@@ -94,9 +94,9 @@ impl Manifest {
     }
 
     /// The first object that the caller may not see.
-    fn hidden(&self, sight: &Sight<'_>) -> Option<(access::Kind, Vec<u8>)> {
+    fn hidden(&self, view: &AuthorizedView<'_>) -> Option<(access::Kind, Vec<u8>)> {
         let mut places = self.places.iter();
-        places.find(|(kind, name)| !sight.may_read(*kind, name)).cloned()
+        places.find(|(kind, name)| !view.may_read(*kind, name)).cloned()
     }
 }
 
@@ -156,7 +156,7 @@ impl Draft {
 
 /// Compares a manifest with what is there; the object that the caller may not see, where there is one.
 pub(crate) fn draft(
-    view: &Sight<'_>,
+    view: &AuthorizedView<'_>,
     manifest: &Manifest,
 ) -> Result<Result<Draft, (access::Kind, Vec<u8>)>, Fault> {
     if let Some(hidden) = manifest.hidden(view) {
@@ -187,7 +187,7 @@ pub(crate) fn draft(
     }))
 }
 
-fn step(compared: &Compared) -> Step {
+fn step(compared: &Comparison) -> Step {
     let (before, after) = (compared.before.as_ref(), &compared.after);
     let (kind, name) = after.id().expect("what was read has a name");
     let action = match before {

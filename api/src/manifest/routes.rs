@@ -4,7 +4,7 @@ use super::{Draft, EXPORT_BYTES_MAX, Manifest, TooMuch, draft};
 use crate::areas::{KINDS, export};
 use crate::endpoint::endpoints;
 use crate::server::access::{Kind, forbidden};
-use crate::server::answer::{Answer, Seen};
+use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::params::{Many, Read, query};
 use crate::server::problem::{self, EXPORT_TOO_LARGE, PLAN_STALE, Problem, QUERY_INVALID};
@@ -90,10 +90,13 @@ async fn apply(app: App, call: Call, LargeJson(manifest): LargeJson<wire::Manife
 }
 
 /// What was read, unless it has an object that the caller may not see.
-pub(crate) fn shown<T>(app: &App, seen: Seen<Result<T, (Kind, Vec<u8>)>>) -> Result<Seen<T>, Problem> {
+pub(crate) fn shown<T>(
+    app: &App,
+    seen: ReadResult<Result<T, (Kind, Vec<u8>)>>,
+) -> Result<ReadResult<T>, Problem> {
     let revision = seen.revision;
     match seen.value {
-        Ok(value) => Ok(Seen {
+        Ok(value) => Ok(ReadResult {
             value,
             revision,
             age_ms: seen.age_ms,
@@ -132,7 +135,7 @@ async fn write(app: App, Params(what): Params<What>) -> Answer {
     }
     let prefix = what.prefix.unwrap_or_default();
     let seen = app.read(what.fresh, |view| export(view, &kinds, &prefix)).await?;
-    let Seen {
+    let ReadResult {
         value,
         revision,
         age_ms,
@@ -145,7 +148,7 @@ async fn write(app: App, Params(what): Params<What>) -> Answer {
             ))
             .at(revision)
     })?;
-    Seen {
+    ReadResult {
         value: wire::Exported { objects },
         revision,
         age_ms,

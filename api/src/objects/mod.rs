@@ -6,7 +6,7 @@ pub(crate) mod storages;
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::history::{Happened, Life, Told, named, shown};
+use crate::history::{AffectedObjects, HistoryObject, Life, named, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, QUERY_INVALID, codes};
 use onward_statemachine::objects::{self, Oid, Storage, Tid};
@@ -63,8 +63,8 @@ pub(crate) fn reply(reply: &objects::Reply) -> Value {
     }
 }
 
-impl Happened for objects::Event {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for objects::Event {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         match self {
             objects::Event::Committed { writes, .. } => {
                 found.extend(writes.iter().map(|write| Subject::Object(write.oid)));
@@ -85,7 +85,7 @@ fn current(view: &dyn View, oid: Oid) -> Result<Option<(Tid, objects::Record)>, 
     Ok(newest.filter(|(_, record)| record.size().is_some()))
 }
 
-impl Told for Oid {
+impl HistoryObject for Oid {
     const FORM: &'static str = "object/OID";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -97,10 +97,10 @@ impl Told for Oid {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "object/{self}")
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::Object, self.to_string().into_bytes().into())
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         match event {
             Logged::Objects(objects::Event::Committed { writes, .. }) => {
                 writes.iter().any(|write| write.oid == *self)
@@ -113,7 +113,7 @@ impl Told for Oid {
             _ => false,
         }
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         // Of all its revisions, the last one says when it came.
         let there = current(view, *self)?;
         Ok(there.map(|(_, record)| (Revision(0), Some(record.created()))))

@@ -7,7 +7,7 @@ use crate::endpoint::endpoints;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, Done, page, raw};
 use crate::server::app::App;
-use crate::server::cursor::{List as Cursors, Place, visible};
+use crate::server::cursor::{CursorKey, List as Cursors, visible};
 use crate::server::params::{List, Page, Read, query};
 use crate::server::problem::{NOT_FOUND, PATH_INVALID, Problem, QUERY_INVALID};
 use crate::server::request::{Call, Fresh, Json, LargeJson, Params, Path, wants_bytes};
@@ -111,14 +111,14 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
         .answer()
 }
 
-impl Place for Oid {
+impl CursorKey for Oid {
     fn name(&self) -> Cow<'_, [u8]> {
         self.to_string().into_bytes().into()
     }
 }
 
 /// What was found, before it is answered.
-enum Found {
+enum ObjectLookup {
     No(String),
     Yes(Tid, Option<Tid>, Vec<u8>),
 }
@@ -135,8 +135,8 @@ async fn get(app: App, Path(text): Path<String>, Params(which): Params<At>, head
         .read(which.fresh, |view| {
             if let Some(serial) = serial {
                 return Ok(match objects::load_serial(view, FIRST, oid, serial)? {
-                    Some(bytes) => Found::Yes(serial, None, bytes),
-                    None => Found::No(format!("transaction {serial} left no object {oid}")),
+                    Some(bytes) => ObjectLookup::Yes(serial, None, bytes),
+                    None => ObjectLookup::No(format!("transaction {serial} left no object {oid}")),
                 });
             }
             let load = match before {
@@ -144,19 +144,19 @@ async fn get(app: App, Path(text): Path<String>, Params(which): Params<At>, head
                 None => objects::load_at(view, FIRST, oid, at.unwrap_or(Tid::MAX))?,
             };
             Ok(match load {
-                Load::Found { serial, next, bytes } => Found::Yes(serial, next, bytes),
-                Load::Unknown => Found::No(format!("there is no object {oid}, and never was")),
-                Load::NotYet => Found::No(format!("there was no object {oid} yet")),
+                Load::Found { serial, next, bytes } => ObjectLookup::Yes(serial, next, bytes),
+                Load::Unknown => ObjectLookup::No(format!("there is no object {oid}, and never was")),
+                Load::NotYet => ObjectLookup::No(format!("there was no object {oid} yet")),
                 Load::Deleted { serial, .. } => {
-                    Found::No(format!("object {oid} was deleted by transaction {serial}"))
+                    ObjectLookup::No(format!("object {oid} was deleted by transaction {serial}"))
                 }
             })
         })
         .await?;
     let (revision, age_ms) = (seen.revision, seen.age_ms);
     let (serial, next, bytes) = match seen.value {
-        Found::Yes(serial, next, bytes) => (serial, next, bytes),
-        Found::No(why) => return Err(NOT_FOUND.because(why).at(revision)),
+        ObjectLookup::Yes(serial, next, bytes) => (serial, next, bytes),
+        ObjectLookup::No(why) => return Err(NOT_FOUND.because(why).at(revision)),
     };
     if wants_bytes(&headers) {
         let mut response = raw(bytes, revision, age_ms);
@@ -164,7 +164,7 @@ async fn get(app: App, Path(text): Path<String>, Params(which): Params<At>, head
         response.headers_mut().insert("onward-serial", serial);
         return Ok(response);
     }
-    crate::server::answer::Seen {
+    crate::server::answer::ReadResult {
         value: Object::new(oid, serial, next, &bytes),
         revision,
         age_ms,

@@ -142,7 +142,7 @@ impl TryFrom<Commit> for objects::Command {
 /// A transaction that was committed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Committed {
-    /// Its tid, the serial of all that it wrote.
+    /// The transaction's tid, the serial of all that it wrote.
     pub tid: String,
 }
 
@@ -283,7 +283,7 @@ impl From<(Tid, objects::Transaction)> for Transaction {
 pub struct TransactionDetail {
     /// The transaction itself.
     pub transaction: Transaction,
-    /// What it wrote, in order of oid.
+    /// What the transaction wrote, in order of oid.
     pub objects: Vec<Entry>,
 }
 
@@ -378,7 +378,7 @@ pub enum Event {
     },
     /// A transaction was given up.
     Aborted { storage: u64, transaction: u64 },
-    /// Somebody set how a storage is kept.
+    /// The settings of a storage changed.
     StorageSet { storage: u64 },
     /// A pack began.
     PackBegun {

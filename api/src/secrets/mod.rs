@@ -5,7 +5,7 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::history::{Happened, Life, Told, named, shown};
+use crate::history::{AffectedObjects, HistoryObject, Life, named, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::secrets::{self, Event as Happening};
@@ -40,8 +40,8 @@ fn names(event: &Happening) -> Vec<&String> {
     }
 }
 
-impl Happened for Happening {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for Happening {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.extend(
             names(self)
                 .into_iter()
@@ -54,7 +54,7 @@ impl Happened for Happening {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Secret(String);
 
-impl Told for Secret {
+impl HistoryObject for Secret {
     const FORM: &'static str = "secret/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -63,13 +63,13 @@ impl Told for Secret {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "secret/{}", self.0)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::Secret, self.0.as_bytes().into())
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         matches!(event, Logged::Secrets(event) if names(event).contains(&&self.0))
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         // Who was given it comes after its last change.
         Ok(secrets::get(view, &self.0)?.map(|secret| (secret.created, None)))
     }

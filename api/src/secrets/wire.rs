@@ -74,7 +74,7 @@ impl From<SecretName> for secrets::Command {
 /// What opens the secrets of the backups to come.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Rotated {
-    /// It is told this once: `onward restore` asks for it.
+    /// The recovery key, which is returned only this once: `onward restore` asks for it.
     pub recovery_key: String,
 }
 

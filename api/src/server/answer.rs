@@ -37,16 +37,16 @@ impl Done {
 
 /// What a read saw, and when that was.
 #[derive(Debug)]
-pub(crate) struct Seen<T> {
+pub(crate) struct ReadResult<T> {
     pub value: T,
     pub revision: Revision,
     /// How old a local answer is, in ms.
     pub age_ms: Option<u64>,
 }
 
-impl<T> Seen<T> {
-    pub(crate) fn map<U>(self, map: impl FnOnce(T) -> U) -> Seen<U> {
-        Seen {
+impl<T> ReadResult<T> {
+    pub(crate) fn map<U>(self, map: impl FnOnce(T) -> U) -> ReadResult<U> {
+        ReadResult {
             value: map(self.value),
             revision: self.revision,
             age_ms: self.age_ms,
@@ -54,18 +54,18 @@ impl<T> Seen<T> {
     }
 }
 
-impl<T: Serialize> Seen<T> {
+impl<T: Serialize> ReadResult<T> {
     pub(crate) fn answer(self) -> Answer {
         json(&self.value, self.revision, self.age_ms)
     }
 }
 
-impl<T> Seen<Option<T>> {
+impl<T> ReadResult<Option<T>> {
     /// The value, or the problem that there is none.
-    pub(crate) fn or_else(self, missing: impl FnOnce() -> Problem) -> Result<Seen<T>, Problem> {
+    pub(crate) fn or_else(self, missing: impl FnOnce() -> Problem) -> Result<ReadResult<T>, Problem> {
         let revision = self.revision;
         match self.value {
-            Some(value) => Ok(Seen {
+            Some(value) => Ok(ReadResult {
                 value,
                 revision,
                 age_ms: self.age_ms,

@@ -1,7 +1,7 @@
 //! What every handler holds: the handles of the node, the limits, and the two roads through them, `propose` and `read`.
 
 use crate::server::access;
-use crate::server::answer::{Done, Seen};
+use crate::server::answer::{Done, ReadResult};
 use crate::server::lookup::Questions;
 use crate::server::members::Members;
 use crate::server::metrics::Metrics;
@@ -10,7 +10,9 @@ use crate::server::receiving::Receiving;
 use crate::server::request::{Call, Fresh};
 use axum::extract::FromRequestParts;
 use http::request::Parts;
-use onward_access::{Caller, CertificateFiles, KeyRing, NotProposed, Renewal, Required, Session, Sight};
+use onward_access::{
+    AuthorizedView, Caller, CertificateFiles, KeyRing, NotProposed, Renewal, Required, Session,
+};
 use onward_node::{
     Backups, Cluster, Commands, Controllers, FileStore, Logs, Names, Programs, Proposal, Proposer, Reader,
     Schedule, Tasks,
@@ -279,10 +281,10 @@ impl App {
     pub(crate) async fn read<T>(
         &self,
         fresh: Fresh,
-        read: impl FnOnce(&Sight<'_>) -> Result<T, Fault> + Send,
-    ) -> Result<Seen<T>, Problem> {
+        read: impl FnOnce(&AuthorizedView<'_>) -> Result<T, Fault> + Send,
+    ) -> Result<ReadResult<T>, Problem> {
         let seen = self.session.read(fresh.freshness(), fresh.at, read).await?;
-        Ok(Seen {
+        Ok(ReadResult {
             value: seen.value,
             revision: seen.revision,
             age_ms: seen.age_ms,

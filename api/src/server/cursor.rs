@@ -5,7 +5,7 @@ use crate::server::access::Kind;
 use crate::server::problem::{CURSOR_INVALID, Problem};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use onward_access::Sight;
+use onward_access::AuthorizedView;
 use onward_statemachine::{Fault, Page};
 use std::borrow::Cow;
 
@@ -65,7 +65,7 @@ impl List {
 }
 
 /// Where a list goes on: behind the object of this name.
-pub(crate) trait Place: Clone {
+pub(crate) trait CursorKey: Clone {
     /// The name, as rules have it.
     fn name(&self) -> Cow<'_, [u8]>;
 
@@ -75,7 +75,7 @@ pub(crate) trait Place: Clone {
     }
 }
 
-impl Place for String {
+impl CursorKey for String {
     fn name(&self) -> Cow<'_, [u8]> {
         self.as_bytes().into()
     }
@@ -87,8 +87,8 @@ impl Place for String {
 
 /// The page behind `after` of what the caller may see. It passes over what they may not, and ends with something that they
 /// see, too: the cursor names that.
-pub(crate) fn visible<T, P: Place>(
-    view: &Sight<'_>,
+pub(crate) fn visible<T, P: CursorKey>(
+    view: &AuthorizedView<'_>,
     kind: Kind,
     mut after: Option<P>,
     read: impl Fn(Option<&P>) -> Result<Page<T, P>, Fault>,
@@ -116,7 +116,7 @@ pub(crate) fn visible<T, P: Place>(
 
 /// Where to look on behind `from`, which the caller may not see: there may be millions such before the next that they may.
 /// `None` where there is none.
-fn leap<P: Place>(view: &Sight<'_>, kind: Kind, from: P) -> Option<P> {
+fn leap<P: CursorKey>(view: &AuthorizedView<'_>, kind: Kind, from: P) -> Option<P> {
     let is_sorted = P::of(Vec::new()).is_some();
     if !is_sorted {
         return Some(from);

@@ -280,7 +280,7 @@ pub(crate) fn not_proposed(error: &ProposeError) -> Problem {
             let refusal = system::Refusal::FeatureLevelTooLow { needed, current };
             refusal.code().because(detail)
         }
-        ProposeError::Poisonous(_) => COMMAND_POISONOUS.because(detail),
+        ProposeError::Rejected(_) => COMMAND_POISONOUS.because(detail),
         ProposeError::ShuttingDown => SHUTTING_DOWN.because(detail),
         ProposeError::Unknown(id) => OUTCOME_UNKNOWN
             .because(format!(
@@ -308,7 +308,7 @@ impl From<ReadError> for Problem {
             ReadError::NoLeader => NO_LEADER
                 .because("no leader confirmed the read; `?consistency=local` reads are still answered"),
             ReadError::NotApplied { applied, .. } => REVISION_NOT_APPLIED.because(detail).at(applied),
-            ReadError::NotVouched { at } => NOT_VOUCHED.because(detail).at(at),
+            ReadError::StateUnconfirmed { at } => NOT_VOUCHED.because(detail).at(at),
             ReadError::Overloaded { retry_after_ms, .. } => {
                 OVERLOADED.because(detail).retry_after(retry_after_ms)
             }

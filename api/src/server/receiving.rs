@@ -17,7 +17,7 @@ pub(crate) struct Receiving {
 }
 
 /// What one body has of them, given back when it is dropped.
-pub(crate) struct Held<'a> {
+pub(crate) struct Reservation<'a> {
     of: &'a Receiving,
     bytes: usize,
 }
@@ -41,12 +41,12 @@ impl Receiving {
     }
 
     /// A body of which nothing came yet.
-    pub(crate) fn none(&self) -> Held<'_> {
-        Held { of: self, bytes: 0 }
+    pub(crate) fn none(&self) -> Reservation<'_> {
+        Reservation { of: self, bytes: 0 }
     }
 }
 
-impl Held<'_> {
+impl Reservation<'_> {
     /// Takes so many more bytes, or gives back all that it has and says no.
     pub(crate) fn add(&mut self, bytes: usize) -> Result<(), Problem> {
         self.bytes += bytes;
@@ -68,7 +68,7 @@ impl Held<'_> {
     }
 }
 
-impl Drop for Held<'_> {
+impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         self.give_back();
     }

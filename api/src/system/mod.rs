@@ -5,7 +5,7 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::history::{Happened, Life, Told};
+use crate::history::{AffectedObjects, HistoryObject, Life};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::system::{self, Event as Happening};
@@ -42,8 +42,8 @@ fn is_setting(event: &Happening) -> bool {
     )
 }
 
-impl Happened for Happening {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for Happening {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         if is_setting(self) {
             found.insert(Subject::Settings(Settings));
         }
@@ -54,7 +54,7 @@ impl Happened for Happening {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Settings;
 
-impl Told for Settings {
+impl HistoryObject for Settings {
     const FORM: &'static str = "settings";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -63,13 +63,13 @@ impl Told for Settings {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("settings")
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::Settings, Cow::Borrowed(b""))
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         matches!(event, Logged::System(event) if is_setting(event))
     }
-    fn life(&self, _view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, _view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(Some((Revision(0), None)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

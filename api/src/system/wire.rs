@@ -104,7 +104,7 @@ pub enum SystemEvent {
         /// About this many bytes of them.
         bytes: Option<u64>,
     },
-    /// Somebody asked to let a node in.
+    /// An operator asked to add a member.
     MemberAddAsked {
         /// Where other members will reach it.
         peer_address: String,
@@ -112,12 +112,12 @@ pub enum SystemEvent {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         replaces: Option<u64>,
     },
-    /// Somebody asked to remove a member.
+    /// An operator asked to remove a member.
     MemberRemoveAsked {
         /// The id of the member.
         node: u64,
     },
-    /// Somebody asked for another leader.
+    /// An operator asked to transfer the leadership.
     LeaderTransferAsked {
         /// The id of the one that was wanted; any without it.
         #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -53,18 +53,18 @@ impl Listener for Encrypted {
 }
 
 /// The server at this URL, and the certificate of its authority in PEM, with its fingerprint.
-struct Served {
+struct TlsServer {
     url: Url,
     authority: String,
     fingerprint: String,
 }
 
-async fn serve(router: Router) -> Served {
+async fn serve(router: Router) -> TlsServer {
     serve_at(router, TimeDelta::zero(), TimeDelta::zero()).await
 }
 
 /// A server whose clock is ahead by this much, with a certificate that was issued as much later, for 90 days before and after.
-async fn serve_at(router: Router, ahead: TimeDelta, issued: TimeDelta) -> Served {
+async fn serve_at(router: Router, ahead: TimeDelta, issued: TimeDelta) -> TlsServer {
     let issued = u64::try_from((Utc::now() + issued).timestamp()).expect("after 1970");
     let (issued, life) = (Duration::from_secs(issued), Duration::from_secs(90 * 24 * 3600));
     let mut params = CertificateParams::new([]).expect("no names");
@@ -96,7 +96,7 @@ async fn serve_at(router: Router, ahead: TimeDelta, issued: TimeDelta) -> Served
     for byte in Sha256::digest(authority.der()) {
         write!(fingerprint, "{byte:02X}:").expect("into text");
     }
-    Served {
+    TlsServer {
         url: format!("https://{address}").parse().expect("a URL"),
         authority: authority.pem(),
         fingerprint: fingerprint.trim_end_matches(':').to_owned(),

@@ -205,7 +205,7 @@ async fn proposals_without_outcome_say_what_to_do() {
 
     fail(ProposeError::TooLarge { bytes: 9, max: 8 });
     put().await.problem(413, "command_too_large", &["9", "8"]);
-    fail(ProposeError::Poisonous("x".to_owned()));
+    fail(ProposeError::Rejected("x".to_owned()));
     put().await.problem(500, "command_poisonous", &["x"]);
     fail(ProposeError::ShuttingDown);
     put().await.problem(503, "shutting_down", &[]);
@@ -286,7 +286,7 @@ async fn reads_say_how_fresh_they_are() {
     assert_eq!(site.get("/v1/kv/a?consistency=local").await.ok()["value"], "1");
 
     let at = Revision(1);
-    site.node.fail_barriers(Some(ReadError::NotVouched { at }));
+    site.node.fail_barriers(Some(ReadError::StateUnconfirmed { at }));
     for read in ["/v1/kv/a", "/v1/kv/a?at=1", "/v1/cluster/backup"] {
         let alone = site.get(read).await;
         assert!(alone.headers.contains_key("retry-after"));

@@ -3,7 +3,7 @@
 use super::Site;
 use bytes::Bytes;
 use http_body_util::BodyExt;
-use onward_node::{Announced, BoxFuture, FilePieces, FileStore, Files, FilesError, Metric, Upload};
+use onward_node::{BoxFuture, FilePieces, FileStore, Files, FilesError, Metric, Upload, UploadHeader};
 use onward_statemachine::files::Digest;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -41,7 +41,7 @@ impl FileStore for Memory {
     fn received(&self, _: Digest) -> BoxFuture<'_, u64> {
         Box::pin(ready(0))
     }
-    fn receive(&self, announced: Announced) -> BoxFuture<'_, Result<Box<dyn Upload>, FilesError>> {
+    fn receive(&self, announced: UploadHeader) -> BoxFuture<'_, Result<Box<dyn Upload>, FilesError>> {
         let whole = Arc::clone(&self.whole);
         let receiving = Receiving {
             announced,
@@ -78,7 +78,7 @@ impl FilePieces for Piece {
 }
 
 struct Receiving {
-    announced: Announced,
+    announced: UploadHeader,
     whole: Arc<Mutex<BTreeMap<Digest, Bytes>>>,
     bytes: Vec<u8>,
 }

@@ -3,7 +3,7 @@
 use super::Site;
 use crate::router;
 use http_body_util::BodyExt;
-use onward_node::{BoxFuture, Logs, Output, Piece, Place, Proposal, Proposer, Start};
+use onward_node::{BoxFuture, LogPosition, Logs, Output, Piece, Proposal, Proposer, Start};
 use onward_statemachine::deployments::{apps, builds};
 use onward_statemachine::{Actor, Command, NodeId, Outcome};
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ impl Logs for TwoLines {
             Start::Last(lines) => 2_u64.saturating_sub(lines),
             Start::At(place) => place.offset,
         };
-        let next = Place {
+        let next = LogPosition {
             aside: 0,
             offset: at + 1,
         };
@@ -57,7 +57,7 @@ impl Logs for Endless {
     fn read(&self, _output: Output, _start: Start) -> BoxFuture<'_, Option<Piece>> {
         Box::pin(std::future::ready(Some(Piece {
             bytes: b"more\n".to_vec(),
-            next: Place::default(),
+            next: LogPosition::default(),
             end: true,
         })))
     }

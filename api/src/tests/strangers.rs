@@ -39,8 +39,8 @@ impl Reader for Behind {
             _ => self.node.with_view(read),
         }
     }
-    fn vouched(&self, seen: Revision) -> BoxFuture<'_, Result<(), ReadError>> {
-        self.node.vouched(seen)
+    fn confirm_state(&self, seen: Revision) -> BoxFuture<'_, Result<(), ReadError>> {
+        self.node.confirm_state(seen)
     }
     fn stamp(&self) -> Stamp {
         self.node.stamp()

@@ -172,12 +172,12 @@ async fn a_slow_stream_that_is_overtaken_by_compaction_ends_with_the_reason() {
 }
 
 /// A node that counts how often its state is read.
-struct Counted {
+struct CountingReader {
     node: Arc<SingleNode>,
     reads: AtomicUsize,
 }
 
-impl Reader for Counted {
+impl Reader for CountingReader {
     fn barrier(&self, freshness: Freshness) -> BoxFuture<'_, Result<Stamp, ReadError>> {
         self.node.barrier(freshness)
     }
@@ -185,8 +185,8 @@ impl Reader for Counted {
         self.reads.fetch_add(1, Relaxed);
         self.node.with_view(read);
     }
-    fn vouched(&self, seen: Revision) -> BoxFuture<'_, Result<(), ReadError>> {
-        self.node.vouched(seen)
+    fn confirm_state(&self, seen: Revision) -> BoxFuture<'_, Result<(), ReadError>> {
+        self.node.confirm_state(seen)
     }
     fn stamp(&self) -> Stamp {
         self.node.stamp()
@@ -202,7 +202,7 @@ impl Reader for Counted {
 #[tokio::test]
 async fn a_stream_rests_after_entries_that_carry_no_command() {
     let node = Arc::new(SingleNode::new());
-    let reader = Arc::new(Counted {
+    let reader = Arc::new(CountingReader {
         node: node.clone(),
         reads: AtomicUsize::new(0),
     });

@@ -1,7 +1,6 @@
 //! The journal on the wire.
 
-use super::known;
-use super::{Event, Time, time};
+use super::{Event, Time, known, time};
 use onward_statemachine::Revision;
 use onward_statemachine::journal::Record;
 use serde::{Deserialize, Serialize};
@@ -16,7 +15,7 @@ pub struct Entry {
     pub revision: u64,
     /// When, by the clock of the cluster.
     pub at: Time,
-    /// Who asked for it: `cli:ops@desk`, `http:10.0.0.9`.
+    /// The author of the command: `cli:ops@desk`, `http:10.0.0.9`.
     pub actor: String,
     /// The id of the command: the `Idempotency-Key` of its request.
     pub command_id: Uuid,

@@ -10,11 +10,11 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Became {
-    /// It came into being.
+    /// The object was created.
     Added,
-    /// It is otherwise than it was.
+    /// The object was changed.
     Changed,
-    /// It is no more.
+    /// The object was deleted.
     Removed,
 }
 
@@ -26,7 +26,7 @@ pub struct Change {
     pub object: String,
     /// What became of the object.
     pub became: Became,
-    /// What it was, as its own route reads it; null where it was not there.
+    /// What the object was, as its own route reads it; null where it was not there.
     #[schema(value_type = Object)]
     pub before: Option<Value>,
     /// The object at the later revision; null where it was gone.
@@ -56,9 +56,9 @@ pub struct Diff {
 pub struct Why {
     /// The object, as `kv/site/name` or `machine/S1001`.
     pub object: String,
-    /// Whether it is there now.
+    /// Whether the object is there now.
     pub exists: bool,
-    /// Its events, the oldest first, each revision with those of this object alone.
+    /// The object's events, the oldest first, each revision with those of this object alone.
     pub items: Vec<Entry>,
     /// The `before` of the page before this one, where there may be one.
     pub next_before: Option<u64>,

@@ -8,23 +8,25 @@ use serde::{Deserialize, forward_to_deserialize_any};
 use serde_json::{Error, Value};
 
 /// A value whose structures have the fields that are asked for, and no others.
-struct Known(Value);
+struct KnownFields(Value);
 
-impl<'de> IntoDeserializer<'de, Error> for Known {
+impl<'de> IntoDeserializer<'de, Error> for KnownFields {
     type Deserializer = Self;
     fn into_deserializer(self) -> Self {
         self
     }
 }
 
-impl<'de> Deserializer<'de> for Known {
+impl<'de> Deserializer<'de> for KnownFields {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.0 {
-            Value::Array(items) => visitor.visit_seq(SeqDeserializer::new(items.into_iter().map(Known))),
+            Value::Array(items) => {
+                visitor.visit_seq(SeqDeserializer::new(items.into_iter().map(KnownFields)))
+            }
             Value::Object(fields) => {
-                let fields = fields.into_iter().map(|(name, value)| (name, Known(value)));
+                let fields = fields.into_iter().map(|(name, value)| (name, KnownFields(value)));
                 visitor.visit_map(MapDeserializer::new(fields))
             }
             scalar => scalar.deserialize_any(visitor),
@@ -76,7 +78,7 @@ impl<'de> Deserializer<'de> for Known {
 /// Reads a specification in an answer.
 pub(crate) fn fields<'de, T: DeserializeOwned, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
     let value = Value::deserialize(deserializer)?;
-    T::deserialize(Known(value)).map_err(serde::de::Error::custom)
+    T::deserialize(KnownFields(value)).map_err(serde::de::Error::custom)
 }
 
 /// Reads those items of a list that are known.

@@ -47,7 +47,7 @@ pub struct Step {
     pub action: Action,
     /// The kind of the object: `machine`.
     pub kind: String,
-    /// Its name; empty for the address plan.
+    /// The object's name; empty for the address plan.
     pub name: String,
     /// The object as it is, if there is one and it would change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -69,11 +69,11 @@ pub struct Step {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// It comes into being.
+    /// The object will be created.
     Create,
-    /// It changes.
+    /// The object will be updated.
     Update,
-    /// It is so already.
+    /// The object is as declared already.
     Unchanged,
 }
 

@@ -77,11 +77,11 @@ pub struct Bucket {
     /// The same for looks.
     looks: AmazonS3,
     prefix: Path,
-    place: Arc<Place>,
+    place: Arc<BucketLabel>,
 }
 
 /// How a bucket is shown, and what never is.
-struct Place {
+struct BucketLabel {
     shown: String,
     bucket: String,
     credentials: Arc<Credentials>,
@@ -92,7 +92,7 @@ pub struct Upload {
     parts: WriteMultipart,
     looks: AmazonS3,
     path: Path,
-    place: Arc<Place>,
+    place: Arc<BucketLabel>,
 }
 
 impl Bucket {
@@ -113,7 +113,7 @@ impl Bucket {
         let credentials = Arc::new(credentials);
         let endpoint = config.endpoint.trim_end_matches('/');
         let prefix = config.prefix.trim_matches('/');
-        let place = Arc::new(Place {
+        let place = Arc::new(BucketLabel {
             shown: format!("{endpoint}/{}/{prefix}", config.bucket),
             bucket: config.bucket.clone(),
             credentials: credentials.clone(),
@@ -237,7 +237,7 @@ impl fmt::Display for Bucket {
     }
 }
 
-impl Place {
+impl BucketLabel {
     /// What went wrong, in one line: which bucket, what to do where that is known, and what the store said.
     fn error(&self, error: &(dyn std::error::Error + 'static)) -> anyhow::Error {
         let text = causes(error);

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 pub struct ScheduleState {
     /// The newest backup of this cluster at the destination.
-    newest: Option<Seen>,
+    newest: Option<ListedBackup>,
     /// When this node began the last one that it took.
     own: Option<Instant>,
     /// When it began to keep to the schedule.
@@ -33,7 +33,7 @@ pub struct ScheduleState {
 }
 
 /// A backup, and since when this node knows of it.
-struct Seen {
+struct ListedBackup {
     name: Name,
     at: Instant,
 }
@@ -62,7 +62,7 @@ impl ScheduleState {
         let known = self.newest.take();
         self.newest = names.last().map(|name| {
             let known = known.filter(|known| known.name == *name);
-            known.unwrap_or_else(|| Seen {
+            known.unwrap_or_else(|| ListedBackup {
                 name: name.clone(),
                 at,
             })
@@ -73,7 +73,7 @@ impl ScheduleState {
     pub fn took(&mut self, name: Name, begun: Instant) {
         self.taken += 1;
         self.own = Some(begun);
-        self.newest = Some(Seen { name, at: begun });
+        self.newest = Some(ListedBackup { name, at: begun });
     }
 
     /// The newest.

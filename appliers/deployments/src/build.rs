@@ -105,12 +105,12 @@ impl BuildError {
 
 /// What of the builds of a node is needed, by name.
 #[derive(Debug, Clone, Default)]
-pub struct Needed {
+pub struct NeededBuilds {
     trees: BTreeSet<String>,
     logs: BTreeSet<String>,
 }
 
-impl Needed {
+impl NeededBuilds {
     /// Something runs, or would run again, what these inputs make.
     pub fn tree(&mut self, inputs: &Inputs) {
         self.trees.insert(Builds::name(inputs));
@@ -221,7 +221,7 @@ impl Builds {
 
     /// Removes the trees and logs that are not `needed`. Before a tree is removed it is marked as not whole, and `needed` is
     /// asked once more: a rollout that found the tree whole before that is in the log by now.
-    pub async fn keep_only(&self, needed: impl Fn() -> Needed) {
+    pub async fn keep_only(&self, needed: impl Fn() -> NeededBuilds) {
         let mut names = BTreeSet::new();
         if let Ok(mut entries) = tokio::fs::read_dir(&self.folder).await {
             while let Ok(Some(entry)) = entries.next_entry().await {
@@ -548,7 +548,7 @@ mod tests {
 
         // A tree goes unless it is needed, be it since a moment ago.
         let needed = |inputs: &[&Inputs]| {
-            let mut needed = Needed::default();
+            let mut needed = NeededBuilds::default();
             inputs.iter().for_each(|inputs| needed.tree(inputs));
             needed
         };
@@ -561,7 +561,7 @@ mod tests {
         assert!(builds.has(&good) && builds.has(&daemon));
         builds.keep_only(|| needed(&[&good])).await;
         assert!(builds.has(&good) && !builds.has(&daemon));
-        builds.keep_only(Needed::default).await;
+        builds.keep_only(NeededBuilds::default).await;
         assert_eq!(std::fs::read_dir(&builds.folder).unwrap().count(), 0);
     }
 }

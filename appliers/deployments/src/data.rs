@@ -19,7 +19,7 @@ const SCRATCH: &str = ".new-";
 
 /// What this node has to report about an app's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum News {
+pub(crate) enum DataReport {
     /// The data are on this machine.
     Found,
     /// The log has them on this machine, and they are gone.
@@ -102,20 +102,20 @@ impl Store {
         &self,
         node: onward_statemachine::NodeId,
         known: impl Iterator<Item = (&'a Name, Option<&'a Data>)>,
-    ) -> BTreeMap<Name, News> {
+    ) -> BTreeMap<Name, DataReport> {
         let mut id = None;
         let mut is_ours = |data: &Data| *id.get_or_insert_with(|| self.id().ok()) == Some(data.store);
         let news = known.filter_map(|(app, data)| {
             // A folder that cannot be read counts as neither: if its data were reported as gone, the app would start
             // elsewhere without them.
             let news = match (data, self.holds(app).ok()?) {
-                (None, true) => News::Found,
-                (Some(data), false) if data.node == node && is_ours(data) => News::Gone,
+                (None, true) => DataReport::Found,
+                (Some(data), false) if data.node == node && is_ours(data) => DataReport::Gone,
                 // The machine had joined as another member before, or the folder was moved.
                 (Some(data), true) if is_ours(data) => {
                     let moved = data.node == node && data.path != self.of(app).to_string_lossy();
                     let taken_over = data.node != node && data.waiting_since.is_some();
-                    (moved || taken_over).then_some(News::Found)?
+                    (moved || taken_over).then_some(DataReport::Found)?
                 }
                 _ => return None,
             };
@@ -143,7 +143,7 @@ mod tests {
         let folder = store.make(&app, &User::own()).unwrap();
         assert_eq!(news(1, None), None, "a folder alone is no data");
         fs::write(folder.join("notes.db"), "").unwrap();
-        assert_eq!(news(1, None), Some(News::Found));
+        assert_eq!(news(1, None), Some(DataReport::Found));
 
         let mut data = Data {
             store: store.id().unwrap(),
@@ -157,7 +157,7 @@ mod tests {
         // The machine joined anew as node 4: it takes over once node 1 is missed.
         assert_eq!(news(4, Some(&data)), None);
         data.waiting_since = Some(Millis(1));
-        assert_eq!(news(4, Some(&data)), Some(News::Found));
+        assert_eq!(news(4, Some(&data)), Some(DataReport::Found));
         let elsewhere = Data {
             store: Uuid::new_v4(),
             ..data.clone()
@@ -165,7 +165,7 @@ mod tests {
         assert_eq!(news(4, Some(&elsewhere)), None);
 
         fs::remove_dir_all(&folder).unwrap();
-        assert_eq!(news(1, Some(&data)), Some(News::Gone));
+        assert_eq!(news(1, Some(&data)), Some(DataReport::Gone));
         assert_eq!(news(1, Some(&elsewhere)), None);
         fs::write(&folder, "no folder").unwrap();
         assert_eq!(news(1, Some(&data)), None, "nobody knows");

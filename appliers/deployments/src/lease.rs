@@ -49,7 +49,7 @@ pub(crate) enum LeaseError {
 
 /// What the guard is told.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Held {
+struct LeaseRecord {
     /// What an instance may take to end, in ms.
     grace_ms: u64,
     /// When each instance ends, in ms since the machine was booted.
@@ -118,8 +118,8 @@ impl Leases {
         let (revision, claims) = worker
             .reader
             .read(|view| Ok((system::clock(view)?.revision, claims(view)?)));
-        worker.reader.vouched(revision).await?;
-        let mut held = Held {
+        worker.reader.confirm_state(revision).await?;
+        let mut held = LeaseRecord {
             grace_ms: self.term.as_millis() as u64 / 2,
             until: BTreeMap::new(),
         };
@@ -141,7 +141,7 @@ impl Leases {
         Ok(())
     }
 
-    fn write(&self, held: &Held) -> std::io::Result<()> {
+    fn write(&self, held: &LeaseRecord) -> std::io::Result<()> {
         // Lost with the machine, as the instances are: it need not be on the disk.
         let (path, new) = (self.folder.join(FILE), self.folder.join("leases.new"));
         let text = serde_json::to_vec(held).expect("leases have nothing that JSON refuses");
@@ -217,7 +217,7 @@ fn claim(view: &dyn View, id: &InstanceId) -> Result<Claim, Fault> {
     })
 }
 
-fn read(folder: &Path) -> Held {
+fn read(folder: &Path) -> LeaseRecord {
     let text = fs::read(folder.join(FILE)).unwrap_or_default();
     serde_json::from_slice(&text).unwrap_or_default()
 }

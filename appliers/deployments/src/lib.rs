@@ -148,7 +148,7 @@ impl Bound {
             sites: SiteDriver::new(instances_folder(&folder), listen),
         });
         let builds = || build::Builds::new(folder.join("builds"), format!("{cluster_id}/{node}"));
-        let logs = Arc::new(logs::Kept {
+        let logs = Arc::new(logs::LocalLogs {
             driver: Arc::clone(&driver),
             builds: builds(),
             folder: folder.clone(),

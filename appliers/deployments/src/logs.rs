@@ -8,7 +8,7 @@
 use crate::build::Builds;
 use crate::driver::{Driver, InstanceId};
 use crate::rollout::output_of;
-use onward_node::{BoxFuture, Logs, Output, Piece, Place, Start};
+use onward_node::{BoxFuture, LogPosition, Logs, Output, Piece, Start};
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -28,14 +28,14 @@ const QUOTED_LINE_CHARS: usize = 400;
 static EMPTYING: RwLock<()> = RwLock::new(());
 
 /// The outputs that this node keeps.
-pub(crate) struct Kept {
+pub(crate) struct LocalLogs {
     pub(crate) driver: Arc<dyn Driver>,
     pub(crate) builds: Builds,
     /// That of deployments.
     pub(crate) folder: PathBuf,
 }
 
-impl Logs for Kept {
+impl Logs for LocalLogs {
     fn read(&self, output: Output, start: Start) -> BoxFuture<'_, Option<Piece>> {
         let log = match output {
             Output::Instance {
@@ -95,12 +95,12 @@ fn read(log: &Path, start: Start) -> io::Result<Option<Piece>> {
             let bytes = piece(older, place.offset)?;
             if !bytes.is_empty() {
                 let offset = place.offset + bytes.len() as u64;
-                let next = Place { offset, ..place };
+                let next = LogPosition { offset, ..place };
                 let end = false;
                 return Ok(Some(Piece { bytes, next, end }));
             }
         }
-        place = Place { aside: id, offset: 0 };
+        place = LogPosition { aside: id, offset: 0 };
     } else if length < place.offset {
         // The file is shorter than before: a build that is made again begins its output anew.
         place.offset = 0;
@@ -132,17 +132,17 @@ fn piece(file: &File, offset: u64) -> io::Result<Vec<u8>> {
 }
 
 /// The place so many lines before the end.
-fn last(file: &File, older: Option<(u64, &File)>, lines: u64) -> io::Result<Place> {
+fn last(file: &File, older: Option<(u64, &File)>, lines: u64) -> io::Result<LogPosition> {
     let (offset, missing) = lines_before_end(file, lines)?;
     let Some((id, older)) = older else {
-        return Ok(Place { aside: 0, offset });
+        return Ok(LogPosition { aside: 0, offset });
     };
     if missing == 0 {
-        return Ok(Place { aside: id, offset });
+        return Ok(LogPosition { aside: id, offset });
     }
     // An id other than the present one stands for the older part.
     let (offset, _) = lines_before_end(older, missing)?;
-    Ok(Place { aside: 0, offset })
+    Ok(LogPosition { aside: 0, offset })
 }
 
 /// Where the last `lines` lines of a file begin, and how many it has too few.
@@ -311,7 +311,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
         append(&log, "one\n");
-        let (text, place) = rest(&log, Start::At(Place::default()));
+        let (text, place) = rest(&log, Start::At(LogPosition::default()));
         assert_eq!(text, "one\n");
         append(&log, "two\n");
         rotate(&log, 1).unwrap();

@@ -188,11 +188,11 @@ impl Reader for LogReader {
     fn with_view(&self, read: &mut dyn FnMut(&dyn View) -> Result<(), Fault>) {
         self.0.node.with_view(read);
     }
-    fn vouched(
+    fn confirm_state(
         &self,
         seen: onward_statemachine::Revision,
     ) -> BoxFuture<'_, Result<(), onward_node::ReadError>> {
-        self.0.node.vouched(seen)
+        self.0.node.confirm_state(seen)
     }
     fn stamp(&self) -> onward_node::Stamp {
         self.0.node.stamp()

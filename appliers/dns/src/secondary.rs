@@ -6,7 +6,7 @@ use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_servers_dns::client::Conversation;
 use onward_servers_dns::tsig::Keys;
 use onward_servers_dns::{Notifications, Queries, data_of, name_of, one, ttl_of_signature};
-use onward_statemachine::dns::zones::{self, Command, Data, Name, Node, Origin, Place, Set, Zone, kind};
+use onward_statemachine::dns::zones::{self, Command, Data, Name, Node, Origin, RrsetKey, Set, Zone, kind};
 use onward_statemachine::{Command as AnyCommand, Outcome, Revision};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -93,10 +93,10 @@ struct Refresh<'a> {
     keys: &'a Keys,
 }
 
-type Record = (Place, u32, Vec<u8>);
+type Record = (RrsetKey, u32, Vec<u8>);
 
 /// What another server has.
-enum News {
+enum Transfer {
     Nothing,
     /// The start of authority, and all other records.
     Whole(Set, Vec<Record>),
@@ -148,9 +148,9 @@ impl Refresh<'_> {
         let news = news.map_err(|error| error.to_string())?;
         asked.done().map_err(|error| error.to_string())?;
         match news {
-            News::Nothing => self.checked(zone, origin, current.as_ref()).await,
-            News::Whole(soa, records) => self.replace(zone, soa, sets(records)).await,
-            News::Changes(soa, changes) => {
+            Transfer::Nothing => self.checked(zone, origin, current.as_ref()).await,
+            Transfer::Whole(soa, records) => self.replace(zone, soa, sets(records)).await,
+            Transfer::Changes(soa, changes) => {
                 let Some(current) = current else {
                     return Err("it sent changes of what is not here".to_owned());
                 };
@@ -191,9 +191,9 @@ impl Refresh<'_> {
     }
 
     /// Applies changes to the sets that are there.
-    fn changed(&self, zone: &Name, current: &Zone, changes: Vec<(bool, Record)>) -> Vec<(Place, Set)> {
+    fn changed(&self, zone: &Name, current: &Zone, changes: Vec<(bool, Record)>) -> Vec<(RrsetKey, Set)> {
         let content = current.content(zone);
-        let mut sets: BTreeMap<Place, (u32, BTreeSet<Vec<u8>>)> = BTreeMap::new();
+        let mut sets: BTreeMap<RrsetKey, (u32, BTreeSet<Vec<u8>>)> = BTreeMap::new();
         for (is_added, (place, ttl, data)) in changes {
             if !sets.contains_key(&place) {
                 let there = self.pass.read(|view| zones::node(view, &content, &place.0));
@@ -218,7 +218,7 @@ impl Refresh<'_> {
                 false => drop(set.1.remove(&data)),
             }
         }
-        let whole = |(place, (ttl, records)): (Place, (u32, BTreeSet<Vec<u8>>))| {
+        let whole = |(place, (ttl, records)): (RrsetKey, (u32, BTreeSet<Vec<u8>>))| {
             let set = set(place.1, ttl, records.into_iter().collect());
             (place, set)
         };
@@ -226,8 +226,8 @@ impl Refresh<'_> {
     }
 
     /// Has the log know a whole zone, in parts if it is large.
-    async fn replace(&self, zone: &Name, soa: Set, sets: Vec<(Place, Set)>) -> Result<(), String> {
-        let size = |(_, set): &(Place, Set)| set.data.iter().map(|data| data.len() + 32).sum::<usize>();
+    async fn replace(&self, zone: &Name, soa: Set, sets: Vec<(RrsetKey, Set)>) -> Result<(), String> {
+        let size = |(_, set): &(RrsetKey, Set)| set.data.iter().map(|data| data.len() + 32).sum::<usize>();
         if sets.iter().map(size).sum::<usize>() <= COMMAND_BYTES {
             let command = Command::Copy {
                 zone: zone.clone(),
@@ -266,14 +266,14 @@ impl Refresh<'_> {
 }
 
 /// Records of one name and type as sets.
-fn sets(records: Vec<Record>) -> Vec<(Place, Set)> {
-    let mut sets: BTreeMap<Place, (u32, Vec<Vec<u8>>)> = BTreeMap::new();
+fn sets(records: Vec<Record>) -> Vec<(RrsetKey, Set)> {
+    let mut sets: BTreeMap<RrsetKey, (u32, Vec<Vec<u8>>)> = BTreeMap::new();
     for (place, ttl, data) in records {
         let set = sets.entry(place).or_insert((ttl, Vec::new()));
         set.0 = set.0.min(ttl);
         set.1.push(data);
     }
-    let whole = |(place, (ttl, records)): (Place, (u32, Vec<Vec<u8>>))| {
+    let whole = |(place, (ttl, records)): (RrsetKey, (u32, Vec<Vec<u8>>))| {
         let set = set(place.1, ttl, records);
         (place, set)
     };
@@ -307,7 +307,7 @@ enum Phase {
 }
 
 /// Reads a transfer to its end (RFC 5936, 2.2; RFC 1995, 4). `ours` is the serial that we have.
-async fn read(asked: &mut Conversation, zone: &Name, ours: Option<u32>) -> io::Result<News> {
+async fn read(asked: &mut Conversation, zone: &Name, ours: Option<u32>) -> io::Result<Transfer> {
     let wrong = |what: &str| io::Error::other(what.to_owned());
     let mut newest = one(0, Vec::new());
     let (mut phase, mut records, mut bytes) = (Phase::Start, Vec::new(), 0);
@@ -339,7 +339,7 @@ async fn read(asked: &mut Conversation, zone: &Name, ours: Option<u32>) -> io::R
             phase = match phase {
                 Phase::Start => {
                     if ours.is_some_and(|ours| !zones::is_newer(serial, ours)) {
-                        return Ok(News::Nothing);
+                        return Ok(Transfer::Nothing);
                     }
                     newest = soa;
                     Phase::Started
@@ -347,10 +347,10 @@ async fn read(asked: &mut Conversation, zone: &Name, ours: Option<u32>) -> io::R
                 Phase::Started if serial != last => Phase::Removed,
                 Phase::Started | Phase::Whole => {
                     let records = records.into_iter().map(|(_, record)| record);
-                    return Ok(News::Whole(newest, records.collect()));
+                    return Ok(Transfer::Whole(newest, records.collect()));
                 }
                 Phase::Removed => Phase::Added(serial),
-                Phase::Added(reached) if reached == last => return Ok(News::Changes(newest, records)),
+                Phase::Added(reached) if reached == last => return Ok(Transfer::Changes(newest, records)),
                 Phase::Added(_) => Phase::Removed,
             };
         }

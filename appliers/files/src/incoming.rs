@@ -4,7 +4,7 @@ use crate::room::Room;
 use crate::source::Source;
 use crate::store::{Claim, Store};
 use bytes::Bytes;
-use onward_node::{Announced, FilesError};
+use onward_node::{FilesError, UploadHeader};
 use onward_statemachine::files::Digest;
 use sha2::{Digest as _, Sha256};
 use std::fs::{self, File};
@@ -38,7 +38,7 @@ pub(crate) struct Incoming {
 }
 
 /// Where an upload is written.
-enum Place {
+enum UploadFile {
     /// Where it can be resumed.
     Claimed(
         PathBuf,
@@ -49,18 +49,18 @@ enum Place {
     Here,
 }
 
-impl Place {
+impl UploadFile {
     fn path(&self) -> Option<&Path> {
         match self {
-            Place::Claimed(path, _) | Place::Nameless(path) => Some(path),
-            Place::Here => None,
+            UploadFile::Claimed(path, _) | UploadFile::Nameless(path) => Some(path),
+            UploadFile::Here => None,
         }
     }
 }
 
-impl Drop for Place {
+impl Drop for UploadFile {
     fn drop(&mut self) {
-        if let Place::Nameless(path) = self {
+        if let UploadFile::Nameless(path) = self {
             // It has its own name by now, or is not whole.
             let _ = fs::remove_file(path);
         }
@@ -84,7 +84,7 @@ impl Incoming {
     pub(crate) async fn begin(
         store: &Arc<Store>,
         room: &Arc<Room>,
-        announced: Announced,
+        announced: UploadHeader,
         patience: Duration,
     ) -> Result<Incoming, FilesError> {
         let claim = match announced.digest {
@@ -98,25 +98,25 @@ impl Incoming {
     fn open(
         store: Arc<Store>,
         room: Arc<Room>,
-        announced: Announced,
+        announced: UploadHeader,
         claim: Option<Claim>,
     ) -> Result<Incoming, FilesError> {
-        let Announced { digest, size, from } = announced;
+        let UploadHeader { digest, size, from } = announced;
         let here = digest.and_then(|digest| store.size(digest));
         let place = match (digest, claim) {
-            _ if here.is_some() && here == size => Place::Here,
-            (Some(digest), Some(claim)) => Place::Claimed(store.partial(digest), claim),
-            _ => Place::Nameless(store.nameless()),
+            _ if here.is_some() && here == size => UploadFile::Here,
+            (Some(digest), Some(claim)) => UploadFile::Claimed(store.partial(digest), claim),
+            _ => UploadFile::Nameless(store.nameless()),
         };
         let received = match &place {
-            Place::Claimed(path, _) => fs::metadata(path).map_or(0, |found| found.len()),
-            Place::Nameless(_) => 0,
-            Place::Here => size.unwrap_or_default(),
+            UploadFile::Claimed(path, _) => fs::metadata(path).map_or(0, |found| found.len()),
+            UploadFile::Nameless(_) => 0,
+            UploadFile::Here => size.unwrap_or_default(),
         };
         if from > received {
             return Err(FilesError::OffsetDiffers { from, received });
         }
-        if !matches!(place, Place::Here) {
+        if !matches!(place, UploadFile::Here) {
             room.check(size.unwrap_or_default().saturating_sub(from))?;
         }
         let writer = Writer::new(store, room, announced, place).map_err(|error| failed(&error))?;
@@ -161,8 +161,8 @@ impl Incoming {
 struct Writer {
     store: Arc<Store>,
     room: Arc<Room>,
-    announced: Announced,
-    place: Place,
+    announced: UploadHeader,
+    place: UploadFile,
     /// `None` where nothing is written.
     file: Option<File>,
     hash: Sha256,
@@ -171,7 +171,12 @@ struct Writer {
 
 impl Writer {
     /// Opens the file, and reads what is there of it.
-    fn new(store: Arc<Store>, room: Arc<Room>, announced: Announced, place: Place) -> io::Result<Self> {
+    fn new(
+        store: Arc<Store>,
+        room: Arc<Room>,
+        announced: UploadHeader,
+        place: UploadFile,
+    ) -> io::Result<Self> {
         let from = announced.from;
         let mut hash = Sha256::new();
         let mut file = match place.path() {

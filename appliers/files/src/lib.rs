@@ -23,8 +23,8 @@ pub use import::{digest, import};
 use incoming::{Incoming, blocking};
 pub use keep::Replication;
 use onward_node::{
-    Announced, BoxFuture, Cluster, FilePieces, FileStore, Files, FilesError, Members, Metric, NodeContext,
-    Reader, Reading, Upload,
+    BoxFuture, Cluster, FilePieces, FileStore, Files, FilesError, Members, Metric, NodeContext, Reader,
+    Reading, Upload, UploadHeader,
 };
 use onward_statemachine::NodeId;
 use onward_statemachine::files::{self, Digest};
@@ -213,9 +213,9 @@ impl Files for Content {
                 opened.map_err(|error| FilesError::Io(format!("{}: {error}", path.display())))
             });
             let mut source = opened.await?;
-            let announced = Announced {
+            let announced = UploadHeader {
                 size: Some(source.size),
-                ..Announced::default()
+                ..UploadHeader::default()
             };
             let mut incoming = Incoming::begin(&self.store, &self.room, announced, Duration::ZERO).await?;
             let mut at = 0;
@@ -245,9 +245,9 @@ impl FileStore for Content {
         })
     }
 
-    fn receive(&self, announced: Announced) -> BoxFuture<'_, Result<Box<dyn Upload>, FilesError>> {
+    fn receive(&self, announced: UploadHeader) -> BoxFuture<'_, Result<Box<dyn Upload>, FilesError>> {
         Box::pin(async move {
-            let Announced { digest, size, from } = announced;
+            let UploadHeader { digest, size, from } = announced;
             if from > 0 && digest.is_none_or(|digest| self.is_referred(digest)) {
                 return Err(FilesError::OffsetDiffers { from, received: 0 });
             }

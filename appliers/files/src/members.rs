@@ -6,7 +6,7 @@ use crate::room::Room;
 use crate::source::Source;
 use crate::store::Store;
 use crate::wire::{Answer, Request, SERVICE, Stream};
-use onward_node::{Announced, BoxFuture, FilesError, Members};
+use onward_node::{BoxFuture, FilesError, Members, UploadHeader};
 use onward_statemachine::NodeId;
 use onward_statemachine::files::Digest;
 use std::fs::File;
@@ -177,7 +177,7 @@ impl Incoming {
         size: u64,
         patience: Duration,
     ) -> Result<Incoming, FilesError> {
-        let announced = |from| Announced {
+        let announced = |from| UploadHeader {
             digest: Some(digest),
             size: Some(size),
             from,

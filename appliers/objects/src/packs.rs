@@ -8,7 +8,7 @@ use crate::blobs;
 use onward_node::Reader;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::objects::{
-    self, About, Command, Holds, Oid, Pack, Place, Record, Refusal, Removal, Storage, Tid,
+    self, About, Command, DataLocation, Oid, Pack, Payload, Record, Refusal, Removal, Storage, Tid,
 };
 use onward_statemachine::{
     Command as AnyCommand, Fault, Millis, Order, Outcome, Refusal as AnyRefusal, View, every,
@@ -110,7 +110,7 @@ async fn schedule(pass: &Pass, storage: Storage, about: &About) -> Result<(), Pa
 
 async fn run_pack(pass: &Pass, storage: Storage, pack: Pack) -> Result<(), PassError> {
     let reader = Arc::clone(&pass.context.reader);
-    let marked = tokio::task::spawn_blocking(move || Marked::find(&reader, storage, pack)).await;
+    let marked = tokio::task::spawn_blocking(move || LiveSet::find(&reader, storage, pack)).await;
     let mut marked = marked?;
     let mut after = None;
     loop {
@@ -145,7 +145,7 @@ async fn run_pack(pass: &Pass, storage: Storage, pack: Pack) -> Result<(), PassE
 }
 
 /// What a pack has to leave alone.
-struct Marked {
+struct LiveSet {
     storage: Storage,
     pack: Pack,
     /// Objects that something refers to; `None` where all stay.
@@ -153,25 +153,25 @@ struct Marked {
     /// Revisions that later ones repeat, by object: they stay, too.
     repeated: HashMap<Oid, HashSet<Tid>>,
     /// Bytes of revisions that stay, of objects some of whose revisions repeat others.
-    kept: HashMap<Oid, HashSet<PlaceKey>>,
+    kept: HashMap<Oid, HashSet<LocationKey>>,
     /// The last transaction whose references are marked.
     seen: Tid,
 }
 
-type PlaceKey = (u64, u32);
+type LocationKey = (u64, u32);
 
-fn key(place: Place) -> PlaceKey {
+fn key(place: DataLocation) -> LocationKey {
     match place {
-        Place::Row(tid) => (tid.0, u32::MAX),
-        Place::Stored {
+        DataLocation::Row(tid) => (tid.0, u32::MAX),
+        DataLocation::Stored {
             transaction, data, ..
         } => (transaction.0, data),
     }
 }
 
-impl Marked {
+impl LiveSet {
     fn find(reader: &Arc<dyn Reader>, storage: Storage, pack: Pack) -> Self {
-        let mut marked = Marked {
+        let mut marked = LiveSet {
             storage,
             pack,
             reachable: None,
@@ -212,7 +212,7 @@ impl Marked {
                 let newest = if is_past { Tid::NONE } else { tid };
                 let stays = tid > self.pack.until || self.stays(oid, tid, newest, &record);
                 is_past |= tid <= self.pack.until;
-                if let Holds::Bytes { place, .. } = holds
+                if let Payload::Bytes { place, .. } = holds
                     && stays
                 {
                     places.insert(key(place));
@@ -269,7 +269,7 @@ impl Marked {
                     if let Some(same) = holds.and_then(|holds| holds.same()) {
                         self.repeated.entry(oid).or_default().insert(same);
                     }
-                    if let Some(Holds::Bytes {
+                    if let Some(Payload::Bytes {
                         place, same: Some(_), ..
                     }) = holds
                     {
@@ -337,7 +337,7 @@ impl Marked {
         };
         let record = reader.read(|view| objects::record(view, self.storage, oid, tid));
         match record.map(|record| record.holds(tid)) {
-            Some(Holds::Bytes { place, .. }) => kept.contains(&key(place)),
+            Some(Payload::Bytes { place, .. }) => kept.contains(&key(place)),
             _ => false,
         }
     }

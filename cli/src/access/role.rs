@@ -13,7 +13,7 @@ commands! {
         /// Show what a role allows
         #[command(after_help = examples!["role get developer"])]
         Get(Get) => get,
-        /// Set what a role allows, all of it: tokens that have it follow at once
+        /// Create or replace a role; its tokens follow at once
         #[command(after_help = examples![
             "role set site-writer --allow 'read,write kv/site/*'",
             "role set builder --allow 'write app/web' --allow 'read machine'",

@@ -20,7 +20,7 @@ pub struct Invite {
 
 /// What was made, for programs.
 #[derive(Debug, Serialize)]
-pub(crate) struct Made {
+pub(crate) struct InviteOutput {
     url: String,
     authority: String,
     secret: String,
@@ -30,10 +30,10 @@ pub(crate) struct Made {
     revision: u64,
 }
 
-impl Made {
+impl InviteOutput {
     /// The line to run on the new server.
     pub(crate) fn line(&self) -> String {
-        let Made {
+        let InviteOutput {
             url,
             authority,
             secret,
@@ -55,14 +55,14 @@ pub(crate) async fn make(
     client: &Client,
     valid: Duration,
     replaces: Option<u64>,
-) -> std::result::Result<Made, Error> {
+) -> std::result::Result<InviteOutput, Error> {
     let secret = new_secret();
     let invitation = Invitation {
         hash: hash_digits(&secret),
         valid_ms: u64::try_from(valid.as_millis()).unwrap_or(u64::MAX),
     };
     let invited = client.cluster_invite(&invitation).await?;
-    Ok(Made {
+    Ok(InviteOutput {
         url: invited.value.url,
         authority: invited.value.authority,
         secret,

@@ -1,7 +1,7 @@
 //! `onward cluster add`, `replace`, `remove` and `transfer`: the members of the cluster, and its leader.
 
 use super::invite;
-use super::status::{Told, as_leader_sees, step};
+use super::status::{MemberDetail, as_leader_sees, step};
 use crate::shell::{Failure, Result, Session, count, duration};
 use clap::Args;
 use onward_api::client::{Error, Paging};
@@ -251,7 +251,7 @@ async fn follow(session: &mut Session<'_>, admitted: Stamped<AdmittedMember>, wa
 /// What the leader sees, whichever node answers; it is said once that it cannot be reached.
 async fn look(session: &mut Session<'_>, unreached: &mut Option<String>) -> Result<Stamped<Status>> {
     let asked = session.client.cluster().await?;
-    let (status, why) = as_leader_sees(&session.client, asked, Told::No).await;
+    let (status, why) = as_leader_sees(&session.client, asked, MemberDetail::No).await;
     if let Some(why) = why
         && unreached.is_none()
     {

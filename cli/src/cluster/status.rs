@@ -24,7 +24,7 @@ const LEADER_DEADLINE: Duration = Duration::from_millis(1500);
 
 /// Whether each member is to say of itself what only it knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Told {
+pub(super) enum MemberDetail {
     Yes,
     No,
 }
@@ -50,7 +50,7 @@ pub(super) async fn status(session: &mut Session<'_>, Look { wait }: Look) -> Re
         return wait::until_all_are_there(session).await;
     }
     let asked = session.client.cluster().await?;
-    let (status, unreached) = as_leader_sees(&session.client, asked, Told::Yes).await;
+    let (status, unreached) = as_leader_sees(&session.client, asked, MemberDetail::Yes).await;
     if let Some(why) = unreached {
         session.output.message(&why);
     }
@@ -96,7 +96,7 @@ fn alarms(status: &Status) -> Vec<&str> {
 pub(super) async fn as_leader_sees(
     client: &Client,
     asked: Stamped<Status>,
-    told: Told,
+    told: MemberDetail,
 ) -> (Stamped<Status>, Option<String>) {
     // What is local is wanted of the node that was asked.
     let elsewhere = asked.value.role != Role::Leader && client.consistency() != Consistency::Local;
@@ -104,8 +104,8 @@ pub(super) async fn as_leader_sees(
     let leader = members.find(|member| elsewhere && Some(member.id) == asked.value.leader);
     let Some(leader) = leader else {
         let seen = match told {
-            Told::Yes => look(client, told).await.ok(),
-            Told::No => None,
+            MemberDetail::Yes => look(client, told).await.ok(),
+            MemberDetail::No => None,
         };
         return (seen.unwrap_or(asked), None);
     };
@@ -113,8 +113,8 @@ pub(super) async fn as_leader_sees(
         Ok(seen) => (seen, None),
         Err(why) => {
             let seen = match told {
-                Told::Yes => client.cluster_as_leader_sees_with_tasks().await,
-                Told::No => client.cluster_as_leader_sees().await,
+                MemberDetail::Yes => client.cluster_as_leader_sees_with_tasks().await,
+                MemberDetail::No => client.cluster_as_leader_sees().await,
             };
             if let Ok(seen) = seen
                 && (seen.value.role, seen.value.cluster_id) == (Role::Leader, asked.value.cluster_id)
@@ -131,8 +131,8 @@ pub(super) async fn as_leader_sees(
 }
 
 /// The cluster as a server sees it. One that knows nothing of what members say of themselves answers without.
-async fn look(client: &Client, told: Told) -> std::result::Result<Stamped<Status>, Error> {
-    if told == Told::Yes
+async fn look(client: &Client, told: MemberDetail) -> std::result::Result<Stamped<Status>, Error> {
+    if told == MemberDetail::Yes
         && let Ok(seen) = client.cluster_with_tasks().await
     {
         return Ok(seen);
@@ -145,7 +145,7 @@ async fn ask_leader(
     client: &Client,
     leader: &Member,
     asked: &Status,
-    told: Told,
+    told: MemberDetail,
 ) -> std::result::Result<Stamped<Status>, String> {
     let (id, address) = (leader.id, &leader.http_url);
     let unreached =

@@ -15,7 +15,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(300);
 const LOOK_DEADLINE: Duration = Duration::from_secs(5);
 
 /// What was seen last.
-enum Seen {
+enum Observation {
     /// The cluster, whose members lack this.
     Cluster(Box<Stamped<Status>>, Vec<String>),
     /// No server.
@@ -37,12 +37,12 @@ pub(super) async fn until_all_are_there(session: &mut Session<'_>) -> Result {
             Ok(status) => {
                 let lacking = lacking(&status.value, target.unwrap_or(status.value.committed));
                 target = target.max(Some(status.value.committed));
-                Seen::Cluster(Box::new(status), lacking)
+                Observation::Cluster(Box::new(status), lacking)
             }
-            Err(error @ Error::Unreachable(_)) => Seen::Nobody(error.to_string()),
+            Err(error @ Error::Unreachable(_)) => Observation::Nobody(error.to_string()),
             Err(error) => return Err(error.into()),
         };
-        if let Seen::Cluster(status, lacking) = &seen
+        if let Observation::Cluster(status, lacking) = &seen
             && lacking.is_empty()
         {
             clear(session);
@@ -60,11 +60,11 @@ pub(super) async fn until_all_are_there(session: &mut Session<'_>) -> Result {
     }
 }
 
-fn given_up(session: &mut Session<'_>, seen: Seen, timeout: Duration) -> Result {
+fn given_up(session: &mut Session<'_>, seen: Observation, timeout: Duration) -> Result {
     let waited = format!("; waited for {timeout:?}");
     match seen {
-        Seen::Nobody(why) => Err(Failure::Unreachable(why + &waited)),
-        Seen::Cluster(status, lacking) => {
+        Observation::Nobody(why) => Err(Failure::Unreachable(why + &waited)),
+        Observation::Cluster(status, lacking) => {
             if session.output.structured() {
                 session.output.show(&status, |_| String::new())?;
             }
@@ -114,11 +114,11 @@ fn lacks(member: &Member, target: u64) -> Option<String> {
     (!member.voter).then(|| format!("node {id} has no vote yet"))
 }
 
-fn draw(session: &mut Session<'_>, seen: &Seen, elapsed: Duration) {
+fn draw(session: &mut Session<'_>, seen: &Observation, elapsed: Duration) {
     if session.output.animated() {
         let what = match seen {
-            Seen::Nobody(why) => why.clone(),
-            Seen::Cluster(_, lacking) => lacking.join("; "),
+            Observation::Nobody(why) => why.clone(),
+            Observation::Cluster(_, lacking) => lacking.join("; "),
         };
         // One line of a terminal, which is all that the next one is drawn over.
         let what: String = what.chars().take(60).collect();

@@ -76,7 +76,7 @@ async fn watch(session: &mut Session<'_>, app: &str, queued: &Stamped<Queued>, w
             .with_consistency(Consistency::AtLeast(queued.revision)),
     };
     let began = Instant::now();
-    let mut seen = Seen::default();
+    let mut seen = PrintedProgress::default();
     loop {
         match client.rollout_get(app, number).await.map_err(Failure::from) {
             Ok(rollout) => {
@@ -113,7 +113,7 @@ async fn watch(session: &mut Session<'_>, app: &str, queued: &Stamped<Queued>, w
 
 /// What was printed of a rollout so far.
 #[derive(Default)]
-struct Seen {
+struct PrintedProgress {
     passages: usize,
     failures: u32,
     step: Option<String>,
@@ -123,7 +123,7 @@ struct Seen {
     output: String,
 }
 
-impl Seen {
+impl PrintedProgress {
     fn tell(&mut self, session: &mut Session<'_>, rollout: &Rollout) {
         self.unreachable = false;
         for place in self.passages..rollout.trail.len() {

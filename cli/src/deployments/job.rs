@@ -12,8 +12,8 @@ commands! {
     Command by run {
         /// List the jobs of an app: when each is due, in UTC, and how it last went
         #[command(visible_alias = "ls", after_help = examples!["job list hello"])]
-        List(Of) => list,
-        /// Run a job now, and print what it writes
+        List(ListJobs) => list,
+        /// Run a job now, and print its output
         #[command(after_help = examples!["job run hello backup", "job run hello backup --no-wait"])]
         Run(RunNow) => run_now,
         /// List the runs of the jobs of an app, newest first
@@ -24,7 +24,7 @@ commands! {
 
 /// Arguments of `job list`.
 #[derive(Debug, Args)]
-pub struct Of {
+pub struct ListJobs {
     /// The name of the app
     app: String,
 }
@@ -51,7 +51,7 @@ pub struct Runs {
     limit: Option<usize>,
 }
 
-async fn list(session: &mut Session<'_>, Of { app }: Of) -> Result {
+async fn list(session: &mut Session<'_>, ListJobs { app }: ListJobs) -> Result {
     let now = session.now;
     let jobs = session.client.job_list(&app).await?;
     session.output.show(&jobs, |jobs| table(&jobs.value.jobs, now))

@@ -17,13 +17,13 @@ commands! {
         /// List the nodes, and the apps that run on each
         #[command(visible_alias = "ls", after_help = examples!["node list"])]
         List(()) => list,
-        /// Start what a node runs elsewhere, and run no apps on it until `resume`: before work on the machine
+        /// Drain a node before maintenance: move its apps to other nodes until `resume`
         #[command(after_help = examples!["node drain 3", "node drain 3 --wait 0"])]
         Drain(Drain) => drain,
         /// Set and remove labels, which apps ask for with `app set --on`
         #[command(after_help = examples!["node label 2 gpu=a100 zone=east old-"])]
         Label(Label) => label,
-        /// Let a node run apps again
+        /// End the drain of a node, so that it runs apps again
         #[command(after_help = examples!["node resume 3"])]
         Resume(Resume) => resume,
     }

@@ -10,7 +10,7 @@ use onward_api::wire::zones::{
 commands! {
     /// Commands on keys of other servers and programs.
     KeyCommand by run_key {
-        /// Have a key with which other servers and programs sign what they ask
+        /// Create or update a TSIG key, with which other servers and programs sign their requests
         #[command(after_help = examples![
             "dns key set certbot --zone example.org --update --name _acme-challenge --type TXT",
             "dns key set secondary --zone example.org --transfer",

@@ -33,7 +33,7 @@ commands! {
             "dns record list example.org",
         ])]
         Record(RecordCommand) => run_record,
-        /// Manage the keys of other servers and programs
+        /// Manage TSIG keys
         #[command(subcommand, visible_alias = "keys", after_help = examples![
             "dns key set certbot --zone example.org --update --name _acme-challenge --type TXT",
             "dns key export certbot > certbot.key",
@@ -45,7 +45,7 @@ commands! {
 commands! {
     /// Commands on zones.
     ZoneCommand by run_zone {
-        /// Have a zone with the records of a master file and no others
+        /// Create or replace a zone from a master file
         #[command(after_help = examples![
             "dns zone import example.org /etc/bind/db.example.org",
             "dns zone import example.org - < example.org.zone",
@@ -63,19 +63,19 @@ commands! {
         /// Show a zone: its serial, its keys, and what the zone above is to have of them
         #[command(visible_alias = "show", after_help = examples!["dns zone get example.org"])]
         Get(Name) => keys::get,
-        /// Have a zone signed (DNSSEC)
+        /// Sign a zone with DNSSEC
         #[command(after_help = examples!["dns zone sign example.org", "dns zone sign example.org --algorithm ed25519 --nsec3"])]
         Sign(SignZone) => keys::sign,
-        /// Have a zone not signed: once to begin, and once more when the zone above has let go of its DS
+        /// Unsign a zone: run once to begin, and again when the parent zone has removed its DS record
         #[command(after_help = examples!["dns zone unsign example.org"])]
         Unsign(Name) => keys::unsign,
-        /// Replace the key of a zone: once to begin, and once more when the zone above has the new one
+        /// Roll the key of a zone over: run once to begin, and again when the parent zone has the new DS record
         #[command(after_help = examples!["dns zone roll example.org"])]
         Roll(Name) => keys::roll,
-        /// Have a zone be a copy of what other servers have
+        /// Make a zone a secondary of other name servers
         #[command(after_help = examples!["dns zone follow example.org 10.0.0.53 10.0.1.53 --key onward"])]
         Follow(Follow) => keys::follow,
-        /// Have a copied zone be one of this cluster's own, with the records that it has
+        /// Make a secondary zone a primary one, with its current records
         #[command(after_help = examples!["dns zone unfollow example.org"])]
         Unfollow(Name) => keys::unfollow,
         /// Remove a zone with all of its records
@@ -87,7 +87,7 @@ commands! {
 commands! {
     /// Commands on records.
     RecordCommand by run_record {
-        /// Have these records of a name and type, in place of those that are there
+        /// Replace the records of a name and type
         #[command(after_help = examples![
             "dns record set example.org www A 10.0.0.7 10.0.0.8",
             "dns record set example.org @ MX '10 mail' --ttl 300",

@@ -19,14 +19,14 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// Where a document comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct Location {
     /// The file; `-` is standard input.
     pub(crate) file: PathBuf,
     /// Which document of the file, from 1.
     pub(crate) document: usize,
 }
 
-impl Place {
+impl Location {
     /// Where paths inside the document start from.
     pub(crate) fn folder(&self) -> &Path {
         match self.file.parent() {
@@ -36,7 +36,7 @@ impl Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = name(&self.file);
         write!(f, "{name}, document {}", self.document)
@@ -55,7 +55,7 @@ pub(crate) fn name(file: &Path) -> String {
 /// One document of a manifest.
 #[derive(Debug, Clone)]
 pub(crate) struct Document {
-    pub(crate) place: Place,
+    pub(crate) place: Location,
     pub(crate) value: Value,
     /// Where its text begins in [`Document::text`], from 1; `None` for an item of a list.
     pub(crate) line: Option<usize>,

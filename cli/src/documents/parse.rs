@@ -3,7 +3,7 @@
 //! Never guesses: a key that is there twice, a tag or a key that is no text is an error that names its place.
 
 use super::written::{self, AsWritten};
-use super::{Document, Place, name};
+use super::{Document, Location, name};
 use crate::shell::{Failure, Result, text};
 use serde::Deserialize;
 use serde::de::DeserializeSeed;
@@ -35,7 +35,7 @@ pub(crate) fn parse(file: &Path, text: &str) -> Result<Vec<Document>> {
     let beginnings = beginnings(text);
     let mut documents = Vec::new();
     for (index, value) in values.into_iter().enumerate() {
-        let place = Place {
+        let place = Location {
             file: file.to_owned(),
             document: index + 1,
         };
@@ -87,7 +87,7 @@ fn read_yaml(file: &Path, text: &str, as_written: bool) -> Result<Vec<Value>> {
     let mut again = serde_norway::Deserializer::from_str(text);
     let mut values = Vec::new();
     for (index, document) in serde_norway::Deserializer::from_str(text).enumerate() {
-        let place = Place {
+        let place = Location {
             file: file.to_owned(),
             document: index + 1,
         };

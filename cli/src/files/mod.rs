@@ -9,7 +9,7 @@ use clap::Args;
 commands! {
     /// Commands on files.
     Command by run {
-        /// Store a file; what is there of it from a try that broke off is not sent again
+        /// Store a file; an interrupted upload is resumed
         #[command(after_help = examples!["file put boot/vmlinuz ./vmlinuz", "file put boot/vmlinuz ./vmlinuz --expect 0", "file put dumps/shop.sql -   what comes on standard input"])]
         Put(put::Put) => put::run,
         /// Read a file, to standard output or into a file on this machine

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 commands! {
     /// Commands on assets.
     Command by run {
-        /// Store a version: all of its files, or none
+        /// Store a version of an asset: all of its files, or none
         #[command(after_help = examples![
             "asset put debian 12.6 vmlinuz initrd.gz",
             "asset put rescue 2 ./build/rescue.efi",
@@ -21,7 +21,7 @@ commands! {
         /// Show the versions of an asset
         #[command(after_help = examples!["asset get debian"])]
         Get(Name) => get,
-        /// Let machines have a version: all of them, or some first
+        /// Release a version to all machines, or to some first
         #[command(after_help = examples![
             "asset release debian 12.6 -l zone=east --percent 10",
             "asset release debian 12.6",

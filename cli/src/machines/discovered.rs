@@ -7,7 +7,7 @@ use onward_api::wire::progress::{Discovered, Progress};
 
 /// Arguments of `machine discovered`.
 #[derive(Debug, Args)]
-pub struct Found {
+pub struct ListDiscovered {
     /// Forget the machine with this hardware address, until it is seen again
     #[arg(long, value_name = "MAC")]
     forget: Option<String>,
@@ -16,7 +16,10 @@ pub struct Found {
     limit: Option<usize>,
 }
 
-pub(super) async fn discovered(session: &mut Session<'_>, Found { forget, limit }: Found) -> Result {
+pub(super) async fn discovered(
+    session: &mut Session<'_>,
+    ListDiscovered { forget, limit }: ListDiscovered,
+) -> Result {
     if let Some(mac) = forget {
         let done = session.client.discovered_forget(&mac).await?;
         return session.output.done(&done, |done| {

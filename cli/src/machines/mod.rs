@@ -89,12 +89,12 @@ commands! {
             "machine update S1001 --boot http --ready 1h",
         ])]
         Update(reboot::Begin) => reboot::update,
-        /// Ask the management controller of a machine what it is, and what is measured in it
+        /// Show identity, firmware and sensors of a machine, from its management controller
         #[command(after_help = examples!["machine hardware S1001", "machine hardware S1001 -o json"])]
         Hardware(Get) => hardware::hardware,
         /// List the machines that boot here and are not registered
         #[command(after_help = examples!["machine discovered", "machine discovered --forget 52:54:00:00:00:01"])]
-        Discovered(discovered::Found) => discovered::discovered,
+        Discovered(discovered::ListDiscovered) => discovered::discovered,
         /// List the addresses that DHCP gave to machines which are not registered
         #[command(after_help = examples!["machine leases"])]
         Leases(leases::Leases) => leases::leases,

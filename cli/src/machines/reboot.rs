@@ -26,13 +26,13 @@ commands! {
         /// Show a round: what is under way, and what failed
         #[command(after_help = examples!["machine reboot get 3"])]
         Get(Number) => get,
-        /// Begin no further machine
+        /// Pause a round: no further machine begins its reboot
         #[command(after_help = examples!["machine reboot pause 3"])]
         Pause(Number) => pause,
-        /// Go on with a round that is paused
+        /// Resume a paused round
         #[command(after_help = examples!["machine reboot resume 3"])]
         Resume(Number) => resume,
-        /// Reboot no further machine
+        /// Cancel a round: machines that wait are not rebooted
         #[command(after_help = examples!["machine reboot cancel 3"])]
         Cancel(Number) => cancel,
     }

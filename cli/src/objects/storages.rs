@@ -14,17 +14,17 @@ commands! {
         /// List storages
         #[command(visible_alias = "ls", after_help = examples!["object storage list", "object storage list -o wide"])]
         List(()) => list,
-        /// Show what is known of a storage
+        /// Show a storage
         #[command(after_help = examples!["object storage show main"])]
         Show(Name) => show,
-        /// Make a storage, or set how it is kept
+        /// Create a storage, or change its settings
         #[command(visible_alias = "create", after_help = examples![
             "object storage set main",
             "object storage set main --history 30d     what was replaced goes after 30 days",
             "object storage set main --quota-mib 10240 --keep-unreferenced",
         ])]
         Set(Set) => set,
-        /// Remove what was replaced, and objects that nothing refers to
+        /// Pack a storage: remove replaced revisions and unreferenced objects
         #[command(after_help = examples!["object storage pack main", "object storage pack main --older-than 7d"])]
         Pack(PackStorage) => pack,
         /// List the programs that are connected to a server

@@ -56,7 +56,7 @@ pub(super) struct Change {
 
 /// What came of a request to change the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Asked<T> {
+pub enum ChangeResult<T> {
     /// It was done.
     Done(T),
     /// It was not done, because of this.
@@ -86,7 +86,7 @@ impl Ask {
     }
 
     /// Makes a request that changes the cluster.
-    pub(super) async fn change(&self, request: Change) -> Asked<serde_json::Value> {
+    pub(super) async fn change(&self, request: Change) -> ChangeResult<serde_json::Value> {
         let Change { method, url, body } = request;
         let mut request = self.0.request(method, url).timeout(CHANGE_TIMEOUT);
         if let Some(body) = body {
@@ -94,17 +94,17 @@ impl Ask {
         }
         let answered = match request.send().await {
             Ok(answered) => answered,
-            Err(error) if error.is_connect() => return Asked::Refused(error.to_string()),
-            Err(error) => return Asked::Lost(error.to_string()),
+            Err(error) if error.is_connect() => return ChangeResult::Refused(error.to_string()),
+            Err(error) => return ChangeResult::Lost(error.to_string()),
         };
         let status = answered.status();
         match answered.json::<serde_json::Value>().await {
-            Ok(body) if status.is_success() => Asked::Done(body),
+            Ok(body) if status.is_success() => ChangeResult::Done(body),
             Ok(problem) if status != reqwest::StatusCode::GATEWAY_TIMEOUT => {
-                Asked::Refused(problem["detail"].as_str().unwrap_or_default().to_owned())
+                ChangeResult::Refused(problem["detail"].as_str().unwrap_or_default().to_owned())
             }
-            Ok(problem) => Asked::Lost(problem["detail"].to_string()),
-            Err(error) => Asked::Lost(error.to_string()),
+            Ok(problem) => ChangeResult::Lost(problem["detail"].to_string()),
+            Err(error) => ChangeResult::Lost(error.to_string()),
         }
     }
 

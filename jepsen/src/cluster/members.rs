@@ -1,7 +1,7 @@
 //! What is asked of the cluster about its members: to let one go, to let one in, to hand over.
 
 use super::Cluster;
-use super::ask::{Asked, Change};
+use super::ask::{Change, ChangeResult};
 use anyhow::{Context, bail, ensure};
 use reqwest::Method;
 use serde_json::json;
@@ -14,14 +14,14 @@ impl Cluster {
         method: Method,
         path: &str,
         body: Option<serde_json::Value>,
-    ) -> Asked<serde_json::Value> {
+    ) -> ChangeResult<serde_json::Value> {
         for id in self.ids() {
             if Some(id) != but && self.is_running(id).await.unwrap_or(false) {
                 let url = format!("{}{path}", self.node(id).http);
                 return self.ask.change(Change { method, url, body }).await;
             }
         }
-        Asked::Refused("nobody runs who could be asked".to_owned())
+        ChangeResult::Refused("nobody runs who could be asked".to_owned())
     }
 
     /// Has the leader let a server join that shows this secret; returns where it has to ask.
@@ -37,8 +37,8 @@ impl Cluster {
             body: Some(json!({"hash": onward_access::hash_digits(secret), "valid_ms": 60_000})),
         };
         match self.ask.change(invitation).await {
-            Asked::Done(_) => Ok(http),
-            Asked::Refused(why) | Asked::Lost(why) => bail!("no server is invited: {why}"),
+            ChangeResult::Done(_) => Ok(http),
+            ChangeResult::Refused(why) | ChangeResult::Lost(why) => bail!("no server is invited: {why}"),
         }
     }
 
@@ -54,7 +54,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Where who is in that place does not say who it is.
-    pub async fn transfer(&self, to: Option<u64>) -> anyhow::Result<Asked<u64>> {
+    pub async fn transfer(&self, to: Option<u64>) -> anyhow::Result<ChangeResult<u64>> {
         let to = match to {
             Some(place) => Some(self.member_in(place).await?),
             None => None,
@@ -68,19 +68,19 @@ impl Cluster {
             )
             .await;
         Ok(match asked {
-            Asked::Done(leader) => Asked::Done(leader["leader"].as_u64().unwrap_or_default()),
-            Asked::Refused(why) => Asked::Refused(why),
-            Asked::Lost(why) => Asked::Lost(why),
+            ChangeResult::Done(leader) => ChangeResult::Done(leader["leader"].as_u64().unwrap_or_default()),
+            ChangeResult::Refused(why) => ChangeResult::Refused(why),
+            ChangeResult::Lost(why) => ChangeResult::Lost(why),
         })
     }
 
     /// Lets go of the member in a place, whose id in the cluster that is.
-    pub async fn remove(&self, id: u64, member: u64) -> Asked<()> {
+    pub async fn remove(&self, id: u64, member: u64) -> ChangeResult<()> {
         let path = format!("/v1/cluster/members/{member}");
         match self.ask_for(Some(id), Method::DELETE, &path, None).await {
-            Asked::Done(_) => Asked::Done(()),
-            Asked::Refused(why) => Asked::Refused(why),
-            Asked::Lost(why) => Asked::Lost(why),
+            ChangeResult::Done(_) => ChangeResult::Done(()),
+            ChangeResult::Refused(why) => ChangeResult::Refused(why),
+            ChangeResult::Lost(why) => ChangeResult::Lost(why),
         }
     }
 

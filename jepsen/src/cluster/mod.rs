@@ -15,7 +15,7 @@ mod members;
 mod process;
 mod view;
 
-pub use ask::{Asked, Member, Status};
+pub use ask::{ChangeResult, Member, Status};
 pub use clock::Skew;
 pub use view::last_words;
 

@@ -7,7 +7,7 @@ use super::inject::{Attempt, Ongoing, POLL};
 use super::plan::{Strike, TransferTarget};
 use super::runner::Runner;
 use super::target::{Target, running};
-use crate::cluster::{Asked, last_words};
+use crate::cluster::{ChangeResult, last_words};
 use crate::history::Edge;
 use rand::rngs::ChaCha8Rng;
 use std::time::Duration;
@@ -39,12 +39,12 @@ impl Runner<'_> {
             },
         };
         match self.cluster.transfer(to).await {
-            Ok(Asked::Done(now)) => {
+            Ok(ChangeResult::Done(now)) => {
                 let what = format!("from node {leader} to member {now}");
                 self.record(strike, Edge::Moment, what, &[leader]);
                 Ok(Attempt::Struck(Ongoing::Over))
             }
-            Ok(Asked::Refused(why) | Asked::Lost(why)) => Ok(Attempt::Missed(why)),
+            Ok(ChangeResult::Refused(why) | ChangeResult::Lost(why)) => Ok(Attempt::Missed(why)),
             // Other faults may keep it from answering.
             Err(error) => Ok(Attempt::Missed(error.to_string())),
         }
@@ -63,9 +63,9 @@ impl Runner<'_> {
         self.losses.insert(id);
         self.leaving.insert(id);
         let what = match self.cluster.remove(id, member).await {
-            Asked::Done(()) => format!("node {id} leaves"),
-            Asked::Lost(why) => format!("node {id} leaves, or may have left: {why}"),
-            Asked::Refused(why) => {
+            ChangeResult::Done(()) => format!("node {id} leaves"),
+            ChangeResult::Lost(why) => format!("node {id} leaves, or may have left: {why}"),
+            ChangeResult::Refused(why) => {
                 self.leaving.remove(&id);
                 return Ok(Attempt::Missed(why));
             }

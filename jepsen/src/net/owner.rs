@@ -35,12 +35,12 @@ impl Senders {
 #[derive(Clone)]
 pub(super) struct Processes {
     nodes: Nodes,
-    wanted: mpsc::Sender<Wanted>,
+    wanted: mpsc::Sender<OwnerQuery>,
 }
 
 type Nodes = Arc<Mutex<BTreeMap<u64, u32>>>;
 
-struct Wanted {
+struct OwnerQuery {
     socket: SocketAddr,
     until: Instant,
     answer: oneshot::Sender<Option<u64>>,
@@ -71,7 +71,7 @@ impl Processes {
     async fn owner_of(&self, socket: SocketAddr) -> Option<u64> {
         let (answer, owner) = oneshot::channel();
         let until = Instant::now() + TIMEOUT;
-        let wanted = Wanted {
+        let wanted = OwnerQuery {
             socket,
             until,
             answer,
@@ -82,8 +82,8 @@ impl Processes {
 }
 
 /// Looks for owners as long as anybody may ask.
-fn look(waiting: &mpsc::Receiver<Wanted>, nodes: &Mutex<BTreeMap<u64, u32>>) {
-    let mut open: Vec<Wanted> = Vec::new();
+fn look(waiting: &mpsc::Receiver<OwnerQuery>, nodes: &Mutex<BTreeMap<u64, u32>>) {
+    let mut open: Vec<OwnerQuery> = Vec::new();
     loop {
         if open.is_empty() {
             match waiting.recv() {
@@ -100,7 +100,7 @@ fn look(waiting: &mpsc::Receiver<Wanted>, nodes: &Mutex<BTreeMap<u64, u32>>) {
         let (found, rest): (Vec<_>, Vec<_>) = open
             .into_iter()
             .partition(|wanted| owner(wanted.socket).is_some() || wanted.until < now);
-        for Wanted { socket, answer, .. } in found {
+        for OwnerQuery { socket, answer, .. } in found {
             // Whoever asked may have given up.
             let _ = answer.send(owner(socket));
         }

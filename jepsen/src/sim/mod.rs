@@ -19,7 +19,7 @@ mod tests;
 
 use crate::history::Record;
 use crate::verdict::{Finding, Kind, Verdict, overall};
-use client::{Client, Fate, Ledger, Told, Watcher};
+use client::{Client, ClientHistory, Fate, Ledger, Watcher};
 use futures::future::join_all;
 use judge::Final;
 use onward_node::{Freshness, Proposal};
@@ -67,7 +67,7 @@ impl Ran {
 
 /// What happened in a run.
 struct Played {
-    told: Told,
+    told: ClientHistory,
     finals: Vec<Final>,
     /// What of it was judged meanwhile.
     verdicts: Vec<Verdict>,
@@ -225,7 +225,7 @@ async fn serves(site: &Arc<Site>, seat: &Arc<Seat>) {
                 let seen = ports.reader.read(|view| Ok(system::clock(view)?.revision));
                 written
                     && ports.reader.barrier(Freshness::Linearizable).await.is_ok()
-                    && ports.reader.vouched(seen).await.is_ok()
+                    && ports.reader.confirm_state(seen).await.is_ok()
             };
             if seat.machine.run(work).await == Some(true) {
                 return;

@@ -1,6 +1,6 @@
 //! The history of a simulated run in the words that the harness uses.
 
-use super::client::{Asked, Fate, Op};
+use super::client::{ClientRequest, Fate, Op};
 use crate::history::{Complete, Invoke, Outcome, Record};
 use onward_statemachine::services::kv;
 use onward_statemachine::{Command, Outcome as Answer};
@@ -32,8 +32,8 @@ fn time_ns(record: &Record) -> u64 {
 
 fn invoke(op: &Op) -> Invoke {
     let (f, value, command) = match &op.asked {
-        Asked::Command { id, command } => (name(command), json!(format!("{command:?}")), Some(id.0)),
-        Asked::Read { keys, freshness } => {
+        ClientRequest::Command { id, command } => (name(command), json!(format!("{command:?}")), Some(id.0)),
+        ClientRequest::Read { keys, freshness } => {
             let keys: Value = keys.iter().map(ToString::to_string).collect();
             let value = json!({"keys": keys, "freshness": format!("{freshness:?}")});
             ("read", value, None)

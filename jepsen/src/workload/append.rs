@@ -27,7 +27,7 @@ const STEPS_MAX: usize = 4;
 
 /// What a transaction is to do, in order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Asked {
+struct Arguments {
     round: u64,
     steps: Vec<Step>,
 }
@@ -118,7 +118,7 @@ impl Script for Transactions {
             Step::Append(key, self.client * 1_000_000 + self.appended)
         });
         let steps = steps.collect();
-        let value = json!(Asked { round, steps });
+        let value = json!(Arguments { round, steps });
         if only_reads {
             Demand::read("read", value)
         } else {
@@ -133,7 +133,7 @@ impl Script for Transactions {
         command: Uuid,
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
-            let Asked { round, steps } = asked(demand);
+            let Arguments { round, steps } = asked(demand);
             let request = client.get("/v1/kv", Level::Linearizable);
             let read = request.query("prefix", &prefix(round)).send().await;
             if !read.is_ok() {
@@ -213,7 +213,7 @@ fn transaction(round: u64, lists: &BTreeMap<u64, List>) -> Value {
 
 /// A call as the checker takes it: with what it read where it took place, and what it asked otherwise.
 fn txn(call: &Call) -> anyhow::Result<Txn> {
-    let asked: Asked = call.demand()?;
+    let asked: Arguments = call.demand()?;
     let steps = call.answer()?.unwrap_or(asked.steps);
     let ops = steps.into_iter().map(|step| match step {
         Step::Append(key, value) => Mop::Append {

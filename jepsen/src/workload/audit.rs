@@ -32,7 +32,7 @@ const KINDS: [&str; 9] = [
 
 /// What is changed. Numbers are new each time, so that whatever is accepted changes something.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Asked {
+struct Arguments {
     client: u64,
     number: u64,
 }
@@ -73,7 +73,7 @@ impl Script for Changing {
     fn next(&mut self) -> Demand {
         self.number += 1;
         let f = KINDS[self.rng.random_range(0..KINDS.len())];
-        let asked = Asked {
+        let asked = Arguments {
             client: self.client,
             number: self.number,
         };
@@ -100,7 +100,7 @@ impl Script for Changing {
     fn learn(&mut self, _demand: &Demand, _answer: &Answer) {}
 }
 
-fn request(f: &str, Asked { client, number }: &Asked) -> (Method, String, Value) {
+fn request(f: &str, Arguments { client, number }: &Arguments) -> (Method, String, Value) {
     let key = format!("audit/{client}/{}", number % 5);
     let put = json!({"key": key, "value": number.to_string()});
     let instance = format!("/v1/services/audit-{client}/instances/i{}", number % 3);

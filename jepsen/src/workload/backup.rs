@@ -37,7 +37,7 @@ impl Backup {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Asked {
+struct Arguments {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     key: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -45,7 +45,7 @@ struct Asked {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Taken {
+struct BackupFile {
     /// The name of the file below `backups/`.
     file: String,
     bytes: usize,
@@ -82,7 +82,7 @@ impl Workload for Backup {
         let mut judgement = Judgement::new();
         let mut hashes: BTreeMap<u64, String> = BTreeMap::new();
         for call in evidence.calls.iter().filter(|call| call.invoke.f == "backup") {
-            let (Some(Taken { file, .. }), Some(revision)) = (call.answer()?, call.revision()) else {
+            let (Some(BackupFile { file, .. }), Some(revision)) = (call.answer()?, call.revision()) else {
                 continue;
             };
             judgement.count();
@@ -139,7 +139,7 @@ impl Script for Taking {
             Some(self.rng.random_range(0..KEYS)),
             Some(self.client * 1_000_000 + self.puts),
         );
-        Demand::write("put", json!(Asked { key, put }))
+        Demand::write("put", json!(Arguments { key, put }))
     }
 
     fn invoke<'a>(
@@ -149,7 +149,7 @@ impl Script for Taking {
         command: Uuid,
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
-            let Asked {
+            let Arguments {
                 key: Some(key),
                 put: Some(put),
             } = asked(demand)
@@ -184,7 +184,7 @@ impl Taking {
             return Answer::none(format!("the harness cannot keep it: {error}"), false);
         }
         let bytes = bytes.len();
-        answer.map(|_| json!(Taken { file, bytes }))
+        answer.map(|_| json!(BackupFile { file, bytes }))
     }
 }
 

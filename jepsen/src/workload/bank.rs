@@ -26,7 +26,7 @@ pub(super) const ACCOUNTS: u64 = 6;
 pub(super) const BALANCE: u64 = 100;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Asked {
+struct Arguments {
     /// Of a transfer: from where, to where, how much.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     transfer: Option<(u64, u64, u64)>,
@@ -124,13 +124,13 @@ impl Script for Banking {
         if odds < 40 {
             let f = if again.is_some() { "read-again" } else { "read" };
             let transfer = None;
-            return Demand::read(f, json!(Asked { transfer, again }));
+            return Demand::read(f, json!(Arguments { transfer, again }));
         }
         let from = self.rng.random_range(0..ACCOUNTS);
         let to = (from + self.rng.random_range(1..ACCOUNTS)) % ACCOUNTS;
         let transfer = Some((from + 1, to + 1, self.rng.random_range(1..=20)));
         let again = None;
-        Demand::write("transfer", json!(Asked { transfer, again }))
+        Demand::write("transfer", json!(Arguments { transfer, again }))
     }
 
     fn invoke<'a>(
@@ -141,11 +141,11 @@ impl Script for Banking {
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
             let done = match asked(demand) {
-                Asked {
+                Arguments {
                     transfer: Some(transfer),
                     ..
                 } => transfer_money(client, transfer, command).await,
-                Asked {
+                Arguments {
                     again: Some((at, revision)),
                     ..
                 } => snapshot(client, at, Level::AtLeast(revision), 1..=ACCOUNTS).await,

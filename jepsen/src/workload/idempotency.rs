@@ -20,7 +20,7 @@ use uuid::Uuid;
 pub(super) struct Idempotency;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Asked {
+struct Arguments {
     /// How often it is sent at once, each time to another node.
     at_once: usize,
     /// How often it is sent again after that.
@@ -34,7 +34,7 @@ struct Asked {
 
 /// One time that it was sent.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(super) struct Sent {
+pub(super) struct Submission {
     pub(super) node: u64,
     pub(super) outcome: Outcome,
     pub(super) revision: Option<u64>,
@@ -66,7 +66,7 @@ impl Workload for Idempotency {
     fn judge(&self, evidence: &Evidence<'_>) -> anyhow::Result<Vec<Verdict>> {
         let mut attempts = Vec::new();
         for call in evidence.calls {
-            let (Some(command), Some(sent)) = (call.invoke.command, call.answer::<Vec<Sent>>()?) else {
+            let (Some(command), Some(sent)) = (call.invoke.command, call.answer::<Vec<Submission>>()?) else {
                 continue;
             };
             attempts.extend(sent.into_iter().map(|sent| Attempt {
@@ -100,7 +100,7 @@ impl Script for Repeating {
             self.counted += 1;
             self.client * 1_000_000 + self.counted
         });
-        let asked = Asked {
+        let asked = Arguments {
             at_once: self.rng.random_range(1..=2),
             again: self.rng.random_range(1..=2),
             pause_ms: self.rng.random_range(0..300),
@@ -116,7 +116,7 @@ impl Script for Repeating {
         command: Uuid,
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
-            let asked: Asked = asked(demand);
+            let asked: Arguments = asked(demand);
             let home = client.node().id;
             let mut requests = Vec::new();
             for _ in 0..asked.at_once {
@@ -143,7 +143,7 @@ impl Script for Repeating {
 fn send(
     client: &Client,
     f: &str,
-    asked: &Asked,
+    asked: &Arguments,
     command: Uuid,
 ) -> impl Future<Output = (u64, Answer)> + use<> {
     let node = client.node().id;
@@ -178,7 +178,7 @@ fn together(answers: Vec<(u64, Answer)>) -> Answer {
         if outcome == Outcome::Ok {
             whole = Answer::ok(Value::Null, answer.revision);
         }
-        sent.push(Sent {
+        sent.push(Submission {
             node,
             outcome,
             revision: answer.revision,

@@ -72,12 +72,12 @@ impl Judgement {
 
 /// An event of the journal.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Happened<'a> {
+pub(super) struct JournalEvent<'a> {
     pub(super) entry: &'a Entry,
     pub(super) event: &'a Value,
 }
 
-impl<'a> Happened<'a> {
+impl<'a> JournalEvent<'a> {
     /// A member of the event, as text.
     pub(super) fn text(&self, member: &str) -> &'a str {
         self.event[member].as_str().unwrap_or_default()
@@ -91,10 +91,13 @@ impl<'a> Happened<'a> {
 }
 
 /// The events of one area, in order.
-pub(super) fn events<'a>(journal: &'a [Entry], area: &'a str) -> impl Iterator<Item = Happened<'a>> {
-    let all = journal
-        .iter()
-        .flat_map(|entry| entry.events.iter().map(move |event| Happened { entry, event }));
+pub(super) fn events<'a>(journal: &'a [Entry], area: &'a str) -> impl Iterator<Item = JournalEvent<'a>> {
+    let all = journal.iter().flat_map(|entry| {
+        entry
+            .events
+            .iter()
+            .map(move |event| JournalEvent { entry, event })
+    });
     all.filter(move |happened| happened.text("area") == area)
 }
 

@@ -31,7 +31,7 @@ pub(super) const DEREGISTER_AFTER_MS: u64 = 1000;
 const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Asked {
+pub(super) struct Arguments {
     pub(super) lock: u64,
     /// Who holds it, or wants to.
     pub(super) holder: u64,
@@ -110,7 +110,7 @@ impl Script for Holding {
             (_, 50..90) => "write",
             _ => "release",
         };
-        let value = json!(Asked {
+        let value = json!(Arguments {
             lock,
             holder: self.client,
             token,
@@ -125,7 +125,7 @@ impl Script for Holding {
         command: Uuid,
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
-            let asked: Asked = asked(demand);
+            let asked: Arguments = asked(demand);
             let path = format!("/v1/services/{}/instances/holder", name(asked.lock));
             let answer = match demand.f {
                 "read" => {
@@ -155,7 +155,7 @@ impl Script for Holding {
     }
 
     fn learn(&mut self, demand: &Demand, answer: &Answer) {
-        let Asked { lock, .. } = asked(demand);
+        let Arguments { lock, .. } = asked(demand);
         match (demand.f, answer.outcome, answer.revision) {
             ("acquire", Outcome::Ok, Some(token)) => {
                 self.held.insert(lock, token);
@@ -187,7 +187,7 @@ fn spec(holder: u64) -> Value {
 }
 
 /// A write that only the holder of the token does.
-fn guarded(asked: &Asked, command: Uuid) -> Value {
+fn guarded(asked: &Arguments, command: Uuid) -> Value {
     let renewal = json!({
         "service": name(asked.lock), "instance": "holder", "spec": spec(asked.holder),
         "expect_revision": asked.token,
@@ -213,7 +213,7 @@ fn held(instance: &Value) -> Value {
 fn tokens(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut grants = Vec::new();
     for call in calls.iter().filter(|call| call.invoke.f == "acquire") {
-        let asked: Asked = call.demand()?;
+        let asked: Arguments = call.demand()?;
         if let (Outcome::Ok, Some(token), Some(completed_ns)) =
             (call.outcome(), call.revision(), call.ended_ns())
         {
@@ -252,13 +252,13 @@ fn ttl(evidence: &Evidence<'_>) -> anyhow::Result<Verdict> {
         .iter()
         .filter(|call| call.invoke.f == "release" && call.outcome() != Outcome::Fail)
         .map(|call| {
-            call.demand::<Asked>()
+            call.demand::<Arguments>()
                 .map(|asked| ((asked.lock, asked.token), ()))
         })
         .collect::<anyhow::Result<_>>()?;
     let mut present: BTreeMap<u64, u64> = BTreeMap::new();
     for (revision, call) in acquired {
-        let Asked { lock, token, .. } = call.demand()?;
+        let Arguments { lock, token, .. } = call.demand()?;
         let grant = |token: u64| format!("{} by token {token}", name(lock));
         match call.invoke.f.as_str() {
             "acquire" => {
@@ -333,7 +333,7 @@ fn guarded_writes(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut judgement = Judgement::new();
     let mut writes: Vec<(u64, u64, u64, u64)> = Vec::new();
     for call in calls.iter().filter(|call| call.invoke.f == "write") {
-        let Asked { lock, token, .. } = call.demand()?;
+        let Arguments { lock, token, .. } = call.demand()?;
         if let (Outcome::Ok, Some(revision)) = (call.outcome(), call.revision()) {
             judgement.count();
             writes.push((lock, revision, token, call.id));

@@ -36,7 +36,7 @@ pub(super) const TRANSITIONS: &[(&str, &[&str])] = &[
 ];
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Asked {
+pub(super) struct Arguments {
     pub(super) serial: String,
     /// Where a registration wants to be.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -112,7 +112,7 @@ struct Inventory {
 impl Script for Inventory {
     fn next(&mut self) -> Demand {
         let serial = format!("m-{}-{}", self.rounds.next(), self.rng.random_range(0..MACHINES));
-        let mut asked = Asked {
+        let mut asked = Arguments {
             serial,
             rack: None,
             owner: None,
@@ -149,7 +149,7 @@ impl Script for Inventory {
         command: Uuid,
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
-            let asked: Asked = asked(demand);
+            let asked: Arguments = asked(demand);
             let path = format!("/v1/machines/{}", asked.serial);
             match demand.f {
                 "read" => {
@@ -179,7 +179,7 @@ impl Script for Inventory {
     }
 
     fn learn(&mut self, demand: &Demand, answer: &Answer) {
-        let serial = asked::<Asked>(demand).serial;
+        let serial = asked::<Arguments>(demand).serial;
         match (demand.f, answer.outcome) {
             ("register", Outcome::Ok | Outcome::Info) => self.left.push_back(serial),
             ("delete", Outcome::Ok) => self.left.retain(|left| *left != serial),
@@ -201,7 +201,7 @@ fn failed(answer: Answer, why: &str) -> Answer {
 }
 
 /// Sets or removes the owner, on the condition that the machine is as it was when it was looked at.
-async fn claim_or_release(client: &Client, path: &str, f: &str, asked: &Asked, command: Uuid) -> Answer {
+async fn claim_or_release(client: &Client, path: &str, f: &str, asked: &Arguments, command: Uuid) -> Answer {
     let seen = client.get(path, Level::Linearizable).send().await;
     let me = format!("client-{}", asked.owner.unwrap_or_default());
     let owner = seen.body["labels"]["owner"].as_str();
@@ -305,7 +305,7 @@ fn addresses_in_time(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut deletions: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     let mut held: BTreeMap<String, Vec<(u64, &Call, String)>> = BTreeMap::new();
     for call in calls {
-        let Asked { serial, .. } = call.demand()?;
+        let Arguments { serial, .. } = call.demand()?;
         match (call.invoke.f.as_str(), call.outcome()) {
             ("delete", Outcome::Ok | Outcome::Info) => {
                 deletions.entry(serial).or_default().push(call.invoke.time_ns);
@@ -347,7 +347,7 @@ type Op = wgl::Op<String, Input<u64>, Output<u64>>;
 fn owners(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut ops: Vec<Op> = Vec::new();
     for call in calls {
-        let Asked { serial, owner, .. } = call.demand()?;
+        let Arguments { serial, owner, .. } = call.demand()?;
         let ok = call.outcome() == Outcome::Ok;
         let (input, output) = match call.invoke.f.as_str() {
             "claim" => (

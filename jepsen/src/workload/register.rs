@@ -27,14 +27,14 @@ pub(super) struct Register;
 
 /// What a demand says; which fields are there depends on its kind.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Asked {
+struct Arguments {
     key: String,
     /// Of a write or a compare-and-set: what to put.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     put: Option<u64>,
     /// Of a compare-and-set: what is there, as far as the client knows, and since when.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    expect: Option<Seen>,
+    expect: Option<VersionedValue>,
     /// Of a read: the least revision that it must see.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     at_least: Option<u64>,
@@ -45,7 +45,7 @@ struct Asked {
 
 /// A value, and the revision of the write that it comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-struct Seen {
+struct VersionedValue {
     value: Option<u64>,
     modified: u64,
 }
@@ -94,7 +94,7 @@ struct Registers {
     client: u64,
     written: u64,
     /// What this client last saw of each key.
-    known: BTreeMap<String, Seen>,
+    known: BTreeMap<String, VersionedValue>,
     /// The newest revision that it was told of.
     newest: u64,
     /// Keys and revisions at which it read or wrote them.
@@ -109,7 +109,7 @@ impl Registers {
     }
 }
 
-fn level(demand: &Demand, asked: &Asked) -> Level {
+fn level(demand: &Demand, asked: &Arguments) -> Level {
     match (demand.f, asked.at_least) {
         ("read-local", _) => Level::Local,
         (_, Some(revision)) => Level::AtLeast(revision),
@@ -121,13 +121,13 @@ fn level(demand: &Demand, asked: &Asked) -> Level {
 fn seen(pair: &Value) -> Value {
     let value = pair["value"].as_str().and_then(|text| text.parse().ok());
     let modified = pair["modified"].as_u64().unwrap_or(0);
-    json!(Seen { value, modified })
+    json!(VersionedValue { value, modified })
 }
 
 impl Script for Registers {
     fn next(&mut self) -> Demand {
         let key = format!("register/{}", self.rounds.next());
-        let mut asked = Asked {
+        let mut asked = Arguments {
             key,
             put: None,
             expect: None,
@@ -152,7 +152,7 @@ impl Script for Registers {
             "cas" => {
                 asked.put = Some(self.fresh());
                 let known = self.known.get(&asked.key).copied();
-                asked.expect = Some(known.unwrap_or(Seen {
+                asked.expect = Some(known.unwrap_or(VersionedValue {
                     value: None,
                     modified: 0,
                 }));
@@ -170,7 +170,7 @@ impl Script for Registers {
         command: Uuid,
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
-            let asked: Asked = asked(demand);
+            let asked: Arguments = asked(demand);
             let path = format!("/v1/kv/{}", asked.key);
             let Some(put) = asked.put else {
                 let mut request = client.get(&path, level(demand, &asked));
@@ -196,9 +196,9 @@ impl Script for Registers {
 
     fn learn(&mut self, demand: &Demand, answer: &Answer) {
         self.newest = self.newest.max(answer.revision.unwrap_or(0));
-        let asked: Asked = asked(demand);
+        let asked: Arguments = asked(demand);
         let seen = match (answer.outcome, asked.put, answer.revision) {
-            (Outcome::Ok, Some(value), Some(modified)) => Some(Seen {
+            (Outcome::Ok, Some(value), Some(modified)) => Some(VersionedValue {
                 value: Some(value),
                 modified,
             }),
@@ -226,10 +226,10 @@ type Op = wgl::Op<String, Input<u64>, Output<u64>>;
 
 /// A call as the checker takes it; reads that promise less have no part in it.
 fn linearizable(call: &Call) -> anyhow::Result<Option<Op>> {
-    let Asked { key, put, expect, .. } = call.demand()?;
+    let Arguments { key, put, expect, .. } = call.demand()?;
     Ok(match (call.invoke.f.as_str(), put, expect) {
         ("read", ..) => {
-            let seen: Option<Seen> = call.answer()?;
+            let seen: Option<VersionedValue> = call.answer()?;
             Some(op(
                 call,
                 key,
@@ -262,7 +262,7 @@ fn linearizable(call: &Call) -> anyhow::Result<Option<Op>> {
 fn weak_reads(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut judgement = Judgement::new();
     for call in calls {
-        let asked: Asked = call.demand()?;
+        let asked: Arguments = call.demand()?;
         let (Some(at_least), Outcome::Ok) = (asked.at_least, call.outcome()) else {
             continue;
         };
@@ -284,12 +284,12 @@ fn weak_reads(calls: &[Call]) -> anyhow::Result<Verdict> {
 /// What is read as of a revision is what was read or written then, by anyone; and what the journal says was there.
 fn past_reads(evidence: &Evidence<'_>) -> anyhow::Result<Verdict> {
     let mut judgement = Judgement::new();
-    let mut were: BTreeMap<(String, u64), (u64, Seen)> = BTreeMap::new();
+    let mut were: BTreeMap<(String, u64), (u64, VersionedValue)> = BTreeMap::new();
     for call in evidence.calls.iter().filter(|call| call.outcome() == Outcome::Ok) {
-        let asked: Asked = call.demand()?;
+        let asked: Arguments = call.demand()?;
         let revision = call.revision().context("an answer without a revision")?;
         let seen = match asked.put {
-            Some(value) => Some(Seen {
+            Some(value) => Some(VersionedValue {
                 value: Some(value),
                 modified: revision,
             }),
@@ -302,9 +302,9 @@ fn past_reads(evidence: &Evidence<'_>) -> anyhow::Result<Verdict> {
     }
     let journal = written(evidence.finals);
     for call in evidence.calls.iter() {
-        let asked: Asked = call.demand()?;
+        let asked: Arguments = call.demand()?;
         let Some(at) = asked.at else { continue };
-        let Some(Seen { value, modified }) = call.answer()? else {
+        let Some(VersionedValue { value, modified }) = call.answer()? else {
             continue;
         };
         judgement.count();
@@ -352,7 +352,7 @@ fn values_and_revisions(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut judgement = Judgement::new();
     let mut written: BTreeMap<u64, (u64, Option<u64>)> = BTreeMap::new();
     for call in calls {
-        let asked: Asked = call.demand()?;
+        let asked: Arguments = call.demand()?;
         if let Some(value) = asked.put {
             let revision = match call.outcome() {
                 Outcome::Ok => call.revision(),
@@ -363,7 +363,7 @@ fn values_and_revisions(calls: &[Call]) -> anyhow::Result<Verdict> {
         }
     }
     for call in calls.iter().filter(|call| call.invoke.command.is_none()) {
-        let Some(Seen { value, modified }) = call.answer()? else {
+        let Some(VersionedValue { value, modified }) = call.answer()? else {
             continue;
         };
         judgement.count();

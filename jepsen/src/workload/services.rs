@@ -25,7 +25,7 @@ pub(super) struct Services;
 pub(super) const INSTANCES: u64 = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Asked {
+pub(super) struct Arguments {
     pub(super) service: u64,
     /// Which instance; a list has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -79,7 +79,7 @@ impl Script for Catalog {
     fn next(&mut self) -> Demand {
         let service = self.rounds.next();
         let instance = Some(self.rng.random_range(0..INSTANCES));
-        let mut asked = Asked {
+        let mut asked = Arguments {
             service,
             instance,
             address: None,
@@ -118,7 +118,7 @@ impl Script for Catalog {
         command: Uuid,
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
-            let asked: Asked = asked(demand);
+            let asked: Arguments = asked(demand);
             let list = format!("/v1/services/{}/instances", name(asked.service));
             let Some(instance) = asked.instance else {
                 let request = client.get(&list, Level::Linearizable);
@@ -157,7 +157,7 @@ impl Script for Catalog {
 }
 
 /// What the DNS of this node says, now that the node has the revision.
-async fn resolve(client: &Client, asked: &Asked, instance: u64, revision: Option<u64>) -> Answer {
+async fn resolve(client: &Client, asked: &Arguments, instance: u64, revision: Option<u64>) -> Answer {
     let name = format!("i{instance}.{}.svc.onward.internal.", name(asked.service));
     match client.resolve(&name).await {
         Ok(addresses) => Answer::ok(json!(addresses), revision),
@@ -190,7 +190,7 @@ type Op = wgl::Op<Key, Input<Ipv4Addr>, Output<Ipv4Addr>>;
 fn linearizable(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut ops: Vec<Op> = Vec::new();
     for call in calls {
-        let Asked {
+        let Arguments {
             service,
             instance,
             address,
@@ -260,7 +260,7 @@ fn resolved(evidence: &Evidence<'_>) -> anyhow::Result<Verdict> {
             .insert(happened.entry.revision, address);
     }
     for call in evidence.calls.iter().filter(|call| call.invoke.f == "resolve") {
-        let asked: Asked = call.demand()?;
+        let asked: Arguments = call.demand()?;
         let (Some(found), Some(revision), Some(instance)) =
             (call.answer::<Vec<Ipv4Addr>>()?, call.revision(), asked.instance)
         else {

@@ -22,7 +22,7 @@ pub(super) struct Set;
 const ADDS_PER_CLIENT: u64 = 50;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Asked {
+struct Arguments {
     set: u64,
     /// What to add; a read has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -61,11 +61,11 @@ impl Script for Adding {
     fn next(&mut self) -> Demand {
         let set = self.added / ADDS_PER_CLIENT;
         if self.rng.random_bool(0.15) {
-            return Demand::read("read", json!(Asked { set, add: None }));
+            return Demand::read("read", json!(Arguments { set, add: None }));
         }
         self.added += 1;
         let add = Some(self.client * 1_000_000 + self.added);
-        Demand::write("add", json!(Asked { set, add }))
+        Demand::write("add", json!(Arguments { set, add }))
     }
 
     fn invoke<'a>(
@@ -75,7 +75,7 @@ impl Script for Adding {
         command: Uuid,
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
-            let Asked { set, add } = asked(demand);
+            let Arguments { set, add } = asked(demand);
             let Some(element) = add else {
                 let request = client.get("/v1/kv", Level::Linearizable);
                 let request = request.query("prefix", &format!("set/{set}/"));
@@ -105,7 +105,7 @@ fn elements(page: &Value) -> Value {
 fn looked(calls: &[Call]) -> anyhow::Result<Verdict> {
     let (mut adds, mut looks) = (Vec::new(), Vec::new());
     for call in calls {
-        let Asked { set, add } = call.demand()?;
+        let Arguments { set, add } = call.demand()?;
         if let Some(element) = add {
             adds.push(Add {
                 call: call.id,
@@ -135,7 +135,7 @@ fn kept(evidence: &Evidence<'_>) -> anyhow::Result<Verdict> {
         let pairs = node.reads.get(PAIRS).map_or(&[][..], Vec::as_slice);
         let keys: BTreeSet<&str> = pairs.iter().filter_map(|pair| pair["key"].as_str()).collect();
         for call in evidence.calls {
-            let Asked {
+            let Arguments {
                 set,
                 add: Some(element),
             } = call.demand()?

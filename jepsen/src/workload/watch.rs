@@ -32,7 +32,7 @@ const WATCH_MAX: Duration = Duration::from_secs(2);
 
 /// What is asked: a write, a watch of one of two streams, or a compaction.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-struct Asked {
+struct Arguments {
     /// Of a write: which key becomes what.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     put: Option<(u64, u64)>,
@@ -106,7 +106,7 @@ fn stream(f: &str) -> Option<usize> {
 impl Script for Watching {
     fn next(&mut self) -> Demand {
         let odds = self.rng.random_range(0..1000);
-        let mut asked = Asked::default();
+        let mut asked = Arguments::default();
         if odds < 940 {
             self.written += 1;
             let value = self.client * 1_000_000 + self.written;
@@ -130,7 +130,7 @@ impl Script for Watching {
         command: Uuid,
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
-            let Asked { put, after, compact } = asked(demand);
+            let Arguments { put, after, compact } = asked(demand);
             if let Some(to) = compact {
                 let request = client.write(Method::POST, "/v1/journal/compact", command);
                 return request.json(&json!({"to": to})).send().await.map(|_| Value::Null);
@@ -230,7 +230,7 @@ fn watched(evidence: &Evidence<'_>, f: &str) -> anyhow::Result<Findings> {
     let begins = evidence.finals.journal_begins();
     let mut legs: BTreeMap<u64, Vec<Leg>> = BTreeMap::new();
     for call in evidence.calls.iter().filter(|call| call.invoke.f == f) {
-        let asked: Asked = call.demand()?;
+        let asked: Arguments = call.demand()?;
         let (Some(after), Some(watched)) = (asked.after, call.answer::<Watched>()?) else {
             continue;
         };
@@ -261,13 +261,13 @@ fn acknowledged(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut judgement = Judgement::new();
     let mut writes: BTreeMap<u64, (u64, String)> = BTreeMap::new();
     for call in calls.iter().filter(|call| call.outcome() == Outcome::Ok) {
-        let asked: Asked = call.demand()?;
+        let asked: Arguments = call.demand()?;
         if let (Some((key, value)), Some(revision)) = (asked.put, call.revision()) {
             writes.insert(revision, (call.id, format!("watch/{key}={value}")));
         }
     }
     for call in calls.iter().filter(|call| stream(&call.invoke.f).is_some()) {
-        let asked: Asked = call.demand()?;
+        let asked: Arguments = call.demand()?;
         let (Some(after), Some(watched)) = (asked.after, call.answer::<Watched>()?) else {
             continue;
         };

@@ -158,7 +158,7 @@ impl SingleNode {
         let revision = Revision(state.applied + 1);
         let mut txn = Txn::new(&state.store);
         let outcome = apply_envelope(&mut txn, revision, envelope)
-            .map_err(|fault| ProposeError::Poisonous(fault.to_string()))?;
+            .map_err(|fault| ProposeError::Rejected(fault.to_string()))?;
         let changes = txn.into_changes();
         state.store.write(changes);
         state.applied = revision.0;
@@ -188,7 +188,7 @@ impl Reader for SingleNode {
             match (freshness, unreadable) {
                 (Freshness::Local, _) => Ok(stamp),
                 // That turns out when the state was read.
-                (_, Some(ReadError::NotVouched { .. })) => Ok(stamp),
+                (_, Some(ReadError::StateUnconfirmed { .. })) => Ok(stamp),
                 (_, Some(error)) => Err(error),
                 (Freshness::AtLeast(wanted), None) if wanted > stamp.applied => Err(ReadError::NotApplied {
                     wanted,
@@ -205,7 +205,7 @@ impl Reader for SingleNode {
         }
     }
 
-    fn vouched(&self, _seen: Revision) -> BoxFuture<'_, Result<(), ReadError>> {
+    fn confirm_state(&self, _seen: Revision) -> BoxFuture<'_, Result<(), ReadError>> {
         let unreadable = self.state().unreadable.clone();
         Box::pin(async { unreadable.map_or(Ok(()), Err) })
     }
@@ -343,7 +343,7 @@ impl Backups for SingleNode {
         Box::pin(async move {
             let stamp = self.barrier(freshness).await?;
             if freshness == Freshness::Linearizable {
-                self.vouched(stamp.applied).await?;
+                self.confirm_state(stamp.applied).await?;
             }
             Ok(self.backup())
         })

@@ -1,7 +1,7 @@
 //! The zone `example`, for tests.
 
 use super::SingleNode;
-use onward_statemachine::dns::zones::{self, Command as ZoneCommand, Data, Name, Place, Set};
+use onward_statemachine::dns::zones::{self, Command as ZoneCommand, Data, Name, RrsetKey, Set};
 use onward_statemachine::{Command, View};
 
 const SOA: &[u8] = b"\x02ns\x00\x01h\x00\0\0\0\x01\0\0\x0e\x10\0\0\x03\x84\0\x09\x3a\x80\0\0\x01\x2c";
@@ -19,7 +19,7 @@ pub fn put(node: &SingleNode, command: ZoneCommand) {
     node.accept(Command::Zones(command));
 }
 
-pub fn replace(node: &SingleNode, serial: u32, sets: Vec<(Place, Set)>) {
+pub fn replace(node: &SingleNode, serial: u32, sets: Vec<(RrsetKey, Set)>) {
     let zone = name("example");
     let soa = zones::with_serial_of(&set(60, &[SOA]), serial);
     put(
@@ -43,7 +43,7 @@ pub fn everything(view: &dyn View) -> Vec<(Name, zones::Sets)> {
 }
 
 /// Changes at a few names, among which some are below others, wildcards and delegations.
-pub fn changes() -> Vec<(Place, Set)> {
+pub fn changes() -> Vec<(RrsetKey, Set)> {
     let records = [
         (1, set(60, &[&[10, 0, 0, 1]])),
         (1, set(30, &[&[10, 0, 0, 2], &[10, 0, 0, 3]])),

@@ -61,7 +61,7 @@ impl Backups for NodeBackups {
             let flat = begun.await.map_err(|error| error.to_string()).flatten();
             let (frozen, header, seen) = flat.map_err(BackupError::Failed)?;
             if freshness == Freshness::Linearizable {
-                reader.vouched(seen).await?;
+                reader.confirm_state(seen).await?;
             }
             tracing::info!(node = header.node, revision = header.revision, "a backup begins");
             let (pieces, received) = mpsc::channel(PIECES_MAX);

@@ -68,16 +68,16 @@ impl Drop for InFlight {
 }
 
 /// The bytes of a command in flight; they are released when this is dropped.
-struct Held {
+struct Reservation {
     counters: Arc<Counters>,
     bytes: usize,
 }
 
-impl Held {
+impl Reservation {
     /// Reserves these bytes, unless too many are reserved already. A single command is always taken.
     fn take(counters: &Arc<Counters>, bytes: usize, max: usize) -> Option<Self> {
         let before = counters.bytes_in_flight.fetch_add(bytes, Relaxed);
-        let held = Held {
+        let held = Reservation {
             counters: counters.clone(),
             bytes,
         };
@@ -85,14 +85,14 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.counters.bytes_in_flight.fetch_sub(self.bytes, Relaxed);
     }
 }
 
 /// The result of one try.
-enum Tried {
+enum AttemptResult {
     Ended(Result<Outcome, ProposeError>),
     /// The leader did not take the proposal.
     Nowhere,
@@ -145,7 +145,8 @@ impl NodeCore {
         if self.too_new(&envelope.command).is_some() {
             return answer(Proposed::NotLeader);
         }
-        let Some(held) = Held::take(&self.counters, bytes.len(), self.limits.in_flight_bytes_max) else {
+        let Some(held) = Reservation::take(&self.counters, bytes.len(), self.limits.in_flight_bytes_max)
+        else {
             self.counters.proposals_overloaded.fetch_add(1, Relaxed);
             let in_flight = self.counters.submissions_in_flight.load(Relaxed) as u64;
             return answer(Proposed::Overloaded { in_flight });
@@ -162,7 +163,7 @@ impl NodeCore {
             Err(fault @ Fault::Store(_)) => die("reading the state", fault),
             Err(fault) => {
                 tracing::error!(command_id = %envelope.command_id, %fault, "a proposal would break every node");
-                return answer(Proposed::Poisonous(fault.to_string()));
+                return answer(Proposed::Rejected(fault.to_string()));
             }
         }
         let core = self.clone();
@@ -230,7 +231,7 @@ impl NodeCore {
         CommandId::at(now, new_uuid())
     }
 
-    async fn propose_here(self: &Arc<Self>, envelope: &mut Envelope, until: Instant) -> Tried {
+    async fn propose_here(self: &Arc<Self>, envelope: &mut Envelope, until: Instant) -> AttemptResult {
         let (answer, answered) = oneshot::channel();
         self.submit(envelope, |proposed| {
             drop(answer.send((proposed, Instant::now())));
@@ -243,11 +244,17 @@ impl NodeCore {
                 }
                 tried(proposed)
             }
-            Ok(Err(_)) | Err(_) => Tried::LostSight,
+            Ok(Err(_)) | Err(_) => AttemptResult::LostSight,
         }
     }
 
-    async fn propose_at(&self, leader: u64, node: &PeerNode, envelope: &Bytes, until: Instant) -> Tried {
+    async fn propose_at(
+        &self,
+        leader: u64,
+        node: &PeerNode,
+        envelope: &Bytes,
+        until: Instant,
+    ) -> AttemptResult {
         self.counters.proposals_forwarded.fetch_add(1, Relaxed);
         tracing::debug!(leader, "forwarded");
         let channel = self.peers.channel(leader, node, Lane::Forward);
@@ -258,19 +265,19 @@ impl NodeCore {
             biased;
             called = channel.call(kind::PROPOSE, envelope, left) => called,
             // Another node leads now: a leader that hangs is not waited for.
-            _ = moved => return Tried::LostSight,
+            _ = moved => return AttemptResult::LostSight,
         };
         match called {
             Ok(body) => match codec::decode::<Proposed>(&body) {
                 Ok(proposed) => tried(proposed),
                 Err(error) => {
                     tracing::error!(leader, %error, "the leader's answer does not decode");
-                    Tried::LostSight
+                    AttemptResult::LostSight
                 }
             },
-            Err(CallError::NotSent(_)) => Tried::Nowhere,
-            Err(CallError::Lost | CallError::Timeout) => Tried::LostSight,
-            Err(CallError::Failed(reason)) => Tried::Ended(Err(ProposeError::Poisonous(reason))),
+            Err(CallError::NotSent(_)) => AttemptResult::Nowhere,
+            Err(CallError::Lost | CallError::Timeout) => AttemptResult::LostSight,
+            Err(CallError::Failed(reason)) => AttemptResult::Ended(Err(ProposeError::Rejected(reason))),
         }
     }
 
@@ -341,23 +348,24 @@ impl NodeCore {
                 Some((leader, node)) => {
                     let bytes = encoded.get_or_insert_with(|| codec::encode(&envelope).into());
                     if bytes.len() > ENVELOPE_BYTES_MAX {
-                        Tried::Ended(Err(too_large(bytes.len())))
+                        AttemptResult::Ended(Err(too_large(bytes.len())))
                     } else {
-                        match Held::take(&self.counters, bytes.len(), self.limits.in_flight_bytes_max) {
+                        match Reservation::take(&self.counters, bytes.len(), self.limits.in_flight_bytes_max)
+                        {
                             Some(_held) => self.propose_at(leader, &node, bytes, until).await,
-                            None => Tried::Ended(Err(self.overloaded())),
+                            None => AttemptResult::Ended(Err(self.overloaded())),
                         }
                     }
                 }
-                None => Tried::Nowhere,
+                None => AttemptResult::Nowhere,
             };
             match tried {
-                Tried::Ended(Ok(outcome)) => return Ok(outcome),
+                AttemptResult::Ended(Ok(outcome)) => return Ok(outcome),
                 // A later try says nothing about an earlier one, which may have taken effect.
-                Tried::Ended(Err(_)) if lost_sight => return Err(ProposeError::Unknown(id)),
-                Tried::Ended(Err(error)) => return Err(error),
-                Tried::Nowhere => {}
-                Tried::LostSight => lost_sight = true,
+                AttemptResult::Ended(Err(_)) if lost_sight => return Err(ProposeError::Unknown(id)),
+                AttemptResult::Ended(Err(error)) => return Err(error),
+                AttemptResult::Nowhere => {}
+                AttemptResult::LostSight => lost_sight = true,
             }
             let ended = if lost_sight {
                 ProposeError::Unknown(id)
@@ -386,11 +394,11 @@ fn too_large(bytes: usize) -> ProposeError {
     }
 }
 
-fn tried(proposed: Proposed) -> Tried {
-    Tried::Ended(match proposed {
+fn tried(proposed: Proposed) -> AttemptResult {
+    AttemptResult::Ended(match proposed {
         Proposed::Done(outcome) => Ok(outcome),
-        Proposed::NotLeader | Proposed::ShuttingDown => return Tried::Nowhere,
-        Proposed::Unknown => return Tried::LostSight,
+        Proposed::NotLeader | Proposed::ShuttingDown => return AttemptResult::Nowhere,
+        Proposed::Unknown => return AttemptResult::LostSight,
         Proposed::Overloaded { in_flight } => Err(ProposeError::Overloaded {
             in_flight: in_flight as usize,
             retry_after_ms: RETRY_AFTER_MS,
@@ -406,7 +414,7 @@ fn tried(proposed: Proposed) -> Tried {
             reserve_bytes,
             retry_after_ms: ROOM_RETRY_AFTER_MS,
         }),
-        Proposed::Poisonous(why) => Err(ProposeError::Poisonous(why)),
+        Proposed::Rejected(why) => Err(ProposeError::Rejected(why)),
     })
 }
 

@@ -180,7 +180,7 @@ impl Reader for NodeReader {
         })
     }
 
-    fn vouched(&self, seen: Revision) -> BoxFuture<'_, Result<(), ReadError>> {
+    fn confirm_state(&self, seen: Revision) -> BoxFuture<'_, Result<(), ReadError>> {
         Box::pin(async move {
             if self.0.state_quorum.has(seen) {
                 return Ok(());

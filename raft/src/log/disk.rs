@@ -18,9 +18,9 @@
 //! on it. Damage in an earlier segment is an error, since that was synced as a whole. Damage in the last one looks
 //! like its end, and the [watermark](super::watermark) tells the difference.
 
-use super::index::{Index, Place, Segment};
+use super::index::{Index, RecordLocation, Segment};
 use super::replay::Replay;
-use super::segment::{FRAME_BYTES, Framer, Head, Standing};
+use super::segment::{FRAME_BYTES, Framer, Head, LogMetadata};
 use super::stored::other;
 use crate::platform::files::{File, Files, Open};
 use crate::types::{Entry, LogId, Vote};
@@ -88,7 +88,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// What only the writer uses.
 #[derive(Default)]
 pub(super) struct Pen {
-    pub(super) standing: Standing,
+    pub(super) standing: LogMetadata,
     /// The number of the last segment; 0 before the first.
     pub(super) number: u64,
     /// How many bytes of it are part of the log.
@@ -197,7 +197,7 @@ impl LogDisk {
                     for entry in entries {
                         let start = pen.buffer.len() + FRAME_BYTES;
                         open.framer.entry(&mut pen.buffer, entry);
-                        places.push(Place {
+                        places.push(RecordLocation {
                             segment: pen.number,
                             at: pen.end + start as u64,
                             bytes: pen.buffer.len() - start,
@@ -219,7 +219,7 @@ impl LogDisk {
     }
 
     /// Updates the index with what was written.
-    fn note(&self, pen: &mut Pen, writes: &[Write], places: Vec<Place>) -> io::Result<()> {
+    fn note(&self, pen: &mut Pen, writes: &[Write], places: Vec<RecordLocation>) -> io::Result<()> {
         let mut places = places.into_iter();
         let mut index = lock(&self.index);
         let mut purged = false;
@@ -339,7 +339,7 @@ impl LogDisk {
 
 impl LogDisk {
     pub(crate) fn recover(&self) -> io::Result<Recovered> {
-        let Standing {
+        let LogMetadata {
             vote,
             committed,
             purged,

@@ -13,16 +13,16 @@ use std::sync::Arc;
 
 /// Where the record of one entry is.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct RecordLocation {
     pub(super) segment: u64,
     /// Where it begins in the file.
     pub(super) at: u64,
     pub(super) bytes: usize,
 }
 
-impl Place {
+impl RecordLocation {
     /// Whether this record follows directly after `other`.
-    fn follows(&self, other: &Place) -> bool {
+    fn follows(&self, other: &RecordLocation) -> bool {
         self.segment == other.segment && self.at == other.at + (other.bytes + FRAME_BYTES) as u64
     }
 }
@@ -42,7 +42,7 @@ pub(super) struct Index {
     pub(super) segments: VecDeque<Segment>,
     /// The index of the first entry.
     pub(super) first: u64,
-    places: VecDeque<Place>,
+    places: VecDeque<RecordLocation>,
 }
 
 impl Index {
@@ -52,7 +52,7 @@ impl Index {
     }
 
     /// The entry `index` is at `place`, in the last segment.
-    pub(super) fn append(&mut self, index: u64, place: Place) -> io::Result<()> {
+    pub(super) fn append(&mut self, index: u64, place: RecordLocation) -> io::Result<()> {
         let end = self.end();
         if self.places.is_empty() {
             self.first = index;
@@ -127,7 +127,7 @@ impl Index {
 pub(super) struct Piece {
     file: Arc<dyn File>,
     first: u64,
-    places: Vec<Place>,
+    places: Vec<RecordLocation>,
 }
 
 impl Piece {

@@ -1,7 +1,7 @@
 //! Reads the segments of a log when it is opened.
 
 use super::disk::{Pen, segment_path};
-use super::index::{Index, Place, Segment};
+use super::index::{Index, RecordLocation, Segment};
 use super::segment::{Content, Frames};
 use super::stored::invalid;
 use crate::platform::files::{Files, Open};
@@ -98,7 +98,7 @@ impl Replay {
         for frame in &mut frames {
             match frame? {
                 (at, Content::Entry(index, record)) => {
-                    let place = Place {
+                    let place = RecordLocation {
                         segment: number,
                         at: at as u64,
                         bytes: record.len(),

@@ -33,13 +33,13 @@ const PURGE: u8 = 6;
 
 /// The state of a log beside its entries.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Standing {
+pub(super) struct LogMetadata {
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     pub(super) purged: Option<LogId>,
 }
 
-impl Standing {
+impl LogMetadata {
     /// Updates it for a write.
     pub(super) fn take(&mut self, write: &Write) {
         match write {
@@ -57,7 +57,7 @@ pub(super) struct Head {
     /// How many bytes of the previous segment belong to the log. Later bytes do not, even with a valid checksum.
     pub(super) before: u64,
     /// The state of the log before this segment.
-    pub(super) standing: Standing,
+    pub(super) standing: LogMetadata,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -192,7 +192,7 @@ fn content(kind: u8, body: &[u8]) -> io::Result<Content<'_>> {
         ENTRY => return Ok(Content::Entry(record::log_id(body)?.index, body)),
         HEAD => {
             let stored: StoredHead = codec::decode(body).map_err(invalid)?;
-            let standing = Standing {
+            let standing = LogMetadata {
                 vote: stored.vote.map(Vote::from),
                 committed: stored.committed.as_deref().map(id).transpose()?,
                 purged: stored.purged.as_deref().map(id).transpose()?,

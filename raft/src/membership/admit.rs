@@ -1,6 +1,6 @@
 //! How the leader lets nodes in: those that ask themselves, and those for which an operator reserves a place.
 
-use super::rules::{Entry, MemberList, Place};
+use super::rules::{Entry, MemberList, MemberSlot};
 use super::steps::Step;
 use crate::node::core::NodeCore;
 use crate::peer::wire::{MemberAnswer, Reservation};
@@ -32,8 +32,8 @@ impl NodeCore {
         let _alone = self.changing.lock().await;
         let member_list = self.settled_member_list()?;
         let id = match member_list.place(&peer, replaces.map(|gone| gone.0))? {
-            Place::Kept(id) => id,
-            Place::New => {
+            MemberSlot::Kept(id) => id,
+            MemberSlot::New => {
                 let id = self.allocate(self.highest_id()).await?;
                 let http = String::new();
                 let node = PeerNode {

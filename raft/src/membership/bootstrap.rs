@@ -122,7 +122,10 @@ async fn may_initialize(core: &Arc<NodeCore>) -> Result<(), Wait> {
             .map(|member| tell_founded(core, member, &directory_ids)),
     )
     .await;
-    let known = 1 + told.iter().filter(|told| **told == Ok(Told::Knows)).count();
+    let known = 1 + told
+        .iter()
+        .filter(|told| **told == Ok(FoundingReply::Knows))
+        .count();
     if known * 2 > core.initial_members.len() {
         return Ok(());
     }
@@ -254,7 +257,7 @@ fn addresses(members: &[InitialMember]) -> BTreeMap<NodeId, String> {
 
 /// The answer of a member that was told that none had a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Told {
+enum FoundingReply {
     Knows,
     /// Its directory has another id now: a leader has to catch it up.
     OtherLife,
@@ -264,15 +267,15 @@ async fn tell_founded(
     core: &Arc<NodeCore>,
     member: &InitialMember,
     directory_ids: &DirectoryIds,
-) -> Result<Told, String> {
+) -> Result<FoundingReply, String> {
     let request = BootstrapRequest::Founded {
         cluster: core.cluster_id(),
         member: member.id,
         directory_ids: directory_ids.clone(),
     };
     match ask(core, member, &request).await? {
-        BootstrapAnswer::Founded => Ok(Told::Knows),
-        BootstrapAnswer::OtherLife => Ok(Told::OtherLife),
+        BootstrapAnswer::Founded => Ok(FoundingReply::Knows),
+        BootstrapAnswer::OtherLife => Ok(FoundingReply::OtherLife),
         answer => Err(unlike(member, &answer)),
     }
 }

@@ -22,7 +22,7 @@ pub struct Removal {
 }
 
 /// What a node knows about its own membership.
-pub(crate) struct Standing {
+pub(crate) struct OwnMembership {
     pub(super) dir: PathBuf,
     pub(super) files: Arc<dyn Files>,
     /// How it joined, until it is a voter.
@@ -30,10 +30,10 @@ pub(crate) struct Standing {
     pub(super) removal: watch::Sender<Option<Removal>>,
 }
 
-impl Standing {
+impl OwnMembership {
     /// Reads the files in the directory of a node.
     pub(crate) fn of(files: Arc<dyn Files>, dir: &Path) -> std::io::Result<Self> {
-        Ok(Standing {
+        Ok(OwnMembership {
             joining: Joining::read(&*files, dir)?,
             dir: dir.to_owned(),
             files,

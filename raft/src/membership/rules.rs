@@ -28,7 +28,7 @@ pub(super) struct MemberList {
 
 /// How a place is reserved for a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum MemberSlot {
     /// The place exists already.
     Kept(u64),
     /// The node gets a new id.
@@ -77,20 +77,20 @@ impl MemberList {
     }
 
     /// Judges whether a place may be reserved for a node.
-    pub(super) fn place(&self, peer: &str, replaces: Option<u64>) -> Result<Place, ChangeRefusal> {
+    pub(super) fn place(&self, peer: &str, replaces: Option<u64>) -> Result<MemberSlot, ChangeRefusal> {
         // The operator who reserved the place knew about the voter at that address.
         if self.kept_at(peer).is_none() {
             self.not_taken(peer, replaces)?;
         }
         if let Some(id) = self.learner_at(peer) {
-            return Ok(Place::Kept(id));
+            return Ok(MemberSlot::Kept(id));
         }
         // A reserved place does not need the voter to be replaced any more; and an operator may mistype the id.
         if let Some(gone) = replaces.filter(|gone| !self.nodes.contains_key(gone)) {
             return Err(self.not_member(gone));
         }
         self.nothing_under_way()?;
-        Ok(Place::New)
+        Ok(MemberSlot::New)
     }
 
     /// Judges whether a node may join with the id that it reserved.
@@ -407,7 +407,7 @@ mod tests {
     fn a_place_that_is_kept_is_claimed_by_whom_it_was_kept_for() {
         let mut kept = member_list(&[1, 2, 3], &[4], &[1, 2, 3]);
         let there = "10.0.0.4:7401";
-        assert_eq!(kept.place(there, None), Ok(Place::Kept(4)));
+        assert_eq!(kept.place(there, None), Ok(MemberSlot::Kept(4)));
         assert_eq!(kept.kept_at(there), None, "node 4 is known to run");
         kept.nodes.get_mut(&4).expect("there").http.clear();
         assert_eq!(kept.kept_at(there), Some(4));
@@ -459,7 +459,7 @@ mod tests {
             "node 4 is known to run"
         );
         kept.nodes.get_mut(&4).expect("there").http.clear();
-        assert_eq!(kept.place("10.0.0.3:7401", None), Ok(Place::Kept(4)));
+        assert_eq!(kept.place("10.0.0.3:7401", None), Ok(MemberSlot::Kept(4)));
         assert_eq!(
             kept.entry(&reserved(4, 20), "10.0.0.3:7401", None),
             Ok(Entry::Claim)

@@ -9,7 +9,7 @@ use crate::integrity::generation::{DirectoryCheck, Generations};
 use crate::integrity::log_loss::{DirectoryIds, LogLoss};
 use crate::integrity::state_quorum::StateQuorum;
 use crate::log::LogStore;
-use crate::membership::markers::Standing;
+use crate::membership::markers::OwnMembership;
 use crate::node::config::{InitialMember, Limits, SnapshotPolicy, Timings};
 use crate::node::disk_space::DiskSpace;
 use crate::node::identity::Identity;
@@ -93,7 +93,7 @@ pub(crate) struct Parts {
     pub(crate) snapshots: SnapshotPolicy,
     pub(crate) limits: Limits,
     pub(crate) log_loss: LogLoss,
-    pub(crate) standing: Standing,
+    pub(crate) standing: OwnMembership,
     /// The initial members, if this node is one of them.
     pub(crate) initial_members: Vec<InitialMember>,
     pub(crate) vote_guard: VoteGuard,

@@ -9,7 +9,7 @@ use crate::node::core::NodeCore;
 use crate::platform::clock::Clock;
 use crate::platform::fault::die;
 use crate::platform::runtime::blocking;
-use crate::state::historical::{IDLE_MAX, Made};
+use crate::state::historical::{CopyResult, IDLE_MAX};
 use onward_node::{Past, PastError, Proposal};
 use onward_statemachine::mutant::{self, Mutant};
 use onward_statemachine::{Actor, Command, Outcome, Revision, history, retention, system};
@@ -89,8 +89,8 @@ impl NodeCore {
         }
         let state = self.state.clone();
         match blocking(move || state.make_past(at, goes_on)).await {
-            Ok(Ok(Made::Whole(past))) => Some(past),
-            Ok(Ok(Made::Stopped)) => None,
+            Ok(Ok(CopyResult::Whole(past))) => Some(past),
+            Ok(Ok(CopyResult::Stopped)) => None,
             Ok(Err(error)) | Err(error) => {
                 tracing::error!(%at, %error, "an earlier state could not be put together");
                 None

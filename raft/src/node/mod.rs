@@ -26,7 +26,7 @@ use crate::integrity::generation::{self, Generations};
 use crate::integrity::log_loss::LogLoss;
 use crate::integrity::state_hash;
 use crate::log::{LogStore, OpenError};
-use crate::membership::markers::Standing;
+use crate::membership::markers::OwnMembership;
 use crate::membership::{Removal, establish, form_or_join};
 use crate::node::config::{Config, raft_config};
 use crate::node::core::{NodeCore, Parts, Raft};
@@ -130,7 +130,7 @@ impl Node {
             error,
         };
         let log_loss = LogLoss::of(environment.files.clone(), &config.data_dir).map_err(unreadable)?;
-        let standing = Standing::of(environment.files.clone(), &config.data_dir).map_err(unreadable)?;
+        let standing = OwnMembership::of(environment.files.clone(), &config.data_dir).map_err(unreadable)?;
         let generations = Generations::open(&*environment.files, &config.data_dir).map_err(unreadable)?;
         let counters = Arc::new(Counters::default());
         let (log, state) = open_stores(&config, &environment, counters.clone()).await?;

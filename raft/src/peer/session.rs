@@ -35,7 +35,7 @@ fn answer_age_max(lease: Duration) -> Duration {
 }
 
 /// A request that waits for its answer.
-struct Sent {
+struct PendingRequest {
     at: Instant,
     after: Option<LogId>,
     last: Option<LogId>,
@@ -43,9 +43,9 @@ struct Sent {
     skipped: bool,
 }
 
-impl Sent {
+impl PendingRequest {
     fn of(request: &AppendEntriesRequest<TypeConfig>) -> Self {
-        Sent {
+        PendingRequest {
             at: Instant::now(),
             after: request.prev_log_id,
             last: last_of(request),
@@ -66,15 +66,15 @@ impl Sent {
 
 /// The requests of a session that have no answer yet, in order.
 #[derive(Clone, Default)]
-struct InFlight(Arc<Mutex<VecDeque<Sent>>>);
+struct InFlight(Arc<Mutex<VecDeque<PendingRequest>>>);
 
 impl InFlight {
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Sent>> {
+    fn lock(&self) -> MutexGuard<'_, VecDeque<PendingRequest>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn push(&self, request: &AppendEntriesRequest<TypeConfig>) {
-        self.lock().push_back(Sent::of(request));
+        self.lock().push_back(PendingRequest::of(request));
     }
 
     /// The last request will not be written.

@@ -278,7 +278,7 @@ impl<'m> Sink<'m> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::database::Standing;
+    use crate::state::database::AppliedState;
 
     #[test]
     fn a_transfer_keeps_to_its_pace() {
@@ -311,7 +311,7 @@ mod tests {
         let files = vec![file("000001.sst", 70), file("000002.sst", 30)];
         let head = SnapshotBegin {
             vote: Vote::new_committed(1, 1),
-            manifest: Manifest::new(&Standing::default(), files),
+            manifest: Manifest::new(&AppliedState::default(), files),
         };
         let (near, mut far) = tokio::io::duplex(1 << 16);
         let frame = frame::encode(kind::SNAPSHOT_BEGIN, 0, &codec::encode(&head));

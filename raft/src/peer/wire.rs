@@ -41,7 +41,7 @@ pub(crate) mod kind {
     /// The state hashes of a member at some revisions. A release that does not know this kind fails the request.
     pub(crate) const VOUCH: u8 = 16;
     /// Which generation of the sender's data directory the other member knows; with
-    /// [`crate::integrity::generation::Told`] the sender tells a new one. A release that does not know this kind fails
+    /// [`crate::integrity::generation::GenerationUpdate`] the sender tells a new one. A release that does not know this kind fails
     /// the request.
     pub(crate) const GENERATION: u8 = 17;
 }
@@ -60,7 +60,7 @@ pub(crate) enum Proposed {
     TooLarge {
         bytes: u64,
     },
-    Poisonous(String),
+    Rejected(String),
     ShuttingDown,
     NoRoom {
         node: NodeId,

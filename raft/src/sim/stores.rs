@@ -6,8 +6,8 @@
 use super::process::Process;
 use crate::log::stored::invalid;
 use crate::platform::files::Files;
-use crate::state::database::{Batch, Standing, StateDisk, Table, decode_membership, encode_membership};
-use crate::state::hash::Kept;
+use crate::state::database::{AppliedState, Batch, StateDisk, Table, decode_membership, encode_membership};
+use crate::state::hash::HashState;
 use crate::state::stores::Stores;
 use crate::types::LogId;
 use onward_statemachine::{Changes, MemoryStore, Order, Revision, View, codec, journal};
@@ -60,7 +60,7 @@ struct Head {
     number: u64,
     applied: Option<LogId>,
     membership: Vec<u8>,
-    kept: Option<Kept>,
+    kept: Option<HashState>,
 }
 
 const HEAD: &str = "HEAD";
@@ -72,7 +72,7 @@ fn rows_name(number: u64) -> String {
 #[derive(Default)]
 struct Rows {
     store: MemoryStore,
-    standing: Standing,
+    standing: AppliedState,
     flushed: u64,
 }
 
@@ -94,7 +94,7 @@ impl SimulatedState {
             let stored = stored.into_iter().map(|(key, value)| (key, Some(value)));
             rows.store.write(stored.collect());
             rows.flushed = head.number;
-            rows.standing = Standing {
+            rows.standing = AppliedState {
                 applied: head.applied,
                 membership: decode_membership(&head.membership)?,
                 kept: head.kept,
@@ -133,7 +133,7 @@ impl SimulatedState {
 }
 
 impl StateDisk for SimulatedState {
-    fn standing(&self) -> io::Result<Standing> {
+    fn standing(&self) -> io::Result<AppliedState> {
         Ok(lock(&self.rows).standing.clone())
     }
 
@@ -199,7 +199,7 @@ impl StateDisk for SimulatedState {
         Ok(())
     }
 
-    fn checkpoint(&self, path: &Path) -> io::Result<Standing> {
+    fn checkpoint(&self, path: &Path) -> io::Result<AppliedState> {
         let rows = &mut *lock(&self.rows);
         self.flush_rows(rows)?;
         self.files.create_dir(path)?;

@@ -4,8 +4,8 @@
 //! entry is hashed (`integrity::state_hash_check`).
 
 use super::batch_view::BatchView;
-use super::database::{Batch, Change, Standing};
-use super::hash::Kept;
+use super::database::{AppliedState, Batch, Change};
+use super::hash::HashState;
 use super::snapshot::{Manifest, SnapshotHandle};
 use super::{Snapshot, State};
 use crate::counters::Counters;
@@ -35,7 +35,7 @@ const SHORT_BYTES_MAX: usize = 1 << 20;
 /// The state for openraft.
 pub(crate) struct StateStore {
     pub(super) state: Arc<State>,
-    pub(super) standing: Standing,
+    pub(super) standing: AppliedState,
 }
 
 /// An entry to be applied.
@@ -221,7 +221,7 @@ type Answers = Vec<(Option<ApplyResponder<TypeConfig>>, Applied)>;
 struct Landing {
     begun: Instant,
     last: LogId,
-    kept: Kept,
+    kept: HashState,
     membership: Option<StoredMembership>,
     journal_floor: Option<Revision>,
     is_marked: bool,
@@ -244,7 +244,7 @@ fn apply_all(
     entries: Vec<Coming>,
     membership: &mut Option<StoredMembership>,
     answers: &mut Answers,
-    kept: &mut Kept,
+    kept: &mut HashState,
 ) -> Result<Evolved, Fault> {
     let commands = entries.iter().filter_map(|entry| match &entry.body {
         Body::Command(entry) => Some(&entry.envelope),
@@ -359,7 +359,7 @@ impl RaftStateMachine<TypeConfig> for StateStore {
         let state = self.state.clone();
         let installed = blocking(move || state.install(&snapshot)).await?;
         self.standing = installed.unwrap_or_else(|error| die("installing a snapshot", error));
-        let mark = self.standing.kept.as_ref().and_then(Kept::last_mark);
+        let mark = self.standing.kept.as_ref().and_then(HashState::last_mark);
         self.state.marks.send_replace(mark);
         Ok(())
     }

@@ -4,7 +4,7 @@
 use super::database::Change;
 use foldhash::fast::RandomState;
 use indexmap::IndexMap;
-use onward_statemachine::{Changes, Fault, Found, Order, Txn, View, Visit, replica_hash};
+use onward_statemachine::{Changes, Fault, Order, Txn, ValueVisitor, View, Visit, replica_hash};
 use std::cell::{OnceCell, RefCell};
 
 /// About how many bytes of values are cached; further values are read again.
@@ -104,7 +104,7 @@ impl<'a> BatchView<'a> {
 }
 
 impl View for BatchView<'_> {
-    fn find(&self, key: &[u8], found: Found<'_>) -> Result<(), Fault> {
+    fn find(&self, key: &[u8], found: ValueVisitor<'_>) -> Result<(), Fault> {
         let rows = self.rows.borrow();
         let changed = || self.ordered.get().and_then(|ordered| ordered.change(key));
         if let Some(value) = rows.get(key).or_else(changed) {

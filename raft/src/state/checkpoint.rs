@@ -1,7 +1,7 @@
 //! A copy of the state as of one revision, for reading all of it at the reader's pace.
 
 use super::State;
-use super::database::{Standing, StateDisk};
+use super::database::{AppliedState, StateDisk};
 use crate::platform::files::Files;
 use crate::platform::runtime::new_uuid;
 use std::io;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// in `snap/` without a final name.
 pub(crate) struct Checkpoint {
     disk: Option<Arc<dyn StateDisk>>,
-    standing: Standing,
+    standing: AppliedState,
     files: Arc<dyn Files>,
     path: PathBuf,
 }
@@ -22,7 +22,7 @@ impl Checkpoint {
         self.disk.as_deref().expect("taken only when dropped")
     }
 
-    pub(crate) fn standing(&self) -> &Standing {
+    pub(crate) fn standing(&self) -> &AppliedState {
         &self.standing
     }
 }

@@ -7,12 +7,12 @@
 use super::column_families::{
     EDGES, FAMILIES, Families, JOURNAL, OBJECT_BYTES, RAFT, REPLIES, ROWS, cache, families,
 };
-use super::hash::Kept;
+use super::hash::HashState;
 use crate::log::record::StoredNodes;
 use crate::log::stored::{decode_log_id, encode_log_id, invalid, other};
 use crate::types::{LogId, StoredMembership};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
-use onward_statemachine::{Changes, Fault, Found, Order, Revision, View, Visit, codec, journal};
+use onward_statemachine::{Changes, Fault, Order, Revision, ValueVisitor, View, Visit, codec, journal};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     ColumnFamily, DB, ErrorKind, InfoLogger, LogLevel, Options, ReadOptions, Snapshot, WriteBatch,
@@ -55,21 +55,21 @@ pub(crate) struct Batch {
     pub(crate) applied: LogId,
     pub(crate) membership: Option<StoredMembership>,
     /// The hash of the state after it. If no release kept it, it is computed when the state is opened.
-    pub(crate) kept: Option<Kept>,
+    pub(crate) kept: Option<HashState>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct AppliedState {
     pub(crate) applied: Option<LogId>,
     pub(crate) membership: StoredMembership,
     /// `None` if it was written by a release that kept no hash.
-    pub(crate) kept: Option<Kept>,
+    pub(crate) kept: Option<HashState>,
 }
 
 /// Durable storage of the state: RocksDB, or a model.
 pub(crate) trait StateDisk: Send + Sync + 'static {
     /// The position of the state in the log.
-    fn standing(&self) -> io::Result<Standing>;
+    fn standing(&self) -> io::Result<AppliedState>;
     /// Calls `read` with a view that does not change meanwhile.
     fn view(&self, read: &mut dyn FnMut(&dyn View));
     /// Writes a batch, all or nothing.
@@ -90,7 +90,7 @@ pub(crate) trait StateDisk: Send + Sync + 'static {
     fn uncache_journal(&self) -> io::Result<()>;
     /// Flushes, writes a copy that can be opened by itself to `path`, which must not exist, and returns the position
     /// of the copy.
-    fn checkpoint(&self, path: &Path) -> io::Result<Standing>;
+    fn checkpoint(&self, path: &Path) -> io::Result<AppliedState>;
 }
 
 /// An SST file.
@@ -234,20 +234,20 @@ fn quiet() -> InfoLogger {
 }
 
 impl StateDisk for RocksState {
-    fn standing(&self) -> io::Result<Standing> {
+    fn standing(&self) -> io::Result<AppliedState> {
         let raft = self.family(RAFT);
         let applied = self.db.get_cf(raft, APPLIED).map_err(other)?;
         let applied = applied.map(|bytes| decode_log_id(&bytes)).transpose()?;
         let kept = self.db.get_cf(raft, HASH).map_err(other)?;
         let membership = self.db.get_cf(raft, MEMBERSHIP).map_err(other)?;
-        Ok(Standing {
+        Ok(AppliedState {
             applied,
             membership: membership
                 .map(|bytes| decode_membership(&bytes))
                 .transpose()?
                 .unwrap_or_default(),
             kept: match kept {
-                Some(bytes) => Kept::decode(&bytes, applied)?,
+                Some(bytes) => HashState::decode(&bytes, applied)?,
                 None => None,
             },
         })
@@ -331,7 +331,7 @@ impl StateDisk for RocksState {
         Ok(())
     }
 
-    fn checkpoint(&self, path: &Path) -> io::Result<Standing> {
+    fn checkpoint(&self, path: &Path) -> io::Result<AppliedState> {
         let checkpoint = Checkpoint::new(&self.db).map_err(other)?;
         checkpoint.create_checkpoint(path).map_err(other)?;
         RocksState::open_frozen(path)?.standing()
@@ -350,7 +350,7 @@ fn store_fault(error: rocksdb::Error) -> Fault {
 }
 
 impl View for RocksView<'_> {
-    fn find(&self, key: &[u8], found: Found<'_>) -> Result<(), Fault> {
+    fn find(&self, key: &[u8], found: ValueVisitor<'_>) -> Result<(), Fault> {
         let value = self.snapshot.get_pinned_cf(self.families.of(key), key);
         if let Some(value) = value.map_err(store_fault)? {
             found(&value);

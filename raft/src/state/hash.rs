@@ -1,6 +1,6 @@
 //! The hash that is stored with the state, and the hashes at the last marks (`integrity::state_hash_check`).
 
-use super::database::{Standing, StateDisk};
+use super::database::{AppliedState, StateDisk};
 use crate::types::LogId;
 use onward_statemachine::replica_hash::StateHash;
 use onward_statemachine::system::{self, Mark};
@@ -14,7 +14,7 @@ const MARKS_MAX: usize = 16;
 
 /// The hash of a state and its last marks, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Kept {
+pub(crate) struct HashState {
     pub(crate) hash: StateHash,
     marks: Vec<Mark>,
 }
@@ -23,14 +23,14 @@ pub(crate) struct Kept {
 #[derive(Serialize, Deserialize)]
 struct Stored {
     index: u64,
-    kept: Kept,
+    kept: HashState,
 }
 
-impl Kept {
+impl HashState {
     /// A hash without marks.
     pub(crate) fn of(hash: StateHash) -> Self {
         let marks = Vec::new();
-        Kept { hash, marks }
+        HashState { hash, marks }
     }
 
     pub(crate) fn encode(&self, applied: &LogId) -> Vec<u8> {
@@ -40,8 +40,8 @@ impl Kept {
         })
     }
 
-    /// Decodes the result of [`Kept::encode`]; `None` if the state has changed since.
-    pub(crate) fn decode(bytes: &[u8], applied: Option<LogId>) -> io::Result<Option<Kept>> {
+    /// Decodes the result of [`HashState::encode`]; `None` if the state has changed since.
+    pub(crate) fn decode(bytes: &[u8], applied: Option<LogId>) -> io::Result<Option<HashState>> {
         let stored: Stored = codec::decode(bytes).map_err(crate::log::stored::invalid)?;
         let same = applied.is_some_and(|applied| applied.index == stored.index);
         Ok(same.then_some(stored.kept))
@@ -69,11 +69,11 @@ impl Kept {
 
 /// The position of a state with its hash, which is computed from all rows if no release kept it; and the revision of
 /// the state with the hash that members compare.
-pub(crate) fn standing(disk: &dyn StateDisk) -> io::Result<(Standing, Mark)> {
+pub(crate) fn standing(disk: &dyn StateDisk) -> io::Result<(AppliedState, Mark)> {
     let mut standing = disk.standing()?;
     let kept = match standing.kept.take() {
         Some(kept) => kept,
-        None => Kept::of(scan(disk, standing.applied.is_some())?),
+        None => HashState::of(scan(disk, standing.applied.is_some())?),
     };
     let clock = disk.read(system::clock).map_err(io::Error::other)?;
     let mark = Mark {
@@ -105,10 +105,10 @@ mod tests {
 
     #[test]
     fn a_hash_is_of_one_revision() {
-        let mut kept = Kept::default();
+        let mut kept = HashState::default();
         kept.mark(Revision(7));
         let stored = kept.encode(&id(7));
-        let read = |applied| Kept::decode(&stored, applied).expect("decodes");
+        let read = |applied| HashState::decode(&stored, applied).expect("decodes");
         assert_eq!(read(Some(id(7))), Some(kept));
         assert_eq!(read(Some(id(8))), None, "another release went on from there");
         assert_eq!(read(None), None);
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn the_last_marks_are_remembered() {
-        let mut kept = Kept::default();
+        let mut kept = HashState::default();
         for revision in 1..=20 {
             kept.mark(Revision(revision));
         }

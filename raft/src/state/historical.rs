@@ -327,7 +327,7 @@ fn bytes_beside(kept: &[SnapshotHandle], newest: &SnapshotHandle) -> u64 {
 }
 
 /// The result of making a copy.
-pub(crate) enum Made {
+pub(crate) enum CopyResult {
     /// It is there.
     Whole(Arc<dyn Past>),
     /// The copy was not made: no client wants it any more, or the base has passed it.
@@ -341,22 +341,22 @@ impl State {
     }
 
     /// Makes a copy as of `at`, which was within the history when it was requested. One call at a time.
-    pub(crate) fn make_past(&self, at: Revision, go_on: impl Fn() -> bool) -> io::Result<Made> {
+    pub(crate) fn make_past(&self, at: Revision, go_on: impl Fn() -> bool) -> io::Result<CopyResult> {
         if let Some(copy) = self.pasts.find(at) {
-            return Ok(Made::Whole(copy));
+            return Ok(CopyResult::Whole(copy));
         }
         loop {
             if !go_on() {
-                return Ok(Made::Stopped);
+                return Ok(CopyResult::Stopped);
             }
             let mut copy = self.begin_past(at)?;
             if copy.revision > at {
-                return Ok(Made::Stopped);
+                return Ok(CopyResult::Stopped);
             }
             let began = (copy.revision, Instant::now());
             while copy.revision < at {
                 if !go_on() {
-                    return Ok(Made::Stopped);
+                    return Ok(CopyResult::Stopped);
                 }
                 match self.fold_step(&copy, at)? {
                     Some(folded) => {
@@ -371,7 +371,7 @@ impl State {
                 tracing::debug!(from = %began.0, to = %at, took = ?began.1.elapsed(), "an earlier state is there");
                 let copy = Arc::new(copy);
                 self.pasts.admit(copy.clone());
-                return Ok(Made::Whole(copy));
+                return Ok(CopyResult::Whole(copy));
             }
         }
     }

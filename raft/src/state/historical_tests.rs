@@ -1,7 +1,7 @@
 //! Every read of an earlier revision returns what was there then: from snapshots, from the base, through compaction,
 //! crashes and installed snapshots.
 
-use super::historical::Made;
+use super::historical::CopyResult;
 use super::tests::entry;
 use super::*;
 use crate::testing::{copy_as_of_now, open_state};
@@ -79,8 +79,8 @@ async fn apply_one(store: &mut StateStore, entry: Entry, were: &mut Vec<Then>) {
 
 fn past(store: &StateStore, at: u64) -> Arc<dyn Past> {
     match store.state.make_past(Revision(at), || true).expect("is made") {
-        Made::Whole(past) => past,
-        Made::Stopped => panic!("nobody stopped it"),
+        CopyResult::Whole(past) => past,
+        CopyResult::Stopped => panic!("nobody stopped it"),
     }
 }
 
@@ -158,7 +158,7 @@ async fn what_the_base_has_passed_meanwhile_is_not_made() {
     advance(&store);
     let base = store.state.base().0;
     let made = store.state.make_past(Revision(base - 1), || true);
-    assert!(matches!(made, Ok(Made::Stopped)));
+    assert!(matches!(made, Ok(CopyResult::Stopped)));
     assert_as_it_was(&store, &were, base..=40);
 }
 

@@ -42,7 +42,7 @@ use crate::platform::fault::die;
 use crate::platform::files::{Files, Open};
 use crate::platform::runtime::{new_uuid, watch};
 use crate::types::{LogId, StoredMembership, revision_of};
-use database::{Standing, StateDisk, Table};
+use database::{AppliedState, StateDisk, Table};
 use historical::Pasts;
 use onward_statemachine::replica_hash::HashValue;
 use onward_statemachine::system::Mark;
@@ -211,7 +211,7 @@ impl State {
     }
 
     /// The position of the state, for continuing to apply to it.
-    pub(crate) fn standing(&self) -> io::Result<Standing> {
+    pub(crate) fn standing(&self) -> io::Result<AppliedState> {
         let generation = self.generation();
         let (standing, begin) = hash::standing(generation.disk())?;
         self.recent.restart(begin);
@@ -404,7 +404,7 @@ impl State {
     }
 
     /// Replaces the state by a snapshot, and returns its position.
-    fn install(&self, handle: &SnapshotHandle) -> io::Result<Standing> {
+    fn install(&self, handle: &SnapshotHandle) -> io::Result<AppliedState> {
         let states = self.root.join("state");
         let number = self.generation().number + 1;
         let path = states.join(number.to_string());

@@ -4,7 +4,7 @@
 //! Before it is deleted it gets another name (`retired-*`). So a directory with a final name is complete; others are
 //! deleted at start.
 
-use super::database::{Standing, decode_membership, encode_membership};
+use super::database::{AppliedState, decode_membership, encode_membership};
 use crate::log::stored::{decode_log_id, encode_log_id, invalid};
 use crate::platform::files::{File, Files, Open};
 use crate::types::SnapshotMeta;
@@ -40,7 +40,7 @@ pub(crate) struct Manifest {
 }
 
 impl Manifest {
-    pub(crate) fn new(standing: &Standing, files: Vec<SnapshotFile>) -> Self {
+    pub(crate) fn new(standing: &AppliedState, files: Vec<SnapshotFile>) -> Self {
         Manifest {
             format: FORMAT,
             last_log_id: standing.applied.as_ref().map(encode_log_id),

@@ -1,5 +1,5 @@
 use super::database::{Batch, RocksState};
-use super::hash::Kept;
+use super::hash::HashState;
 use super::snapshot::{SnapshotDir, name_of};
 use super::*;
 use crate::node::Node;
@@ -106,7 +106,7 @@ async fn what_would_fault_when_it_is_applied_never_gets_into_the_log() {
         proposer.propose(Proposal::new(Actor::new("test"), command), 30_000)
     };
     let refused = put("broken").await;
-    assert!(matches!(refused, Err(ProposeError::Poisonous(_))), "{refused:?}");
+    assert!(matches!(refused, Err(ProposeError::Rejected(_))), "{refused:?}");
     let accepted = put("sound").await;
     assert!(matches!(accepted, Ok(Outcome::Accepted { .. })), "{accepted:?}");
     node.shutdown().await;
@@ -178,7 +178,7 @@ fn marked(count: u64) -> Vec<Entry> {
     (1..=count).map(command).collect()
 }
 
-fn kept(store: &StateStore) -> Kept {
+fn kept(store: &StateStore) -> HashState {
     store
         .standing
         .kept
@@ -263,10 +263,10 @@ async fn a_state_without_a_hash_is_read_once() {
     // A release without a hash applied more entries: the stored hash is of an earlier one.
     let stale = known.encode(&entries[40].log_id);
     assert_eq!(
-        Kept::decode(&stale, Some(entries[49].log_id)).expect("decodes"),
+        HashState::decode(&stale, Some(entries[49].log_id)).expect("decodes"),
         None
     );
-    let scanned = Kept::of(store.state.read(StateHash::scan));
+    let scanned = HashState::of(store.state.read(StateHash::scan));
     assert!(known.hash.has_rows_of(&scanned.hash));
     store.standing.kept = Some(scanned);
     apply_entries(&mut store, &entries[50..]).await;

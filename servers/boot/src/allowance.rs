@@ -15,7 +15,7 @@ const KEPT_MAX: usize = 1 << 17;
 
 /// Whose allowance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Of {
+pub enum Bucket {
     /// A machine at its own address, which reports.
     Reports(IpAddr),
     /// A machine at its own address, which boots.
@@ -30,35 +30,35 @@ pub enum Of {
     Lease(IpAddr),
 }
 
-impl Of {
+impl Bucket {
     /// How many notes there are at once, and how soon another one may follow, in ms.
     const fn terms(self) -> (u64, u64) {
         match self {
-            Of::Reports(_) | Of::Machine(_) => (30, 10_000),
-            Of::Other(_) => (10, 60_000),
-            Of::Unknown(..) => (1, 60_000),
+            Bucket::Reports(_) | Bucket::Machine(_) => (30, 10_000),
+            Bucket::Other(_) => (10, 60_000),
+            Bucket::Unknown(..) => (1, 60_000),
             // A hall full of new machines that is switched on, each of which takes some steps.
-            Of::Strangers => (10_000, 10_000),
+            Bucket::Strangers => (10_000, 10_000),
             // Firmware, loader and system ask one after the other, and leases of a minute are renewed each half.
-            Of::Lease(_) => (60, 15_000),
+            Bucket::Lease(_) => (60, 15_000),
         }
     }
 }
 
 /// What is left of the allowances: when each is whole again, in ms.
 #[derive(Debug, Default)]
-pub struct Allowance(Mutex<Kept>);
+pub struct Allowance(Mutex<Buckets>);
 
 #[derive(Debug, Default)]
-struct Kept {
-    whole_at: HashMap<Of, u64>,
+struct Buckets {
+    whole_at: HashMap<Bucket, u64>,
     /// The minute in which those were last taken out that are whole.
     minute: u64,
 }
 
 impl Allowance {
     /// Takes a note, if one is left.
-    pub fn take(&self, of: Of, now: Millis) -> bool {
+    pub fn take(&self, of: Bucket, now: Millis) -> bool {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let minute = now.0 / 60_000;
         if kept.minute != minute {
@@ -79,8 +79,8 @@ impl Allowance {
     }
 
     /// The same for somebody whom no address plan knows.
-    pub fn take_as_stranger(&self, of: Of, now: Millis) -> bool {
-        self.take(of, now) && self.take(Of::Strangers, now)
+    pub fn take_as_stranger(&self, of: Bucket, now: Millis) -> bool {
+        self.take(of, now) && self.take(Bucket::Strangers, now)
     }
 }
 
@@ -102,26 +102,27 @@ mod tests {
                 .filter(|_| allowance.take(of, Millis(NOON + after)))
                 .count()
         };
-        let machine = |after| count(Of::Machine(at(1)), after);
+        let machine = |after| count(Bucket::Machine(at(1)), after);
         assert_eq!([0, 9_999, 10_000, 3_600_000].map(machine), [30, 0, 1, 30]);
-        let unknown = |after| count(Of::Unknown(Some(at(1)), Stage::Script), after);
+        let unknown = |after| count(Bucket::Unknown(Some(at(1)), Stage::Script), after);
         assert_eq!([0, 59_999, 60_000].map(unknown), [1, 0, 1]);
-        assert_eq!(count(Of::Unknown(Some(at(1)), Stage::Address), 0), 1);
-        assert_eq!(count(Of::Unknown(Some(at(2)), Stage::Script), 0), 1);
+        assert_eq!(count(Bucket::Unknown(Some(at(1)), Stage::Address), 0), 1);
+        assert_eq!(count(Bucket::Unknown(Some(at(2)), Stage::Script), 0), 1);
     }
 
     #[test]
     fn many_strangers_share_what_they_have() {
         let allowance = Allowance::default();
         let count = |after| {
-            let senders = (0..20_000_u32).map(|sender| Of::Other(Some(IpAddr::from(sender.to_be_bytes()))));
+            let senders =
+                (0..20_000_u32).map(|sender| Bucket::Other(Some(IpAddr::from(sender.to_be_bytes()))));
             senders
                 .filter(|sender| allowance.take_as_stranger(*sender, Millis(NOON + after)))
                 .count()
         };
         assert_eq!([0, 0, 60_000].map(count), [10_000, 0, 6]);
         for sender in 0..(3 * KEPT_MAX as u32) {
-            allowance.take(Of::Lease(sender.to_be_bytes().into()), Millis(NOON));
+            allowance.take(Bucket::Lease(sender.to_be_bytes().into()), Millis(NOON));
         }
         assert!(allowance.0.lock().expect("sound").whole_at.len() <= KEPT_MAX);
     }

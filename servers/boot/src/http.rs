@@ -1,12 +1,12 @@
 //! The routes that firmware and first-boot agents ask.
 
-use crate::allowance::{Allowance, Of};
+use crate::allowance::{Allowance, Bucket};
 use crate::preview::{ONCE, template};
 use crate::progress::note;
 use crate::refusal::{Refusal, for_consoles, text};
 use crate::render::{Source, With, render};
 use crate::report::report;
-use crate::request::{Asked, Wanted};
+use crate::request::{BootRequest, MachineIdentity};
 use axum::Router;
 use axum::extract::{FromRequestParts, Path, RawQuery, Request, State};
 use axum::http::request::Parts;
@@ -39,7 +39,7 @@ pub struct Client(pub IpAddr);
 
 /// Somebody looks at what a machine would get, and gets nothing himself: an extension of the request.
 #[derive(Debug, Clone, Copy)]
-pub struct Looks;
+pub struct Preview;
 
 /// The node that is asked.
 #[derive(Clone)]
@@ -73,7 +73,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
                 .extensions
                 .get::<Client>()
                 .map(|client| client.0.to_canonical()),
-            only_looks: parts.method == Method::HEAD || parts.extensions.get::<Looks>().is_some(),
+            only_looks: parts.method == Method::HEAD || parts.extensions.get::<Preview>().is_some(),
         })
     }
 }
@@ -130,8 +130,8 @@ async fn ipxe(
     RawQuery(query): RawQuery,
     caller: Caller,
 ) -> Result<Response, Refusal> {
-    match Asked::parse(query.as_deref().unwrap_or_default(), None)? {
-        Some(asked) => answer(&node, &asked, Document::Made(Kind::Ipxe), &caller).await,
+    match BootRequest::parse(query.as_deref().unwrap_or_default(), None)? {
+        Some(request) => answer(&node, &request, Document::Made(Kind::Ipxe), &caller).await,
         None => Ok(text(StatusCode::OK, chain_script(&caller.base_url))),
     }
 }
@@ -188,8 +188,9 @@ async fn of_machine(
     query: Option<String>,
     caller: &Caller,
 ) -> Result<Response, Refusal> {
-    let asked = Asked::parse(query.as_deref().unwrap_or_default(), Some(serial))?.ok_or(Refusal::Nobody)?;
-    answer(node, &asked, wanted, caller).await
+    let request =
+        BootRequest::parse(query.as_deref().unwrap_or_default(), Some(serial))?.ok_or(Refusal::Nobody)?;
+    answer(node, &request, wanted, caller).await
 }
 
 /// What a document is made from, read in one consistent view.
@@ -217,7 +218,7 @@ fn is_in_service(machine: &Machine) -> bool {
     !matches!(machine.status.state, Life::Retiring | Life::Retired)
 }
 
-fn gather(view: &dyn View, wanted: &Wanted, document: Document) -> Result<Material, Fault> {
+fn gather(view: &dyn View, wanted: &MachineIdentity, document: Document) -> Result<Material, Fault> {
     let machine = wanted.find(view)?;
     let (template, assets) = match (&machine, document) {
         (Some(machine), Document::Made(kind)) => {
@@ -234,27 +235,31 @@ fn gather(view: &dyn View, wanted: &Wanted, document: Document) -> Result<Materi
 }
 
 /// Reads what a document is made from, as fresh and as of when it is asked for.
-async fn read(node: &NodeContext, asked: &Asked, document: Document) -> Result<Material, Refusal> {
+async fn read(node: &NodeContext, request: &BootRequest, document: Document) -> Result<Material, Refusal> {
     node.reader
-        .barrier(asked.freshness)
+        .barrier(request.freshness)
         .await
         .map_err(Refusal::Read)?;
-    let material = read_here(node, asked, document).await?;
-    if asked.freshness == Freshness::Linearizable {
-        let seen = match asked.at {
+    let material = read_here(node, request, document).await?;
+    if request.freshness == Freshness::Linearizable {
+        let seen = match request.at {
             None => material.revision,
             // The past is put together from what the present has.
             Some(_) => node.reader.read(|view| Ok(system::clock(view)?.revision)),
         };
-        node.reader.vouched(seen).await.map_err(Refusal::Read)?;
+        node.reader.confirm_state(seen).await.map_err(Refusal::Read)?;
     }
     Ok(material)
 }
 
 /// The same from what this node has.
-async fn read_here(node: &NodeContext, asked: &Asked, document: Document) -> Result<Material, Refusal> {
-    let gather = |view: &dyn View| gather(view, &asked.wanted, document);
-    let Some(at) = asked.at else {
+async fn read_here(
+    node: &NodeContext,
+    request: &BootRequest,
+    document: Document,
+) -> Result<Material, Refusal> {
+    let gather = |view: &dyn View| gather(view, &request.wanted, document);
+    let Some(at) = request.at else {
         return Ok(node.reader.read(gather));
     };
     let head = node.reader.stamp().applied;
@@ -273,19 +278,19 @@ async fn read_here(node: &NodeContext, asked: &Asked, document: Document) -> Res
 
 async fn answer(
     node: &Node,
-    asked: &Asked,
+    request: &BootRequest,
     document: Document,
     caller: &Caller,
 ) -> Result<Response, Refusal> {
-    let wants_it = !asked.is_preview && !caller.only_looks;
-    let mut material = read(node, asked, document).await;
+    let wants_it = !request.is_preview && !caller.only_looks;
+    let mut material = read(node, request, document).await;
     if let (Document::Made(kind), Ok(found), true) = (document, &material, wants_it)
         && let Some(serial) = found.waits()
     {
         material = match take(node, serial, kind).await {
             Ok(true) => material,
             // This node did not know yet that it was given.
-            Ok(false) => read(node, asked, document).await,
+            Ok(false) => read(node, request, document).await,
             Err(refusal) => Err(refusal),
         };
     }
@@ -297,7 +302,7 @@ async fn answer(
     let (revision, made) = match material {
         Ok(material) => (
             material.revision,
-            make(node, asked, material, document, caller).await,
+            make(node, request, material, document, caller).await,
         ),
         Err(refusal) => (node.reader.stamp().applied, Err(refusal)),
     };
@@ -313,8 +318,8 @@ async fn answer(
             },
             Err(refusal) => format!("{kind}: {refusal}"),
         };
-        let seen = asked.wanted.seen(text, caller.address);
-        note(node, &node.allowance, stage, seen);
+        let observation = request.wanted.observation(text, caller.address);
+        note(node, &node.allowance, stage, observation);
     }
     let mut response = match made {
         Ok(body) => {
@@ -335,12 +340,12 @@ async fn answer(
 
 async fn make(
     node: &Node,
-    asked: &Asked,
+    request: &BootRequest,
     material: Material,
     document: Document,
     caller: &Caller,
 ) -> Result<String, Refusal> {
-    let machine = material.machine.ok_or_else(|| asked.wanted.unknown())?;
+    let machine = material.machine.ok_or_else(|| request.wanted.unknown())?;
     let serial = machine.serial.clone();
     if !is_in_service(&machine) {
         let state = machine.status.state;
@@ -373,7 +378,7 @@ async fn make(
         render(source, &machine, &caller.base_url, with).map_err(Refusal::Template)
     };
     let (mut made, secrets) = render(BTreeMap::new())?;
-    if !secrets.is_empty() && !asked.is_preview && !caller.only_looks {
+    if !secrets.is_empty() && !request.is_preview && !caller.only_looks {
         let values = give(node, &machine, kind, caller.address, secrets).await?;
         made = render(values)?.0;
     }
@@ -392,8 +397,8 @@ async fn take(node: &NodeContext, serial: Serial, document: Kind) -> Result<bool
     match node.proposer.propose(proposal, GIVE_DEADLINE_MS).await {
         Ok(Outcome::Accepted { .. }) => Ok(true),
         Ok(Outcome::Refused { revision, .. }) => {
-            let seen = node.reader.barrier(Freshness::AtLeast(revision)).await;
-            seen.map(|_| false).map_err(Refusal::Read)
+            let observation = node.reader.barrier(Freshness::AtLeast(revision)).await;
+            observation.map(|_| false).map_err(Refusal::Read)
         }
         // Without a majority nobody knows whether it was given: once is once.
         Err(error) => Err(Refusal::Once {
@@ -432,8 +437,8 @@ async fn give(
     let is_allowed = match denial {
         Some(Denial::Address) => node
             .allowance
-            .take_as_stranger(Of::Unknown(address, Stage::Document), now),
-        _ => node.allowance.take(Of::Machine(to), now),
+            .take_as_stranger(Bucket::Unknown(address, Stage::Document), now),
+        _ => node.allowance.take(Bucket::Machine(to), now),
     };
     match denial {
         _ if is_allowed => {}
@@ -487,11 +492,11 @@ fn chain_script(base_url: &str) -> String {
 
 /// Where the machine reached this node, as it said itself: over HTTP/2 in the request (RFC 9113, section 8.3.1), else in `Host`.
 fn base_url(uri: &Uri, headers: &HeaderMap) -> Result<String, Refusal> {
-    let asked = uri.authority().map(Authority::as_str);
+    let request = uri.authority().map(Authority::as_str);
     let named = || headers.get(header::HOST).and_then(|host| host.to_str().ok());
     let sound =
         |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b':' | b'[' | b']' | b'_');
-    match asked.or_else(named) {
+    match request.or_else(named) {
         Some(host) if !host.is_empty() && host.bytes().all(sound) => Ok(format!("http://{host}")),
         _ => Err(Refusal::Host),
     }

@@ -18,6 +18,6 @@ mod report;
 mod request;
 pub mod uuids;
 
-pub use http::{Client, Looks, REVISION_HEADER, router};
+pub use http::{Client, Preview, REVISION_HEADER, router};
 pub use preview::{TRIED_MAX, document, try_template};
 pub use render::{FUEL, OUTPUT_BYTES_MAX, Source, TemplateError, VARIABLES, check_template};

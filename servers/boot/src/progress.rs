@@ -1,6 +1,6 @@
-//! Has the log know of machines: how far they have come, and in which state they are.
+//! Records in the log how far machines have booted, and their states.
 
-use crate::allowance::{Allowance, Of};
+use crate::allowance::{Allowance, Bucket};
 use onward_node::{NodeContext, Proposal, ProposeError};
 use onward_statemachine::apply::rehearse;
 use onward_statemachine::machines::progress::{self, Command, FEATURE_LEVEL, Stage};
@@ -16,7 +16,7 @@ const DEADLINE_MS: u64 = 5_000;
 
 /// What a node saw of a machine.
 #[derive(Debug, Clone, Default)]
-pub struct Seen {
+pub struct Observation {
     pub serial: Option<String>,
     pub mac: Option<MacAddress>,
     pub text: String,
@@ -30,13 +30,13 @@ pub fn is_own(machine: &Machine, address: IpAddr) -> bool {
 
 /// Has a step noted, some time. No machine waits for that: what finds no way into the log is lost, and so is what is no news, or more
 /// than whoever was seen may have noted.
-pub fn note(context: &NodeContext, allowance: &Allowance, stage: Stage, seen: Seen) {
-    let address = seen.address;
+pub fn note(context: &NodeContext, allowance: &Allowance, stage: Stage, observation: Observation) {
+    let address = observation.address;
     let command = Command::See {
-        serial: seen.serial,
-        mac: seen.mac,
+        serial: observation.serial,
+        mac: observation.mac,
         stage,
-        text: seen.text,
+        text: observation.text,
         address,
     };
     let command = onward_statemachine::Command::Progress(command);
@@ -50,15 +50,15 @@ pub fn note(context: &NodeContext, allowance: &Allowance, stage: Stage, seen: Se
             return Ok(None);
         };
         let Event::Progress(progress::Event::Progressed { serial, .. }) = event else {
-            return Ok(Some(Of::Unknown(address, stage)));
+            return Ok(Some(Bucket::Unknown(address, stage)));
         };
         let machine = registry::by_serial(view, serial)?;
         let own = address.filter(|address| machine.is_some_and(|machine| is_own(&machine, *address)));
-        Ok(Some(own.map_or(Of::Other(address), Of::Machine)))
+        Ok(Some(own.map_or(Bucket::Other(address), Bucket::Machine)))
     });
     let is_allowed = match whose {
         None => false,
-        Some(own @ Of::Machine(_)) => allowance.take(own, now),
+        Some(own @ Bucket::Machine(_)) => allowance.take(own, now),
         Some(stranger) => allowance.take_as_stranger(stranger, now),
     };
     let (true, Ok(slot)) = (is_allowed, Arc::clone(&SLOTS).try_acquire_owned()) else {

@@ -1,8 +1,8 @@
 //! What machines say of themselves once they are up.
 
-use crate::allowance::Of;
+use crate::allowance::Bucket;
 use crate::http::{Caller, Node};
-use crate::progress::{Seen, is_own, note, set_state};
+use crate::progress::{Observation, is_own, note, set_state};
 use crate::refusal::{Refusal, text};
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
@@ -27,7 +27,7 @@ pub(crate) async fn report(
         let serial = machine.serial;
         return Err(Refusal::Stranger { serial });
     };
-    if !node.allowance.take(Of::Reports(address), node.proposer.now()) {
+    if !node.allowance.take(Bucket::Reports(address), node.proposer.now()) {
         let serial = machine.serial;
         return Err(Refusal::Often { serial });
     }
@@ -39,13 +39,13 @@ pub(crate) async fn report(
     } else {
         Stage::Ready
     };
-    let seen = Seen {
+    let observation = Observation {
         serial: Some(machine.serial.0.clone()),
         text: failed.clone().unwrap_or_default(),
         address: caller.address,
-        ..Seen::default()
+        ..Observation::default()
     };
-    note(&node, &node.allowance, stage, seen);
+    note(&node, &node.allowance, stage, observation);
     let reason = match failed {
         Some(why) => format!("it reported: {why}"),
         None => "it reported that it is ready".to_owned(),

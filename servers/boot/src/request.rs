@@ -1,6 +1,6 @@
 //! What a request asks for: which machine it names, and how fresh the answer has to be.
 
-use crate::progress::Seen;
+use crate::progress::Observation;
 use crate::refusal::Refusal;
 use crate::uuids::Uuids;
 use onward_node::Freshness;
@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 /// Which machine asks: by its serial, or else by the first of its hardware addresses that is known.
 #[derive(Default)]
-pub(crate) struct Wanted {
+pub(crate) struct MachineIdentity {
     serial: Option<Serial>,
     macs: Vec<MacAddress>,
     uuid: Option<Uuid>,
@@ -22,8 +22,8 @@ pub(crate) struct Wanted {
 }
 
 /// What a request asks for: of which machine, how fresh and as of when.
-pub(crate) struct Asked {
-    pub(crate) wanted: Wanted,
+pub(crate) struct BootRequest {
+    pub(crate) wanted: MachineIdentity,
     pub(crate) freshness: Freshness,
     /// As of when, if not now.
     pub(crate) at: Option<Revision>,
@@ -31,14 +31,14 @@ pub(crate) struct Asked {
     pub(crate) is_preview: bool,
 }
 
-impl Asked {
+impl BootRequest {
     /// Of the machine that the path names, or that the parameters name; `None` where nothing says which. A blank
     /// parameter is one that the firmware did not know.
     pub(crate) fn parse(query: &str, path: Option<String>) -> Result<Option<Self>, Refusal> {
         let by_path = path.is_some();
-        let mut wanted = Wanted {
+        let mut wanted = MachineIdentity {
             serial: path.map(Serial),
-            ..Wanted::default()
+            ..MachineIdentity::default()
         };
         let (mut given, mut freshness, mut at) = (by_path, None, None);
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
@@ -60,7 +60,7 @@ impl Asked {
                     Ok(mac) => wanted.macs.push(mac),
                     Err(error) => wanted.unread = Some(error),
                 },
-                // Of what is none, nobody is found by it.
+                // An invalid UUID matches no machine.
                 "uuid" => wanted.uuid = Uuid::try_parse(value.trim()).ok(),
                 _ => return Err(Refusal::UnknownParameter { parameter }),
             }
@@ -71,7 +71,7 @@ impl Asked {
         let is_preview = freshness.is_some() || at.is_some();
         // Whoever boots gets what there is: a machine must not wait for a majority.
         let freshness = freshness.unwrap_or(Freshness::Local);
-        Ok(given.then_some(Asked {
+        Ok(given.then_some(BootRequest {
             wanted,
             freshness,
             at,
@@ -96,7 +96,7 @@ fn consistency(value: String) -> Result<Freshness, Refusal> {
     }
 }
 
-impl Wanted {
+impl MachineIdentity {
     pub(crate) fn find(&self, view: &dyn View) -> Result<Option<Machine>, Fault> {
         if let Some(serial) = &self.serial
             && let Some(machine) = registry::by_serial(view, serial)?
@@ -116,8 +116,8 @@ impl Wanted {
     }
 
     /// The same for the log.
-    pub(crate) fn seen(&self, text: String, address: Option<IpAddr>) -> Seen {
-        Seen {
+    pub(crate) fn observation(&self, text: String, address: Option<IpAddr>) -> Observation {
+        Observation {
             serial: self.serial.as_ref().map(|serial| serial.0.clone()),
             mac: self.macs.first().copied(),
             text,
@@ -136,7 +136,7 @@ impl Wanted {
     }
 }
 
-impl fmt::Display for Wanted {
+impl fmt::Display for MachineIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let macs: Vec<_> = self.macs.iter().map(ToString::to_string).collect();
         let macs = macs.join(" or ");

@@ -16,10 +16,10 @@ const KEPT: Duration = Duration::from_secs(1);
 
 /// Who has which UUID, as of a while ago at most.
 #[derive(Debug, Default)]
-pub struct Uuids(Mutex<Known>);
+pub struct Uuids(Mutex<UuidIndex>);
 
 #[derive(Debug, Default)]
-struct Known {
+struct UuidIndex {
     serials: HashMap<Uuid, Serial>,
     at: Option<(Revision, Instant)>,
 }

@@ -7,7 +7,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::{Request, Response, StatusCode, header};
 use onward_node::testing::SingleNode;
 use onward_node::{BoxFuture, Proposal, Proposer, ReadError, Secrets, Unsealed};
-use onward_servers_boot::{Client, Looks, REVISION_HEADER, router, try_template};
+use onward_servers_boot::{Client, Preview, REVISION_HEADER, router, try_template};
 use onward_statemachine::machines::ipam::{self, AddressPlan, Pool};
 use onward_statemachine::machines::netboot::{self, Kind};
 use onward_statemachine::machines::registry::{self, BmcSpec, Selector, Serial, Spec, State};
@@ -525,7 +525,7 @@ async fn ask(router: &Router, uri: &str, from: [u8; 4], browser: bool) -> Status
     let mut request = request.body(Body::empty()).unwrap();
     request.extensions_mut().insert(Client(from.into()));
     if browser {
-        request.extensions_mut().insert(Looks);
+        request.extensions_mut().insert(Preview);
     }
     let status = router.clone().oneshot(request).await.unwrap().status();
     for _ in 0..10 {

@@ -12,7 +12,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 /// An address for a client, with what it has to know to use it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Given {
+pub(crate) struct Assignment {
     pub(crate) address: Ipv4Addr,
     pub(crate) subnet: Subnet,
 }
@@ -24,11 +24,11 @@ pub(crate) enum Answer {
     Silence(&'static str),
     /// It should get an address and cannot: why, for who runs the site.
     Nothing(&'static str),
-    Offer(Given),
+    Offer(Assignment),
     /// The address is the client's by the plan.
-    Acknowledge(Given),
+    Acknowledge(Assignment),
     /// The address is the client's once the log says so.
-    Lease(Given),
+    Lease(Assignment),
     /// The client is to ask anew: why.
     Refuse(&'static str),
     /// Everything but an address.
@@ -91,7 +91,7 @@ pub(crate) fn answer(
             .iter()
             .find(|(pool, _)| wanted.is_some_and(|wanted| pool.contains(wanted)));
         return Ok(match (pool, wanted) {
-            (Some((_, subnet)), Some(address)) => Answer::Lease(Given {
+            (Some((_, subnet)), Some(address)) => Answer::Lease(Assignment {
                 address,
                 subnet: *subnet,
             }),
@@ -108,7 +108,7 @@ fn planned(
     terms: &Terms<'_>,
     request: &Request,
     link: &Link,
-) -> Result<Option<Given>, Fault> {
+) -> Result<Option<Assignment>, Fault> {
     let by_uuid = || match request.uuid() {
         Some(uuid) => terms.uuids.find(view, uuid),
         None => Ok(None),
@@ -123,7 +123,7 @@ fn planned(
     let mut on_link = machine.addresses.iter().filter_map(|own| {
         let net = ipnet::Ipv4Net::new(own.ip, own.mask_bits).ok()?.trunc();
         let router = Some(own.gateway);
-        net.contains(&link.place).then_some(Given {
+        net.contains(&link.place).then_some(Assignment {
             address: own.ip,
             subnet: Subnet { net, router },
         })
@@ -139,10 +139,10 @@ fn free(
     client: MacAddress,
     wanted: Option<Ipv4Addr>,
     pools: &[(&Pool, Subnet)],
-) -> Result<Option<Given>, Fault> {
+) -> Result<Option<Assignment>, Fault> {
     let given = |address: Ipv4Addr| {
         let pool = pools.iter().find(|(pool, _)| pool.contains(address));
-        pool.map(|(_, subnet)| Given {
+        pool.map(|(_, subnet)| Assignment {
             address,
             subnet: *subnet,
         })

@@ -18,7 +18,7 @@ mod pools;
 mod request;
 mod socket;
 
-use answer::{Answer, Given, Terms, answer};
+use answer::{Answer, Assignment, Terms, answer};
 use boot::Firmware;
 pub use boot::Loaders;
 use dhcproto::Encodable;
@@ -27,8 +27,8 @@ use dhcproto::v4::{DhcpOption, Flags, Message, MessageType, Opcode, OptionCode};
 use link::{Interfaces, Link};
 use offers::Offers;
 use onward_node::{NodeContext, Proposal, Task, is_default_taken};
-use onward_servers_boot::allowance::{Allowance, Of};
-use onward_servers_boot::progress::{Seen, note};
+use onward_servers_boot::allowance::{Allowance, Bucket};
+use onward_servers_boot::progress::{Observation, note};
 use onward_servers_boot::uuids::Uuids;
 use onward_statemachine::apply::rehearse;
 use onward_statemachine::machines::leases::{self, Command};
@@ -37,7 +37,7 @@ use onward_statemachine::{Actor, Outcome, Stop};
 use pools::Pool;
 use request::Request;
 use serde::{Deserialize, Serialize};
-use socket::{Socket, Way};
+use socket::{PacketInfo, Socket};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::sync::Arc;
@@ -51,7 +51,7 @@ const REQUESTS_MAX: usize = 4096;
 const REQUEST_BYTES_MAX: usize = 4096;
 /// How long a lease may look for its way into the log: clients ask again after 4 s.
 const PROPOSE_MS: u64 = 3_000;
-/// How long an address rests that somebody uses without a lease.
+/// How long a declined address is quarantined.
 const DECLINED_MS: u64 = 24 * 3_600_000;
 /// Where clients and relays listen.
 const CLIENT_PORT: u16 = 68;
@@ -208,7 +208,7 @@ impl Server {
     async fn serve(self: Arc<Self>, socket: Arc<Socket>) {
         let mut bytes = [0; REQUEST_BYTES_MAX];
         loop {
-            let (length, way) = match socket.receive(&mut bytes).await {
+            let (length, packet_info) = match socket.receive(&mut bytes).await {
                 Ok(received) => received,
                 Err(error) => {
                     self.task.failed(format_args!("receiving: {error}"));
@@ -224,15 +224,15 @@ impl Server {
             };
             let (server, socket) = (Arc::clone(&self), Arc::clone(&socket));
             tokio::spawn(async move {
-                server.handle(&socket, &request, way).await;
+                server.handle(&socket, &request, packet_info).await;
                 drop(slot);
             });
         }
     }
 
-    async fn handle(&self, socket: &Socket, request: &Request, way: Way) {
+    async fn handle(&self, socket: &Socket, request: &Request, packet_info: PacketInfo) {
         let interfaces = self.interfaces.all();
-        let Some(interface) = interfaces.get(&way.interface) else {
+        let Some(interface) = interfaces.get(&packet_info.interface) else {
             return;
         };
         let served = &self.config.interfaces;
@@ -240,7 +240,7 @@ impl Server {
             return;
         }
         let (client, kind) = (request.client, request.kind);
-        let Some(link) = Link::of(&request.message, &interface.addresses, way.to) else {
+        let Some(link) = Link::of(&request.message, &interface.addresses, packet_info.to) else {
             tracing::warn!(%client, interface = interface.name, "DHCP: the interface has no IPv4 address to answer from");
             return;
         };
@@ -257,9 +257,9 @@ impl Server {
         };
         // Behind a relay that stands between, the client is told the address of that.
         let is_own = |address: &Ipv4Addr| interface.addresses.iter().any(|(own, _)| own == address);
-        let own = [link.server, way.to].into_iter().find(is_own);
+        let own = [link.server, packet_info.to].into_iter().find(is_own);
         let from = own.unwrap_or(interface.addresses[0].0);
-        let (to, through) = destination(&reply, &way);
+        let (to, through) = destination(&reply, &packet_info);
         let answer = reply.opts().msg_type();
         let sent = match reply.to_vec() {
             Ok(bytes) => socket.send(&bytes, to, from, through).await,
@@ -366,7 +366,7 @@ impl Server {
         Ok(reply)
     }
 
-    fn give(&self, request: &Request, link: &Link, kind: MessageType, given: &Given) -> Message {
+    fn give(&self, request: &Request, link: &Link, kind: MessageType, given: &Assignment) -> Message {
         let mut reply = begun(request, link, kind);
         reply.set_yiaddr(given.address);
         if kind == MessageType::Ack {
@@ -397,11 +397,11 @@ impl Server {
     fn note(&self, request: &Request, reply: &Message) {
         let boots = Firmware::of(request.message.opts()).is_some();
         if boots && reply.opts().has_msg_type(MessageType::Ack) {
-            let seen = Seen {
+            let seen = Observation {
                 mac: Some(request.client),
                 text: request.host().unwrap_or_default(),
                 address: Some(reply.yiaddr().into()),
-                ..Seen::default()
+                ..Observation::default()
             };
             note(&self.context, &self.allowance, Stage::Address, seen);
         }
@@ -423,7 +423,7 @@ impl Server {
             Err(Stop::Refuse(refusal)) => return Ok(Err(refusal.to_string())),
             _ => {}
         }
-        if !self.allowance.take(Of::Lease(address), now) {
+        if !self.allowance.take(Bucket::Lease(address), now) {
             return Err(format!("{address} was taken and given back too often lately"));
         }
         let proposal = Proposal::new(self.actor.clone(), command);
@@ -472,15 +472,15 @@ fn refused(request: &Request, link: &Link, why: &str) -> Message {
 }
 
 /// Where an answer goes, and through which interface where no route says that.
-fn destination(reply: &Message, way: &Way) -> (SocketAddrV4, u32) {
-    let (refuses, interface) = (reply.opts().has_msg_type(MessageType::Nak), way.interface);
+fn destination(reply: &Message, packet_info: &PacketInfo) -> (SocketAddrV4, u32) {
+    let (refuses, interface) = (reply.opts().has_msg_type(MessageType::Nak), packet_info.interface);
     if !reply.giaddr().is_unspecified() {
         let port = match reply.opts().get(OptionCode::RelayAgentInformation) {
             // RFC 8357: the relay does not listen where relays do.
             Some(DhcpOption::RelayAgentInformation(relay))
                 if relay.get(RelayCode::from(SOURCE_PORT)).is_some() =>
             {
-                way.from
+                packet_info.from
             }
             _ => RELAY_PORT,
         };

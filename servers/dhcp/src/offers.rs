@@ -12,17 +12,17 @@ const HOLDS: Duration = Duration::from_secs(10);
 const FEW: usize = 4096;
 
 #[derive(Debug, Default)]
-pub(crate) struct Offers(Mutex<Kept>);
+pub(crate) struct Offers(Mutex<OfferTable>);
 
 #[derive(Debug, Default)]
-struct Kept {
+struct OfferTable {
     to: HashMap<Ipv4Addr, (MacAddress, Instant)>,
     /// With how many to look next which are over.
     look_at: usize,
 }
 
 impl Offers {
-    fn kept(&self) -> MutexGuard<'_, Kept> {
+    fn kept(&self) -> MutexGuard<'_, OfferTable> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

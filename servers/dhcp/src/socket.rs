@@ -18,7 +18,7 @@ pub(crate) struct Socket(UdpSocket);
 
 /// How a request came.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Way {
+pub(crate) struct PacketInfo {
     pub(crate) interface: u32,
     /// The address that it was sent to.
     pub(crate) to: Ipv4Addr,
@@ -40,7 +40,7 @@ impl Socket {
     }
 
     /// Waits for a request, and returns its length, at most that of `bytes`.
-    pub(crate) async fn receive(&self, bytes: &mut [u8]) -> io::Result<(usize, Way)> {
+    pub(crate) async fn receive(&self, bytes: &mut [u8]) -> io::Result<(usize, PacketInfo)> {
         let mut control = nix::cmsg_space!(libc::in_pktinfo);
         let receive = || {
             let mut parts = [IoSliceMut::new(bytes)];
@@ -51,15 +51,15 @@ impl Socket {
                 MsgFlags::empty(),
             )?;
             let from = got.address.map_or(0, |peer| peer.port());
-            let way = got.cmsgs()?.find_map(|message| match message {
-                ControlMessageOwned::Ipv4PacketInfo(info) => Some(Way {
+            let packet_info = got.cmsgs()?.find_map(|message| match message {
+                ControlMessageOwned::Ipv4PacketInfo(info) => Some(PacketInfo {
                     interface: info.ipi_ifindex.cast_unsigned(),
                     to: Ipv4Addr::from(info.ipi_addr.s_addr.to_ne_bytes()),
                     from,
                 }),
                 _ => None,
             });
-            Ok((got.bytes, way.ok_or(io::ErrorKind::AddrNotAvailable)?))
+            Ok((got.bytes, packet_info.ok_or(io::ErrorKind::AddrNotAvailable)?))
         };
         self.0.async_io(Interest::READABLE, receive).await
     }

@@ -32,7 +32,7 @@ impl Rrset {
 
 /// What is answered.
 #[derive(Debug, Clone)]
-pub(crate) struct Found {
+pub(crate) struct Resolution {
     /// Of which state it is, where that can be told.
     pub(crate) source: Option<Source>,
     pub(crate) code: OptRcode,
@@ -48,9 +48,9 @@ pub(crate) struct Found {
     pub(crate) needs_additionals: bool,
 }
 
-impl Found {
+impl Resolution {
     pub(crate) fn new(code: OptRcode) -> Self {
-        Found {
+        Resolution {
             source: None,
             code,
             is_authoritative: false,
@@ -65,9 +65,9 @@ impl Found {
 
     /// An answer of others.
     pub(crate) fn resolved(code: OptRcode) -> Self {
-        Found {
+        Resolution {
             is_resolved: true,
-            ..Found::new(code)
+            ..Resolution::new(code)
         }
     }
 }
@@ -102,7 +102,7 @@ pub(crate) type Builder = AdditionalBuilder<StaticCompressor<Vec<u8>>>;
 /// The message that answers `request` with what was found. Of what does not fit, as much is sent as does: of additional records,
 /// which nobody asked for, without a word (RFC 2181, 9); and of answers, over UDP, with the bit that has clients ask again over
 /// TCP. Who cannot do that has some of the instances of a service, and each time others.
-pub(crate) fn message(request: &Message<[u8]>, found: &Found, form: Form) -> Result<Builder, PushError> {
+pub(crate) fn message(request: &Message<[u8]>, found: &Resolution, form: Form) -> Result<Builder, PushError> {
     let target = StaticCompressor::new(Vec::with_capacity(512));
     let mut builder = MessageBuilder::from_target(target).map_err(|_| PushError::ShortBuf)?;
     let opt = if form.edns.is_some() { OPT_BYTES } else { 0 };

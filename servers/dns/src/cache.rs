@@ -98,7 +98,7 @@ impl Question {
     }
 }
 
-struct Given {
+struct AnswerCounter {
     source: Source,
     /// Counts the queries of this zone and type.
     count: Arc<AtomicU64>,
@@ -107,7 +107,7 @@ struct Given {
     checked: AtomicU64,
 }
 
-type Answers = HashMap<Box<[u8]>, Arc<Given>, RandomState>;
+type Answers = HashMap<Box<[u8]>, Arc<AnswerCounter>, RandomState>;
 
 #[derive(Default)]
 pub(crate) struct Cache {
@@ -157,7 +157,7 @@ impl Cache {
             shard.clear();
         }
         let checked = AtomicU64::default();
-        let given = Given {
+        let given = AnswerCounter {
             source,
             count,
             answer,

@@ -1,6 +1,6 @@
 //! Asks other servers, over streams.
 
-use crate::tsig::{Known, now};
+use crate::tsig::{TsigKey, now};
 use domain::base::message_builder::{AdditionalBuilder, MessageBuilder};
 use domain::base::{Message, Rtype};
 use domain::tsig::ClientSequence;
@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 pub struct Conversation {
     stream: TcpStream,
     id: u16,
-    sequence: Option<ClientSequence<Known>>,
+    sequence: Option<ClientSequence<TsigKey>>,
 }
 
 impl Conversation {
@@ -29,7 +29,7 @@ impl Conversation {
         zone: &Name,
         kind: Rtype,
         soa: Option<&Set>,
-        key: Option<Known>,
+        key: Option<TsigKey>,
     ) -> io::Result<Self> {
         let owner = super::answer::domain(zone);
         let mut question = MessageBuilder::new_vec().question();

@@ -2,7 +2,7 @@
 //! for more, and as much is saved by taking and sending several at once.
 
 use crate::responder::{Reply, Responder, Transport};
-use crate::socket::{BATCH, QUERY_BYTES_MAX, Socket, Way};
+use crate::socket::{BATCH, PacketInfo, QUERY_BYTES_MAX, Socket};
 use onward_node::Task;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -95,20 +95,20 @@ fn answer_all(shared: &Arc<Shared>) {
                 continue;
             }
         };
-        for (query, (length, way)) in queries.iter().zip(received) {
+        for (query, (length, packet_info)) in queries.iter().zip(received) {
             match shared
                 .responder
-                .respond(&query[..length], Transport::Udp, way.ends())
+                .respond(&query[..length], Transport::Udp, packet_info.ends())
             {
                 Reply::None => {}
-                Reply::Now(answer) => answers.push((answer, way)),
+                Reply::Now(answer) => answers.push((answer, packet_info)),
                 Reply::Later(work) => {
                     // Without a slot, the client asks again.
                     if let Ok(slot) = Arc::clone(&shared.slots).try_acquire_owned() {
                         let shared = Arc::clone(shared);
                         shared.runtime.clone().spawn(async move {
                             let answers = work.await.unwrap_or_default();
-                            send(&shared, &[(answers.concat(), way)]);
+                            send(&shared, &[(answers.concat(), packet_info)]);
                             drop(slot);
                         });
                     }
@@ -120,11 +120,11 @@ fn answer_all(shared: &Arc<Shared>) {
     }
 }
 
-fn send(shared: &Shared, answers: &[(Vec<u8>, Way)]) {
-    if let Err((error, way)) = shared.socket.answer(answers) {
-        tracing::debug!(%error, peer = %way, "DNS over UDP cannot send");
+fn send(shared: &Shared, answers: &[(Vec<u8>, PacketInfo)]) {
+    if let Err((error, packet_info)) = shared.socket.answer(answers) {
+        tracing::debug!(%error, peer = %packet_info, "DNS over UDP cannot send");
         shared
             .task
-            .failed(format_args!("it cannot answer {way}: {error}"));
+            .failed(format_args!("it cannot answer {packet_info}: {error}"));
     }
 }

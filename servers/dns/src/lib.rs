@@ -38,18 +38,18 @@ mod signer;
 mod socket;
 #[cfg(test)]
 mod tests;
-mod tops;
 mod trace;
 mod transfer;
 mod transport;
 pub mod tsig;
 mod updates;
 mod zone;
+mod zone_index;
 
 pub use answer::{domain, one, ttl_of_signature};
 pub use config::{Config, Flags, Server};
 pub use notifications::Notifications;
-use onward_node::{BoxFuture, Explained, Metric, Names, NodeContext, SeenQuery, is_default_taken};
+use onward_node::{BoxFuture, Metric, Names, NodeContext, QueryTrace, RecentQuery, is_default_taken};
 use onward_statemachine::dns::zones::Name;
 use responder::{Ends, Reply, Responder, Transport};
 use rustls::ServerConfig;
@@ -197,7 +197,7 @@ impl Queries {
 }
 
 impl Names for Queries {
-    fn explain(&self, name: Name, kind: u16, client: IpAddr) -> BoxFuture<'_, Explained> {
+    fn explain(&self, name: Name, kind: u16, client: IpAddr) -> BoxFuture<'_, QueryTrace> {
         Box::pin(self.0.explain(name, kind, client))
     }
 
@@ -205,7 +205,7 @@ impl Names for Queries {
         self.0.own_zone()
     }
 
-    fn seen(&self) -> Vec<SeenQuery> {
+    fn seen(&self) -> Vec<RecentQuery> {
         self.0.tally.seen()
     }
 

@@ -2,7 +2,7 @@
 
 use crate::answer::{Rrset, one, ttl_of_signature};
 use crate::signer::{Signer, apex};
-use crate::tops::Top;
+use crate::zone_index::Apex;
 use onward_statemachine::dns::zones::{
     self, Content, Data, Denial, Name, Node, Set, Sets, Signing, Zone, kind, type_bitmap,
 };
@@ -37,7 +37,7 @@ enum By<'a> {
 
 impl<'a> Prover<'a> {
     /// `None` for a zone that is not signed.
-    pub(crate) fn new(view: &'a dyn View, top: &'a Top, signer: &'a Signer) -> Option<Self> {
+    pub(crate) fn new(view: &'a dyn View, top: &'a Apex, signer: &'a Signer) -> Option<Self> {
         let by = match &top.zone.signing {
             Some(signing) => By::Us(signing, signer),
             None if top.sets.contains_key(&kind::RRSIG) => {

@@ -1,10 +1,10 @@
 //! Answers from the zones of the log (RFC 1034, 4.3.2; RFC 4035, 3.1).
 
-use crate::answer::{Found, Notes, Rrset, one};
+use crate::answer::{Notes, Resolution, Rrset, one};
 use crate::cache::Source;
 use crate::proofs::{Prover, negative_ttl};
 use crate::signer::{Signer, apex};
-use crate::tops::Top;
+use crate::zone_index::Apex;
 use domain::base::iana::OptRcode;
 use onward_statemachine::dns::zones::{self, Content, Name, Node, Set, Sets, Zone, kind};
 use onward_statemachine::{Fault, View};
@@ -22,12 +22,12 @@ const HINFO_8482: &[u8] = b"\x07RFC8482\x00";
 /// The answer of a zone. With a signer, the client wants signatures.
 pub(crate) fn answer(
     view: &dyn View,
-    top: &Top,
+    top: &Apex,
     name: &Name,
     kind: u16,
     signer: Option<&Signer>,
     notes: Notes<'_>,
-) -> Result<Found, Fault> {
+) -> Result<Resolution, Fault> {
     let (origin, zone) = (&top.name, &top.zone);
     notes.add(|| {
         format!(
@@ -40,7 +40,7 @@ pub(crate) fn answer(
         notes.add(|| {
             format!("{origin} is a copy, and its other servers have not vouched for it for too long")
         });
-        return Ok(Found::new(OptRcode::SERVFAIL));
+        return Ok(Resolution::new(OptRcode::SERVFAIL));
     }
     let question = Question {
         view,
@@ -54,7 +54,7 @@ pub(crate) fn answer(
     };
     let found = question.answer(name.clone())?;
     match question.prover {
-        Some(prover) if prover.is_unable.get() => Ok(Found::new(OptRcode::SERVFAIL)),
+        Some(prover) if prover.is_unable.get() => Ok(Resolution::new(OptRcode::SERVFAIL)),
         _ => Ok(found),
     }
 }
@@ -68,7 +68,7 @@ struct Question<'a> {
     view: &'a dyn View,
     origin: &'a Name,
     zone: &'a Zone,
-    top: &'a Top,
+    top: &'a Apex,
     content: Content,
     kind: u16,
     /// Where the client wants signatures and the zone has some.
@@ -91,8 +91,8 @@ enum End {
 }
 
 impl Question<'_> {
-    fn answer(&self, mut name: Name) -> Result<Found, Fault> {
-        let mut found = Found::new(OptRcode::NOERROR);
+    fn answer(&self, mut name: Name) -> Result<Resolution, Fault> {
+        let mut found = Resolution::new(OptRcode::NOERROR);
         found.source = Some(Source {
             zone: self.origin.clone(),
             modified: self.zone.modified,
@@ -101,7 +101,7 @@ impl Question<'_> {
         found.is_authoritative = true;
         let mut seen = BTreeSet::new();
         while name.is_within(self.origin) && seen.len() < ALIASES_MAX && seen.insert(name.clone()) {
-            name = match self.way(&name)? {
+            name = match self.packet_info(&name)? {
                 End::Sets(sets, encloser) => {
                     self.notes.add(|| match &encloser {
                         Some(encloser) => {
@@ -160,7 +160,7 @@ impl Question<'_> {
     }
 
     /// Goes from the zone down to a name.
-    fn way(&self, name: &Name) -> Result<End, Fault> {
+    fn packet_info(&self, name: &Name) -> Result<End, Fault> {
         let last = name.depth();
         for depth in self.origin.depth()..=last {
             let at = name.up_to(depth);
@@ -210,7 +210,7 @@ impl Question<'_> {
         name: &Name,
         sets: &Sets,
         encloser: Option<&Name>,
-        found: &mut Found,
+        found: &mut Resolution,
     ) -> Result<Option<Name>, Fault> {
         if self.kind == ANY {
             found.answers.push(everything(name, self.zone.soa.ttl));
@@ -290,7 +290,7 @@ impl Question<'_> {
     }
 
     /// Shows that there is no such name, where a wildcard answers instead.
-    fn instead(&self, name: &Name, encloser: Option<&Name>, found: &mut Found) -> Result<(), Fault> {
+    fn instead(&self, name: &Name, encloser: Option<&Name>, found: &mut Resolution) -> Result<(), Fault> {
         match encloser {
             Some(encloser) => self.prove(&[next_closer(name, encloser)], found),
             None => Ok(()),
@@ -299,7 +299,7 @@ impl Question<'_> {
 
     /// Adds the start of authority, which says how long nothing may be taken for nothing (RFC 2308, 5), and the proofs. What is
     /// there ends at `encloser`, if it is not the name itself.
-    fn nothing(&self, name: &Name, encloser: Option<&Name>, found: &mut Found) -> Result<(), Fault> {
+    fn nothing(&self, name: &Name, encloser: Option<&Name>, found: &mut Resolution) -> Result<(), Fault> {
         let before = found.authorities.len();
         let soa = Rrset::new(self.origin, kind::SOA, &self.zone.soa);
         self.add(&mut found.authorities, self.origin, soa)?;
@@ -322,7 +322,7 @@ impl Question<'_> {
     }
 
     /// Adds what shows what is at these names, or around them.
-    fn prove(&self, names: &[Name], found: &mut Found) -> Result<(), Fault> {
+    fn prove(&self, names: &[Name], found: &mut Resolution) -> Result<(), Fault> {
         let Some(prover) = &self.prover else {
             return Ok(());
         };
@@ -338,7 +338,7 @@ impl Question<'_> {
     }
 
     /// Tells who is the authority from a name on, and whether it has keys.
-    fn refer(&self, cut: &Name, sets: &Sets, found: &mut Found) -> Result<(), Fault> {
+    fn refer(&self, cut: &Name, sets: &Sets, found: &mut Resolution) -> Result<(), Fault> {
         found.is_authoritative = !found.answers.is_empty();
         let Some(servers) = sets.get(&kind::NS) else {
             return Ok(());
@@ -356,7 +356,7 @@ impl Question<'_> {
     }
 
     /// Adds the addresses of those names in the data that the zone has, which stand so many bytes from its beginning.
-    fn addresses(&self, set: &Set, from: usize, found: &mut Found) -> Result<(), Fault> {
+    fn addresses(&self, set: &Set, from: usize, found: &mut Resolution) -> Result<(), Fault> {
         for target in set.data.iter().filter_map(|data| target_of(data.get(from..)?)) {
             if !target.is_within(self.origin) {
                 continue;

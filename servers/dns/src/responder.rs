@@ -1,6 +1,6 @@
 //! From the bytes of a query to those of its answer.
 
-use crate::answer::{self, Builder, Form, Found, Notes, Rrset, finish};
+use crate::answer::{self, Builder, Form, Notes, Resolution, Rrset, finish};
 use crate::cache::{Cache, Question, Source};
 use crate::config::Config;
 use crate::cookies::{self, Cookies};
@@ -8,10 +8,10 @@ use crate::limits::{Limits, Verdict};
 use crate::notifications::Notifications;
 use crate::resolve::Resolver;
 use crate::signer::Signer;
-use crate::tops::Tops;
 use crate::trace::Tally;
-use crate::tsig::{Keys, Known, now};
+use crate::tsig::{Keys, TsigKey, now};
 use crate::zone::Zone;
+use crate::zone_index::ZoneIndex;
 use crate::{UDP_BYTES_MAX, records, reverse, transfer, updates};
 use domain::base::Message;
 use domain::base::iana::{Class, Opcode, OptRcode, Rtype};
@@ -19,7 +19,7 @@ use domain::base::message_builder::MessageBuilder;
 use domain::base::opt::{Opt, OptRecord, UnknownOptData};
 use domain::tsig::ServerSequence;
 use onward_access::Networks;
-use onward_node::{BoxFuture, Explained, NodeContext};
+use onward_node::{BoxFuture, NodeContext, QueryTrace};
 use onward_statemachine::dns::zones::{self, Name};
 use std::cell::RefCell;
 use std::hash::{BuildHasher, RandomState};
@@ -71,7 +71,7 @@ pub(crate) struct Responder {
     /// Makes each lottery another one.
     turn: AtomicU64,
     cache: Cache,
-    tops: Tops,
+    zone_index: ZoneIndex,
     signer: Arc<Signer>,
     pub(crate) keys: Keys,
     cookies: Cookies,
@@ -91,7 +91,7 @@ struct Request {
     transport: Transport,
     ends: Ends,
     /// Signs the answer, where the request was signed.
-    sequence: Option<ServerSequence<Known>>,
+    sequence: Option<ServerSequence<TsigKey>>,
 }
 
 impl Responder {
@@ -109,7 +109,7 @@ impl Responder {
             transfers: config.transfers.clone(),
             turn: AtomicU64::new(RandomState::new().hash_one(0)),
             cache: Cache::default(),
-            tops: Tops::default(),
+            zone_index: ZoneIndex::default(),
             notifications: Arc::default(),
             signer,
             keys,
@@ -193,7 +193,7 @@ impl Responder {
             return None;
         }
         let Ok(version) = request.read_edns() else {
-            return request.reply(&Found::new(OptRcode::FORMERR));
+            return request.reply(&Resolution::new(OptRcode::FORMERR));
         };
         match ServerSequence::request(&self.keys, &mut request.message, now()) {
             Ok(sequence) => request.sequence = sequence,
@@ -204,7 +204,7 @@ impl Responder {
         }
         // RFC 6891, 6.1.3.
         if version > 0 {
-            return request.reply(&Found::new(OptRcode::BADVERS));
+            return request.reply(&Resolution::new(OptRcode::BADVERS));
         }
         let class = request.read_question();
         let code = match (request.message.header().opcode(), class) {
@@ -215,7 +215,7 @@ impl Responder {
             (Opcode::QUERY | Opcode::NOTIFY | Opcode::UPDATE, None) => OptRcode::FORMERR,
             _ => OptRcode::NOTIMP,
         };
-        request.reply(&Found::new(code))
+        request.reply(&Resolution::new(code))
     }
 
     fn query(self: &Arc<Self>, mut request: Request) -> Option<Reply> {
@@ -223,7 +223,7 @@ impl Responder {
             return self.transfer(request);
         }
         if !self.allows(request.ends) && request.sequence.is_none() {
-            return request.reply(&Found::new(OptRcode::REFUSED));
+            return request.reply(&Resolution::new(OptRcode::REFUSED));
         }
         let wants_signatures = request.edns.is_some_and(|(_, wanted)| wanted);
         let (name, kind, here) = (&request.name, request.kind, request.ends.here);
@@ -260,7 +260,7 @@ impl Responder {
                     Some(vec![answer])
                 })))
             }
-            None => request.reply(&Found::new(OptRcode::REFUSED)),
+            None => request.reply(&Resolution::new(OptRcode::REFUSED)),
         }
     }
 
@@ -272,7 +272,7 @@ impl Responder {
         here: Option<IpAddr>,
         wants_signatures: bool,
         notes: Notes<'_>,
-    ) -> Option<Found> {
+    ) -> Option<Resolution> {
         let signer = wants_signatures.then(|| {
             // Before the state is read, for this reads it, too.
             self.signer.seed();
@@ -283,7 +283,7 @@ impl Responder {
         // A zone of the log that is below that of services and machines has its own names.
         let depth = if is_own { self.zone.depth() + 1 } else { 0 };
         self.context.reader.read(|view| {
-            let top = self.tops.of(view, name, kind)?;
+            let top = self.zone_index.of(view, name, kind)?;
             match top.filter(|top| top.name.depth() >= depth) {
                 Some(top) => records::answer(view, &top, name, kind, signer, notes).map(Some),
                 None if is_own => self.zone.answer(view, name, kind, turn, here, notes).map(Some),
@@ -293,7 +293,7 @@ impl Responder {
     }
 
     /// What a client would be told, and why.
-    pub(crate) async fn explain(&self, name: Name, kind: u16, client: IpAddr) -> Explained {
+    pub(crate) async fn explain(&self, name: Name, kind: u16, client: IpAddr) -> QueryTrace {
         let notes = RefCell::default();
         let found = self.find(&name, kind, None, false, Notes(Some(&notes)));
         let mut steps = notes.into_inner();
@@ -307,7 +307,7 @@ impl Responder {
             }
             (None, _) => {
                 steps.push(format!("no zone here has it, and {client} is not in dns.resolve, which may ask for names of others"));
-                Found::new(OptRcode::REFUSED)
+                Resolution::new(OptRcode::REFUSED)
             }
         };
         let shown = |sets: Vec<Rrset>| {
@@ -315,7 +315,7 @@ impl Responder {
                 .map(|set| (set.name, set.kind, set.set))
                 .collect()
         };
-        Explained {
+        QueryTrace {
             code: found.code.to_string(),
             is_authoritative: found.is_authoritative,
             answers: shown(found.answers),
@@ -336,7 +336,7 @@ impl Responder {
             .is_some_and(|client| self.transfers.contain(client));
         let is_allowed = (by_key || by_address) && request.transport != Transport::Udp;
         if !is_allowed {
-            return request.reply(&Found::new(OptRcode::REFUSED));
+            return request.reply(&Resolution::new(OptRcode::REFUSED));
         }
         let is_whole = request.kind == Rtype::AXFR.to_int();
         let serial = transfer::serial(&request.message).filter(|_| !is_whole);
@@ -368,7 +368,7 @@ impl Responder {
             .reader
             .read(|view| zones::origin(view, &request.name));
         let Some(origin) = origin else {
-            return request.reply(&Found::new(OptRcode::NOTIMP));
+            return request.reply(&Resolution::new(OptRcode::NOTIMP));
         };
         let is_from = |client: IpAddr| {
             let client = client.to_canonical();
@@ -378,10 +378,10 @@ impl Responder {
                 .any(|server| server.ip().to_canonical() == client)
         };
         if request.sequence.is_none() && !request.ends.client.is_some_and(is_from) {
-            return request.reply(&Found::new(OptRcode::REFUSED));
+            return request.reply(&Resolution::new(OptRcode::REFUSED));
         }
         self.notifications.add(request.name.clone());
-        let mut found = Found::new(OptRcode::NOERROR);
+        let mut found = Resolution::new(OptRcode::NOERROR);
         found.is_authoritative = true;
         request.reply(&found)
     }
@@ -393,16 +393,16 @@ impl Responder {
             .as_ref()
             .map(|sequence| sequence.wrapped_key().name.clone())
         else {
-            return request.reply(&Found::new(OptRcode::REFUSED));
+            return request.reply(&Resolution::new(OptRcode::REFUSED));
         };
         let command = match updates::command(request.message.for_slice(), &key) {
             Ok(command) => command,
-            Err(code) => return request.reply(&Found::new(code)),
+            Err(code) => return request.reply(&Resolution::new(code)),
         };
         let this = Arc::clone(self);
         Some(Reply::Later(Box::pin(async move {
             let code = updates::update(&this.context, &key, command).await;
-            match request.reply(&Found::new(code)) {
+            match request.reply(&Resolution::new(code)) {
                 Some(Reply::Now(answer)) => Some(vec![answer]),
                 _ => None,
             }
@@ -468,7 +468,7 @@ impl Request {
         }
     }
 
-    fn reply(&mut self, found: &Found) -> Option<Reply> {
+    fn reply(&mut self, found: &Resolution) -> Option<Reply> {
         let built = answer::message(self.message.for_slice(), found, self.form());
         let mut built: Builder = match built {
             Ok(built) => built,

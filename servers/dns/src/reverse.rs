@@ -1,6 +1,6 @@
 //! The names of addresses: those of machines, where no zone has them.
 
-use crate::answer::{Found, Notes, Rrset, one};
+use crate::answer::{Notes, Resolution, Rrset, one};
 use crate::{TTL_SECONDS, zone};
 use domain::base::iana::OptRcode;
 use onward_statemachine::dns::zones::{Name, kind};
@@ -15,7 +15,7 @@ pub(crate) fn answer(
     name: &Name,
     kind: u16,
     notes: Notes<'_>,
-) -> Result<Option<Found>, Fault> {
+) -> Result<Option<Resolution>, Fault> {
     let Some(address) = address_of(name).filter(|_| kind == kind::PTR) else {
         return Ok(None);
     };
@@ -26,7 +26,7 @@ pub(crate) fn answer(
         return Ok(None);
     };
     notes.add(|| format!("machine {} has the address {address}", machine.serial));
-    let mut found = Found::new(OptRcode::NOERROR);
+    let mut found = Resolution::new(OptRcode::NOERROR);
     found.is_authoritative = true;
     found
         .answers

@@ -16,7 +16,7 @@ const CLASS_IN: u16 = 1;
 /// SHA-256 in `DS` records (RFC 4509).
 const DIGEST_SHA256: u8 = 2;
 
-type Made = HashMap<[u8; 32], Arc<[u8]>>;
+type SignatureCache = HashMap<[u8; 32], Arc<[u8]>>;
 type Keys = HashMap<(Name, u8, u32), Arc<ZoneKey>>;
 
 pub(crate) struct Signer {
@@ -24,7 +24,7 @@ pub(crate) struct Signer {
     seed: RwLock<Option<Arc<DnsSeed>>>,
     keys: RwLock<Keys>,
     /// Signatures by the hash of key and what is signed.
-    made: [Mutex<Made>; SHARDS],
+    made: [Mutex<SignatureCache>; SHARDS],
 }
 
 impl Signer {

@@ -29,7 +29,7 @@ pub(crate) struct Socket {
 }
 
 /// Between whom a datagram went.
-pub(crate) struct Way {
+pub(crate) struct PacketInfo {
     peer: SocketAddr,
     here: Here,
 }
@@ -58,7 +58,10 @@ impl Socket {
     }
 
     /// Waits for a datagram, and takes all that are there by then; returns the length of each, which is at most that of its buffer.
-    pub(crate) fn receive(&self, buffers: &mut [[u8; QUERY_BYTES_MAX]]) -> io::Result<Vec<(usize, Way)>> {
+    pub(crate) fn receive(
+        &self,
+        buffers: &mut [[u8; QUERY_BYTES_MAX]],
+    ) -> io::Result<Vec<(usize, PacketInfo)>> {
         let control = self.only.is_none().then(|| nix::cmsg_space!(libc::in6_pktinfo));
         let mut headers = MultiHeaders::<SockaddrStorage>::preallocate(buffers.len(), control);
         let mut slices: Vec<_> = buffers
@@ -84,7 +87,7 @@ impl Socket {
                     .find_map(|message| Here::of(&message))
                     .unwrap_or(Here::Unknown),
             };
-            received.push((datagram.bytes, Way { peer, here }));
+            received.push((datagram.bytes, PacketInfo { peer, here }));
         }
         Ok(received)
     }
@@ -96,19 +99,25 @@ impl Socket {
     }
 
     /// Answers to where datagrams came from, from where they were sent to. What follows after one that fails is sent nevertheless.
-    pub(crate) fn answer<'a>(&self, answers: &'a [(Vec<u8>, Way)]) -> Result<(), (io::Error, &'a Way)> {
+    pub(crate) fn answer<'a>(
+        &self,
+        answers: &'a [(Vec<u8>, PacketInfo)],
+    ) -> Result<(), (io::Error, &'a PacketInfo)> {
         let mut rest = answers;
         let mut failed = None;
-        while let [(bytes, way), tail @ ..] = rest {
+        while let [(bytes, packet_info), tail @ ..] = rest {
             if tail.is_empty() || self.only.is_none() {
-                if let Err(error) = self.answer_one(bytes, way) {
-                    failed = Some((error, way));
+                if let Err(error) = self.answer_one(bytes, packet_info) {
+                    failed = Some((error, packet_info));
                 }
                 rest = tail;
                 continue;
             }
             let slices: Vec<_> = rest.iter().map(|(bytes, _)| [IoSlice::new(bytes)]).collect();
-            let peers: Vec<_> = rest.iter().map(|(_, way)| way.peer.as_any()).collect();
+            let peers: Vec<_> = rest
+                .iter()
+                .map(|(_, packet_info)| packet_info.peer.as_any())
+                .collect();
             let mut controls: Vec<_> = rest.iter().map(|_| SendAncillaryBuffer::default()).collect();
             let messages = peers.iter().zip(&slices).zip(&mut controls);
             let mut messages: Vec<_> = messages
@@ -118,9 +127,9 @@ impl Socket {
             let count = sendmmsg(&self.socket, &mut messages, SendFlags::empty()).unwrap_or(0);
             rest = &rest[count..];
             if count == 0 {
-                let (bytes, way) = &rest[0];
-                if let Err(error) = self.answer_one(bytes, way) {
-                    failed = Some((error, way));
+                let (bytes, packet_info) = &rest[0];
+                if let Err(error) = self.answer_one(bytes, packet_info) {
+                    failed = Some((error, packet_info));
                 }
                 rest = &rest[1..];
             }
@@ -128,8 +137,8 @@ impl Socket {
         failed.map_or(Ok(()), Err)
     }
 
-    fn answer_one(&self, bytes: &[u8], way: &Way) -> io::Result<()> {
-        let control = match &way.here {
+    fn answer_one(&self, bytes: &[u8], packet_info: &PacketInfo) -> io::Result<()> {
+        let control = match &packet_info.here {
             Here::Unknown | Here::Only(_) => None,
             Here::V4(info) => Some(ControlMessage::Ipv4PacketInfo(info)),
             Here::V6(info) => Some(ControlMessage::Ipv6PacketInfo(info)),
@@ -139,7 +148,7 @@ impl Socket {
             &[IoSlice::new(bytes)],
             control.as_slice(),
             MsgFlags::empty(),
-            Some(&SockaddrStorage::from(way.peer)),
+            Some(&SockaddrStorage::from(packet_info.peer)),
         )?;
         Ok(())
     }
@@ -152,7 +161,7 @@ fn std_address(address: &SockaddrStorage) -> Option<SocketAddr> {
     v4.or_else(|| Some(SocketAddr::V6((*address.as_sockaddr_in6()?).into())))
 }
 
-impl Way {
+impl PacketInfo {
     /// The addresses at both ends.
     pub(crate) fn ends(&self) -> Ends {
         let here = match &self.here {
@@ -168,7 +177,7 @@ impl Way {
     }
 }
 
-impl std::fmt::Display for Way {
+impl std::fmt::Display for PacketInfo {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.peer.fmt(f)
     }

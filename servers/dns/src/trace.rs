@@ -3,7 +3,7 @@
 use crate::responder::{Ends, Transport};
 use crate::updates::name_of;
 use domain::base::Message;
-use onward_node::{Metric, Reading, SeenQuery};
+use onward_node::{Metric, Reading, RecentQuery};
 use onward_statemachine::dns::zones::Name;
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -32,7 +32,7 @@ pub(crate) struct Tally {
     queries: Mutex<HashMap<(Name, u16), Arc<AtomicU64>>>,
     /// The last second with a query that is kept, in the upper half, and how many.
     second: AtomicU64,
-    seen: Mutex<VecDeque<SeenQuery>>,
+    seen: Mutex<VecDeque<RecentQuery>>,
 }
 
 impl Tally {
@@ -85,7 +85,7 @@ impl Tally {
         if seen.len() >= SEEN_MAX {
             seen.pop_front();
         }
-        seen.push_back(SeenQuery {
+        seen.push_back(RecentQuery {
             second: second.into(),
             client: ends.client,
             transport,
@@ -95,7 +95,7 @@ impl Tally {
         });
     }
 
-    pub(crate) fn seen(&self) -> Vec<SeenQuery> {
+    pub(crate) fn seen(&self) -> Vec<RecentQuery> {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         seen.iter().rev().cloned().collect()
     }

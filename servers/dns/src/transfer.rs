@@ -4,8 +4,8 @@ use crate::answer::{Raw, Rrset, domain, ttl_of_signature};
 use crate::proofs::Prover;
 use crate::signed_changes::{self, Step};
 use crate::signer::{Signer, apex};
-use crate::tsig::{Known, now};
-use crate::{tops, zone};
+use crate::tsig::{TsigKey, now};
+use crate::{zone, zone_index};
 use domain::base::iana::{Class, OptRcode};
 use domain::base::message_builder::{AnswerBuilder, HashCompressor, MessageBuilder, PushError};
 use domain::base::{Message, Ttl};
@@ -33,7 +33,7 @@ pub(crate) fn transfer(
     name: &Name,
     theirs: Option<u32>,
     (signer, (own, asked)): (&Signer, (&zone::Zone, Option<IpAddr>)),
-    sequence: Option<ServerSequence<Known>>,
+    sequence: Option<ServerSequence<TsigKey>>,
 ) -> Result<Vec<Vec<u8>>, Fault> {
     let mut out = Messages {
         request,
@@ -45,7 +45,7 @@ pub(crate) fn transfer(
     if name == own.name() {
         return services(view, own, asked, out);
     }
-    let Some(top) = tops::read(view, name, Revision(0))? else {
+    let Some(top) = zone_index::read(view, name, Revision(0))? else {
         return Ok(out.refuse(OptRcode::NOTAUTH));
     };
     let zone = &top.zone;
@@ -209,7 +209,7 @@ type Section = AnswerBuilder<HashCompressor<Vec<u8>>>;
 /// Messages of a transfer as they fill.
 struct Messages<'a> {
     request: &'a Message<Vec<u8>>,
-    sequence: Option<ServerSequence<Known>>,
+    sequence: Option<ServerSequence<TsigKey>>,
     section: Option<Section>,
     done: Vec<Vec<u8>>,
     is_broken: bool,

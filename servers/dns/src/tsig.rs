@@ -18,13 +18,13 @@ pub struct Keys {
 
 /// A key that this server can sign with.
 #[derive(Debug, Clone)]
-pub struct Known {
+pub struct TsigKey {
     pub(crate) name: Name,
     pub(crate) row: zones::Key,
     key: Key,
 }
 
-impl AsRef<Key> for Known {
+impl AsRef<Key> for TsigKey {
     fn as_ref(&self) -> &Key {
         &self.key
     }
@@ -44,7 +44,7 @@ impl Keys {
     }
 
     /// The key of this name, if there is one and this server has its secret.
-    pub fn find(&self, name: &Name) -> Option<Known> {
+    pub fn find(&self, name: &Name) -> Option<TsigKey> {
         let row = self.reader.read(|view| zones::key(view, name))?;
         let (algorithm, length) = match row.hmac {
             Hmac::Sha256 => (Algorithm::Sha256, 32),
@@ -60,7 +60,7 @@ impl Keys {
         };
         let domain = super::answer::domain(name).try_to_name().ok()?;
         let key = Key::new(algorithm, &secret, domain, None, None).ok()?;
-        Some(Known {
+        Some(TsigKey {
             name: name.clone(),
             row,
             key,
@@ -69,9 +69,9 @@ impl Keys {
 }
 
 impl KeyStore for Keys {
-    type Key = Known;
+    type Key = TsigKey;
 
-    fn get_key<N: ToName>(&self, name: &N, algorithm: Algorithm) -> Option<Known> {
+    fn get_key<N: ToName>(&self, name: &N, algorithm: Algorithm) -> Option<TsigKey> {
         let labels = name.iter_labels().map(|label| label.as_slice());
         let name = Name::from_labels(labels.filter(|label| !label.is_empty()))?;
         self.find(&name)

@@ -1,6 +1,6 @@
 //! What each name of the zone holds: a function of the state.
 
-use crate::answer::{Found, Notes, Rrset, one};
+use crate::answer::{Notes, Resolution, Rrset, one};
 use crate::records::everything;
 use crate::{ANSWERS_MAX, Config, ServeError, TTL_SECONDS, ZONE_BYTES_MAX};
 use domain::base::iana::OptRcode;
@@ -160,9 +160,9 @@ impl Zone {
         turn: u64,
         asked: Option<IpAddr>,
         notes: Notes<'_>,
-    ) -> Result<Found, Fault> {
+    ) -> Result<Resolution, Fault> {
         notes.add(|| format!("{} has the names of services and machines", self.origin));
-        let mut found = Found::new(OptRcode::NOERROR);
+        let mut found = Resolution::new(OptRcode::NOERROR);
         found.is_authoritative = true;
         match self.lookup(view, name, kind, (turn, notes), asked)? {
             Answer::Found { answers, additionals } => {

@@ -3,7 +3,7 @@
 use crate::headers::{self, Sender};
 use crate::reach::Reach;
 use crate::respond::{allowed, problem};
-use crate::table::{Found, Table};
+use crate::table::{RouteMatch, Table};
 use crate::upload::{Progress, Upload};
 use crate::upstream::{Body, InFlight, Link, Upstream};
 use crate::{Ingress, REQUESTS_MAX};
@@ -34,7 +34,7 @@ const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 type Refusal = (StatusCode, String);
 
 /// How an attempt to send a request ended.
-enum Sent {
+enum AttemptResult {
     Answered(Response<Incoming>, AbortHandle),
     /// No byte left; here it is again.
     Unsent(Request<Body>),
@@ -136,9 +136,9 @@ impl Ingress {
     }
 
     /// What the table has for a request; where that is no instance, what the replica has, which may be a moment ahead.
-    fn find(&self, table: &mut watch::Receiver<Arc<Table>>, host: &str, path: &str) -> Found {
+    fn find(&self, table: &mut watch::Receiver<Arc<Table>>, host: &str, path: &str) -> RouteMatch {
         let found = table.borrow_and_update().find(host, path);
-        if let Found::Upstream(_) = found {
+        if let RouteMatch::Upstream(_) = found {
             return found;
         }
         self.refresh();
@@ -161,20 +161,20 @@ impl Ingress {
         let (give_up, give_up_waiting) = (Instant::now() + CONNECT_RETRY, Instant::now() + HOLD);
         loop {
             let upstream = match self.find(&mut table, host, &path) {
-                Found::Upstream(upstream) => upstream,
-                Found::Awaited(_) if Instant::now() < give_up_waiting => {
+                RouteMatch::Upstream(upstream) => upstream,
+                RouteMatch::Awaited(_) if Instant::now() < give_up_waiting => {
                     let _ = tokio::time::timeout_at(give_up_waiting, table.changed()).await;
                     continue;
                 }
-                Found::Awaited(app) => {
+                RouteMatch::Awaited(app) => {
                     let detail =
                         format!("app `{app}`: its next instance takes longer than this request can wait");
                     return Err((StatusCode::SERVICE_UNAVAILABLE, detail));
                 }
-                Found::Unavailable { app, why } => {
+                RouteMatch::Unavailable { app, why } => {
                     return Err((StatusCode::SERVICE_UNAVAILABLE, format!("app `{app}`: {why}")));
                 }
-                Found::Nothing => {
+                RouteMatch::Nothing => {
                     let detail = format!("no app has a route for host `{host}` and path `{path}`");
                     return Err((StatusCode::NOT_FOUND, detail));
                 }
@@ -227,14 +227,14 @@ impl Attempt<'_> {
         while let Some(link) = self.upstream.reuse() {
             let spare = repeatable(&request);
             match self.over(link, request).await {
-                Sent::Answered(response, connection) => return Ok((response, connection)),
-                Sent::Unsent(unsent) => request = unsent,
+                AttemptResult::Answered(response, connection) => return Ok((response, connection)),
+                AttemptResult::Unsent(unsent) => request = unsent,
                 // The instance closed the connection just as the request went out.
-                Sent::Broken(error) if spare.is_some() && lost_race(&error) => {
+                AttemptResult::Broken(error) if spare.is_some() && lost_race(&error) => {
                     request = spare.expect("it was just found to be there");
                 }
-                Sent::Broken(error) => return Err(self.broken(&error)),
-                Sent::TimedOut => return Err(self.timed_out()),
+                AttemptResult::Broken(error) => return Err(self.broken(&error)),
+                AttemptResult::TimedOut => return Err(self.timed_out()),
             }
         }
         let link = match self.upstream.connect(self.reach).await {
@@ -242,32 +242,32 @@ impl Attempt<'_> {
             Err(error) => return Err(Failed::NotConnected(Box::new(request), error)),
         };
         match self.over(link, request).await {
-            Sent::Answered(response, connection) => Ok((response, connection)),
-            Sent::Unsent(unsent) => {
+            AttemptResult::Answered(response, connection) => Ok((response, connection)),
+            AttemptResult::Unsent(unsent) => {
                 let error = std::io::Error::from(std::io::ErrorKind::ConnectionReset);
                 Err(Failed::NotConnected(Box::new(unsent), error))
             }
-            Sent::Broken(error) => Err(self.broken(&error)),
-            Sent::TimedOut => Err(self.timed_out()),
+            AttemptResult::Broken(error) => Err(self.broken(&error)),
+            AttemptResult::TimedOut => Err(self.timed_out()),
         }
     }
 
-    async fn over(&self, mut link: Link, request: Request<Body>) -> Sent {
+    async fn over(&self, mut link: Link, request: Request<Body>) -> AttemptResult {
         let last_byte = Arc::clone(&link.last_byte);
         let sending = link.sender.try_send_request(request);
         match last_byte.within(self.timeout, sending).await {
             None => {
                 link.connection.abort();
-                Sent::TimedOut
+                AttemptResult::TimedOut
             }
             Some(Ok(response)) => {
                 let connection = link.connection.clone();
                 self.upstream.keep(link);
-                Sent::Answered(response, connection)
+                AttemptResult::Answered(response, connection)
             }
             Some(Err(mut error)) => match error.take_message() {
-                Some(request) => Sent::Unsent(request),
-                None => Sent::Broken(error.into_error()),
+                Some(request) => AttemptResult::Unsent(request),
+                None => AttemptResult::Broken(error.into_error()),
             },
         }
     }
@@ -368,7 +368,7 @@ fn answer(
     *response.version_mut() = Version::HTTP_11;
     Ok(response.map(|body| {
         let exchange = Some(exchange);
-        BodyExt::boxed(Counted { body, exchange })
+        BodyExt::boxed(InFlightBody { body, exchange })
     }))
 }
 
@@ -387,12 +387,12 @@ async fn tunnel(client: OnUpgrade, instance: OnUpgrade, exchange: Exchange) {
 }
 
 /// A body that counts as a request under way until its end.
-struct Counted {
+struct InFlightBody {
     body: Incoming,
     exchange: Option<Exchange>,
 }
 
-impl hyper::body::Body for Counted {
+impl hyper::body::Body for InFlightBody {
     type Data = Bytes;
     type Error = hyper::Error;
 

@@ -39,7 +39,7 @@ pub struct Reach {
 struct UnderWay(Mutex<HashMap<(Name, Ordinal), usize>>);
 
 /// A connection under way.
-pub struct Counted {
+pub struct ConnectionGuard {
     under_way: Arc<UnderWay>,
     key: (Name, Ordinal),
 }
@@ -49,17 +49,17 @@ impl UnderWay {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn count(self: &Arc<Self>, app: &Name, ordinal: Ordinal) -> Counted {
+    fn count(self: &Arc<Self>, app: &Name, ordinal: Ordinal) -> ConnectionGuard {
         let key = (app.clone(), ordinal);
         *self.lock().entry(key.clone()).or_default() += 1;
-        Counted {
+        ConnectionGuard {
             under_way: Arc::clone(self),
             key,
         }
     }
 }
 
-impl Drop for Counted {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         let mut all = self.under_way.lock();
         if let Some(count) = all.get_mut(&self.key) {
@@ -97,7 +97,7 @@ impl Reach {
     }
 
     /// Counts a connection to a published port until the guard is dropped.
-    pub fn count(&self, app: &Name, ordinal: Ordinal) -> Counted {
+    pub fn count(&self, app: &Name, ordinal: Ordinal) -> ConnectionGuard {
         self.under_way.count(app, ordinal)
     }
 

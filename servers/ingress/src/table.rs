@@ -33,7 +33,7 @@ struct Target {
 }
 
 #[derive(Debug)]
-pub(crate) enum Found {
+pub(crate) enum RouteMatch {
     /// The instance to send it to.
     Upstream(Arc<Upstream>),
     /// A route of an app that does not serve it now, and why.
@@ -91,14 +91,14 @@ impl Table {
     }
 
     /// Where a request for `path` on `host` (lower case, no port) goes.
-    pub(crate) fn find(&self, host: &str, path: &str) -> Found {
+    pub(crate) fn find(&self, host: &str, path: &str) -> RouteMatch {
         let routed = self
             .hosts
             .get(host)
             .and_then(|prefixes| prefixes.iter().find(|(prefix, _)| covers(prefix, path)));
         if let Some((_, target)) = routed {
             if !target.released && self.upstreams.contains_key(&target.app) {
-                return Found::Unavailable {
+                return RouteMatch::Unavailable {
                     app: target.app.clone(),
                     why: "the route was declared after the release that serves; deploy the app to serve it",
                 };
@@ -112,15 +112,15 @@ impl Table {
         let name = name.map(|name| Name(name.to_owned()));
         match name.filter(|name| self.upstreams.contains_key(name) || self.replaced.contains(name)) {
             Some(name) => self.of_app(&name),
-            None => Found::Nothing,
+            None => RouteMatch::Nothing,
         }
     }
 
-    fn of_app(&self, app: &Name) -> Found {
+    fn of_app(&self, app: &Name) -> RouteMatch {
         match self.upstreams.get(app).and_then(|copies| least_busy(copies)) {
-            Some(upstream) => Found::Upstream(Arc::clone(upstream)),
-            None if self.replaced.contains(app) => Found::Awaited(app.clone()),
-            None => Found::Unavailable {
+            Some(upstream) => RouteMatch::Upstream(Arc::clone(upstream)),
+            None if self.replaced.contains(app) => RouteMatch::Awaited(app.clone()),
+            None => RouteMatch::Unavailable {
                 app: app.clone(),
                 why: "no instance of it serves now: it is stopped, not deployed yet, or being restarted",
             },
@@ -192,7 +192,7 @@ mod tests {
         routing.active.insert(Name("b".into()), vec![active(2)]);
         let table = Table::new(routing, Some("apps.test".into()), &HashMap::new());
         let port = |host: &str, path: &str| match table.find(host, path) {
-            Found::Upstream(upstream) => Some(upstream.port()),
+            RouteMatch::Upstream(upstream) => Some(upstream.port()),
             _ => None,
         };
         assert_eq!(port("h", "/"), Some(1));
@@ -202,7 +202,7 @@ mod tests {
         assert_eq!(port("b.apps.test", "/"), Some(2));
         assert_eq!(port("bapps.test", "/"), None);
         assert_eq!(port("c.apps.test", "/"), None);
-        assert!(matches!(table.find("h", "/new"), Found::Unavailable { .. }));
-        assert!(matches!(table.find("x", "/"), Found::Nothing));
+        assert!(matches!(table.find("h", "/new"), RouteMatch::Unavailable { .. }));
+        assert!(matches!(table.find("x", "/"), RouteMatch::Nothing));
     }
 }

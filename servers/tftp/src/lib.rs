@@ -11,7 +11,7 @@ mod transfer;
 use onward_access::Networks;
 use onward_node::{Files, NodeContext, Task, is_default_taken};
 use onward_servers_boot::allowance::Allowance;
-use onward_servers_boot::progress::{Seen, note};
+use onward_servers_boot::progress::{Observation, note};
 use onward_statemachine::files;
 use onward_statemachine::machines::progress::Stage;
 use packet::{Opening, Options, error};
@@ -168,10 +168,10 @@ impl Server {
         };
         let sent = transfer::send(&socket, content, found.size, options).await;
         sent.map_err(|error| error.to_string())?;
-        let seen = Seen {
+        let seen = Observation {
             text: name,
             address: Some(client.ip()),
-            ..Seen::default()
+            ..Observation::default()
         };
         note(&self.context, &self.allowance, Stage::File, seen);
         Ok(found.size)

@@ -1,7 +1,7 @@
 //! The arguments of a call, one after the other.
 
 use crate::bytes::read;
-use crate::raised::Raised;
+use crate::exception::PythonException;
 use bytes::Bytes;
 use onward_statemachine::objects::{Oid, Tid};
 use onward_zodb::Value;
@@ -27,28 +27,28 @@ impl<'a> Arguments<'a> {
         self.rest.next().unwrap_or(Value::None)
     }
 
-    fn wrong(&self, wanted: &str) -> Raised {
-        Raised::value_error(format!(
+    fn wrong(&self, wanted: &str) -> PythonException {
+        PythonException::value_error(format!(
             "argument {} of `{}` is not {wanted}",
             self.place, self.method
         ))
     }
 
-    pub fn oid(&mut self) -> Result<Oid, Raised> {
+    pub fn oid(&mut self) -> Result<Oid, PythonException> {
         let value = self.next();
         read(&value)
             .map(Oid)
             .ok_or_else(|| self.wrong("an oid of 8 bytes"))
     }
 
-    pub fn tid(&mut self) -> Result<Tid, Raised> {
+    pub fn tid(&mut self) -> Result<Tid, PythonException> {
         let value = self.next();
         read(&value)
             .map(Tid)
             .ok_or_else(|| self.wrong("a tid of 8 bytes"))
     }
 
-    pub fn optional_tid(&mut self) -> Result<Option<Tid>, Raised> {
+    pub fn optional_tid(&mut self) -> Result<Option<Tid>, PythonException> {
         match self.next() {
             Value::None => Ok(None),
             value => match read(&value) {
@@ -58,11 +58,11 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    pub fn bytes(&mut self) -> Result<Bytes, Raised> {
+    pub fn bytes(&mut self) -> Result<Bytes, PythonException> {
         self.optional_bytes()?.ok_or_else(|| self.wrong("bytes"))
     }
 
-    pub fn optional_bytes(&mut self) -> Result<Option<Bytes>, Raised> {
+    pub fn optional_bytes(&mut self) -> Result<Option<Bytes>, PythonException> {
         match self.next() {
             Value::None => Ok(None),
             Value::Bytes(bytes) => Ok(Some(bytes)),
@@ -71,7 +71,7 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    pub fn text(&mut self) -> Result<String, Raised> {
+    pub fn text(&mut self) -> Result<String, PythonException> {
         match self.next() {
             Value::Text(text) => Ok(text),
             _ => Err(self.wrong("text")),
@@ -79,7 +79,7 @@ impl<'a> Arguments<'a> {
     }
 
     /// Text, as bytes if an old program has it so.
-    pub fn words(&mut self) -> Result<Vec<u8>, Raised> {
+    pub fn words(&mut self) -> Result<Vec<u8>, PythonException> {
         Ok(self.optional_bytes()?.unwrap_or_default().into())
     }
 
@@ -91,7 +91,7 @@ impl<'a> Arguments<'a> {
     }
 
     /// Seconds, for example.
-    pub fn number(&mut self) -> Result<f64, Raised> {
+    pub fn number(&mut self) -> Result<f64, PythonException> {
         match self.next() {
             Value::Int(number) => Ok(number as f64),
             Value::Float(number) => Ok(number),

@@ -1,7 +1,7 @@
 //! Blobs on their way: to the members while a client sends them, and to a client that wants one.
 
 use bytes::Bytes;
-use onward_node::{Announced, FilePieces, FileStore};
+use onward_node::{FilePieces, FileStore, UploadHeader};
 use onward_statemachine::files::{self, Digest};
 use onward_statemachine::objects::{self, Blob, Oid, Storage, Tid};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ impl Incoming {
     pub fn begin(files: Arc<dyn FileStore>) -> Self {
         let (pieces, mut coming) = mpsc::channel::<Bytes>(PIECES);
         let kept = tokio::spawn(async move {
-            let upload = files.receive(Announced::default()).await;
+            let upload = files.receive(UploadHeader::default()).await;
             let mut upload = upload.map_err(|error| error.to_string())?;
             while let Some(piece) = coming.recv().await {
                 upload.write(piece).await.map_err(|error| error.to_string())?;

@@ -3,13 +3,13 @@
 use crate::arguments::Arguments;
 use crate::blobs::Incoming;
 use crate::bytes::{self, oid as oid_value, tid as tid_value};
-use crate::raised::Raised;
+use crate::exception::PythonException;
 use crate::session::{Answer, BlobOf, Call, Session};
-use crate::storages::{Served, count};
+use crate::storages::{OpenStorage, count};
 use crate::transaction::Transaction;
 use crate::{history, log, packing};
 use onward_node::Freshness;
-use onward_statemachine::objects::{self, Holds, Load, Metadata, Oid, Op, Restored, Tid};
+use onward_statemachine::objects::{self, Load, Metadata, Oid, Op, Payload, Restored, Tid};
 use onward_zodb::{Value, pickle};
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ impl Session {
                     let (name, read_only) = (arguments.text()?, arguments.flag());
                     self.register(id, name, read_only)
                 }
-                _ => Err(Raised::value_error(format!(
+                _ => Err(PythonException::value_error(format!(
                     "`{method}` is called before `register`"
                 ))),
             };
@@ -80,7 +80,7 @@ impl Session {
                 let number = storage.feed.storage;
                 match self.read_state(|view| objects::blob(view, number, oid, tid).map(Ok))? {
                     Some(blob) => self.send_blob(id, oid, tid, blob),
-                    None => return Err(Raised::no_object(oid)),
+                    None => return Err(PythonException::no_object(oid)),
                 }
                 return Ok(None);
             }
@@ -129,7 +129,11 @@ impl Session {
                         is_ready: true,
                         ..
                     } => *began,
-                    _ => return Err(Raised::transaction_error("the transaction has not voted")),
+                    _ => {
+                        return Err(PythonException::transaction_error(
+                            "the transaction has not voted",
+                        ));
+                    }
                 };
                 self.finish(id, self.transactions_of(&storage), began);
                 return Ok(None);
@@ -152,20 +156,20 @@ impl Session {
                 }
                 self.later(id, async move {
                     let packed = packed.await;
-                    packed.map_err(|error| Raised::storage_error(error.to_string()))?;
+                    packed.map_err(|error| PythonException::storage_error(error.to_string()))?;
                     Ok(Value::None)
                 });
                 return Ok(None);
             }
             "new_oids" => {
                 if self.read_only {
-                    return Err(Raised::read_only());
+                    return Err(PythonException::read_only());
                 }
                 let wanted = arguments.integer().unwrap_or(OIDS_MAX).clamp(1, OIDS_MAX) as usize;
                 let (context, actor) = (self.server.context.clone(), self.actor.clone());
                 self.next(id, async move {
                     let oids = storage.new_oids(&context, &actor, wanted).await;
-                    let oids = oids.map_err(|error| Raised::storage_error(error.to_string()))?;
+                    let oids = oids.map_err(|error| PythonException::storage_error(error.to_string()))?;
                     Ok(Value::List(oids.into_iter().map(oid_value).collect()))
                 });
                 return Ok(None);
@@ -176,7 +180,7 @@ impl Session {
                 self.next(id, async move {
                     // What others were told is done must be told here before the answer.
                     let fresh = reader.barrier(Freshness::Linearizable).await;
-                    fresh.map_err(|error| Raised::storage_error(error.to_string()))?;
+                    fresh.map_err(|error| PythonException::storage_error(error.to_string()))?;
                     Ok(Value::None)
                 });
                 return Ok(None);
@@ -236,44 +240,48 @@ impl Session {
                 self.iterators.forget(arguments.next());
                 Value::None
             }
-            "register" => return Err(Raised::value_error("duplicate register() call")),
-            _ => return Err(Raised::value_error(format!("there is no method `{method}`"))),
+            "register" => return Err(PythonException::value_error("duplicate register() call")),
+            _ => {
+                return Err(PythonException::value_error(format!(
+                    "there is no method `{method}`"
+                )));
+            }
         };
         Ok(Some(done))
     }
 
     fn register(&mut self, id: Value, name: String, read_only: bool) -> Answer {
         if self.read_only && !read_only {
-            return Err(Raised::read_only());
+            return Err(PythonException::read_only());
         }
         self.read_only |= read_only;
         let (server, actor) = (Arc::clone(&self.server), self.actor.clone());
         self.open_storage(id, async move {
             // A client that was elsewhere before may know more than this node has applied.
             let fresh = server.context.reader.barrier(Freshness::Linearizable).await;
-            fresh.map_err(|error| Raised::storage_error(error.to_string()))?;
+            fresh.map_err(|error| PythonException::storage_error(error.to_string()))?;
             let storage = server
                 .storages
                 .open(&server.context, &actor, &name, server.config.create);
             match storage.await {
                 Ok(Some(storage)) => Ok(storage),
-                Ok(None) => Err(Raised::value_error(format!("unknown storage: {name}"))),
-                Err(log::NotDone::Refused(refusal)) => Err((&refusal).into()),
-                Err(error) => Err(Raised::storage_error(error.to_string())),
+                Ok(None) => Err(PythonException::value_error(format!("unknown storage: {name}"))),
+                Err(log::CommitError::Refused(refusal)) => Err((&refusal).into()),
+                Err(error) => Err(PythonException::storage_error(error.to_string())),
             }
         });
         Ok(None)
     }
 
-    fn begin(&mut self, arguments: &mut Arguments<'_>) -> Result<(), Raised> {
+    fn begin(&mut self, arguments: &mut Arguments<'_>) -> Result<(), PythonException> {
         if self.read_only {
-            return Err(Raised::read_only());
+            return Err(PythonException::read_only());
         }
         let id = arguments.next();
         match &self.transaction {
             Some(open) if open.id == id => return Ok(()),
             Some(_) => {
-                return Err(Raised::transaction_error(
+                return Err(PythonException::transaction_error(
                     "another transaction of this client is under way",
                 ));
             }
@@ -296,22 +304,24 @@ impl Session {
     }
 
     /// The transaction that the client means.
-    fn open(&mut self, id: &Value) -> Result<&mut Transaction, Raised> {
+    fn open(&mut self, id: &Value) -> Result<&mut Transaction, PythonException> {
         if self.read_only {
-            return Err(Raised::read_only());
+            return Err(PythonException::read_only());
         }
         let open = self.transaction.as_mut().filter(|open| open.id == *id);
-        open.ok_or_else(|| Raised::transaction_error("this transaction is not under way"))
+        open.ok_or_else(|| PythonException::transaction_error("this transaction is not under way"))
     }
 
     fn read_state<T>(
         &self,
-        read: impl FnOnce(&dyn onward_statemachine::View) -> Result<Result<T, Raised>, onward_statemachine::Fault>,
-    ) -> Result<T, Raised> {
+        read: impl FnOnce(
+            &dyn onward_statemachine::View,
+        ) -> Result<Result<T, PythonException>, onward_statemachine::Fault>,
+    ) -> Result<T, PythonException> {
         self.server.context.reader.read(read)
     }
 
-    fn load_before(&self, storage: &Served, oid: Oid, tid: Tid) -> Result<Value, Raised> {
+    fn load_before(&self, storage: &OpenStorage, oid: Oid, tid: Tid) -> Result<Value, PythonException> {
         let storage = storage.feed.storage;
         match self.read_state(|view| objects::load_before(view, storage, oid, tid).map(Ok))? {
             Load::Found { serial, next, bytes } => {
@@ -319,37 +329,39 @@ impl Session {
                 Ok(Value::Tuple(vec![bytes::bytes(bytes), tid_value(serial), next]))
             }
             Load::NotYet => Ok(Value::None),
-            Load::Unknown | Load::Deleted { .. } => Err(Raised::no_object(oid)),
+            Load::Unknown | Load::Deleted { .. } => Err(PythonException::no_object(oid)),
         }
     }
 
-    fn load_serial(&self, storage: &Served, oid: Oid, serial: Tid) -> Result<Value, Raised> {
+    fn load_serial(&self, storage: &OpenStorage, oid: Oid, serial: Tid) -> Result<Value, PythonException> {
         let storage = storage.feed.storage;
         let found = self.read_state(|view| objects::load_serial(view, storage, oid, serial).map(Ok))?;
-        found.map(bytes::bytes).ok_or_else(|| Raised::no_object(oid))
+        found
+            .map(bytes::bytes)
+            .ok_or_else(|| PythonException::no_object(oid))
     }
 
-    fn serial_of(&self, storage: &Served, oid: Oid) -> Result<Value, Raised> {
+    fn serial_of(&self, storage: &OpenStorage, oid: Oid) -> Result<Value, PythonException> {
         let storage = storage.feed.storage;
         let current = self.read_state(|view| objects::current(view, storage, oid).map(Ok))?;
         // As in FileStorage, a deletion counts that was restored by undoing.
-        let gone = Holds::Nothing { same: None };
+        let gone = Payload::Nothing { same: None };
         let exists = current.filter(|(serial, record)| record.holds(*serial) != gone);
         exists
             .map(|(serial, _)| tid_value(serial))
-            .ok_or_else(|| Raised::no_object(oid))
+            .ok_or_else(|| PythonException::no_object(oid))
     }
 
     /// Whether transaction `tid` left the object with these data, so that they need not be stored again.
-    fn is_same(&self, storage: &Served, oid: Oid, tid: Tid, data: Option<&[u8]>) -> bool {
+    fn is_same(&self, storage: &OpenStorage, oid: Oid, tid: Tid, data: Option<&[u8]>) -> bool {
         let storage = storage.feed.storage;
         self.server.context.reader.read(|view| {
             let Some(record) = objects::record(view, storage, oid, tid)? else {
                 return Ok(false);
             };
             match (record.holds(tid), data) {
-                (Holds::Nothing { .. }, None) => Ok(true),
-                (Holds::Bytes { place, size, .. }, Some(data)) if size == data.len() as u64 => {
+                (Payload::Nothing { .. }, None) => Ok(true),
+                (Payload::Bytes { place, size, .. }, Some(data)) if size == data.len() as u64 => {
                     Ok(objects::bytes(view, storage, oid, place)? == data)
                 }
                 _ => Ok(false),
@@ -358,7 +370,7 @@ impl Session {
     }
 
     /// What a client that saw all up to `tid` has to drop from its cache; nothing to tell where that is too long ago.
-    fn stale_after(&self, storage: &Served, tid: Tid) -> Value {
+    fn stale_after(&self, storage: &OpenStorage, tid: Tid) -> Value {
         let most = self.server.config.invalidation_queue_size.unwrap_or(usize::MAX);
         let (mut seen, mut transactions) = (tid, 0);
         let mut oids = std::collections::BTreeSet::new();

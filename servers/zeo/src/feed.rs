@@ -17,12 +17,12 @@ pub struct Feed {
     pub storage: Storage,
     reader: Arc<dyn Reader>,
     recent: Mutex<Recent>,
-    news: watch::Sender<News>,
+    news: watch::Sender<Notification>,
 }
 
 /// What clients have to be told of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct News {
+pub struct Notification {
     /// The last transaction that is known here.
     pub last: Tid,
     /// How many packs ended since this node serves the storage: its size has changed then.
@@ -46,7 +46,7 @@ impl Feed {
             storage,
             reader,
             recent: Mutex::default(),
-            news: watch::Sender::new(News {
+            news: watch::Sender::new(Notification {
                 last: Tid::NONE,
                 packs: 0,
             }),
@@ -65,7 +65,7 @@ impl Feed {
     }
 
     /// Tells of what happens from now on.
-    pub fn watch(&self) -> watch::Receiver<News> {
+    pub fn watch(&self) -> watch::Receiver<Notification> {
         self.news.subscribe()
     }
 

@@ -1,11 +1,11 @@
 //! What happened to objects, and what can be undone, as `ZODB.FileStorage` tells it.
 
 use crate::bytes::{bytes, oid as oid_value, tid as tid_value};
-use crate::raised::Raised;
-use crate::storages::Served;
+use crate::exception::PythonException;
+use crate::storages::OpenStorage;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use onward_statemachine::objects::{self, Holds, Metadata, Oid, Storage, Tid};
+use onward_statemachine::objects::{self, Metadata, Oid, Payload, Storage, Tid};
 use onward_statemachine::{Fault, Order, View, every};
 use onward_zodb::{Value, pickle};
 
@@ -69,7 +69,7 @@ fn fields_over(fields: &mut Pairs, others: Pairs) {
 /// The size of a record's data in a `Data.fs`: none where it points to another.
 fn size(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<u64, Fault> {
     Ok(match objects::holds(view, storage, oid, tid)? {
-        Some(Holds::Bytes { size, same: None, .. }) => size,
+        Some(Payload::Bytes { size, same: None, .. }) => size,
         _ => 0,
     })
 }
@@ -77,13 +77,13 @@ fn size(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<u64, Fa
 /// The newest revisions of an object, at most `limit`.
 pub fn of_object(
     view: &dyn View,
-    storage: &Served,
+    storage: &OpenStorage,
     oid: Oid,
     limit: usize,
-) -> Result<Result<Value, Raised>, Fault> {
+) -> Result<Result<Value, PythonException>, Fault> {
     let storage = storage.feed.storage;
     if objects::current(view, storage, oid)?.is_none() {
-        return Ok(Err(Raised::no_object(oid)));
+        return Ok(Err(PythonException::no_object(oid)));
     }
     let page = objects::history(view, storage, oid, None, limit.min(10_000))?;
     let entry = |row: objects::History| {
@@ -108,21 +108,21 @@ fn undo_name(tid: Tid) -> Value {
     bytes(STANDARD.encode(tid.0.to_be_bytes()).into_bytes())
 }
 
-pub fn undo_id(name: &[u8]) -> Result<Tid, Raised> {
+pub fn undo_id(name: &[u8]) -> Result<Tid, PythonException> {
     let decoded = STANDARD.decode(name.trim_ascii()).ok();
     let tid = decoded.and_then(|bytes| <[u8; 8]>::try_from(bytes).ok());
     tid.map(|bytes| Tid(u64::from_be_bytes(bytes)))
-        .ok_or_else(|| Raised::value_error("the name of a transaction to undo is 8 bytes in base64"))
+        .ok_or_else(|| PythonException::value_error("the name of a transaction to undo is 8 bytes in base64"))
 }
 
 /// Transactions that can be undone, newest first: from the place `first` to `last`, or as many as `-last`. Only those count that
 /// have all fields of `wanted`.
 pub fn undo_log(
     view: &dyn View,
-    storage: &Served,
+    storage: &OpenStorage,
     (first, last): (i64, i64),
     wanted: &Pairs,
-) -> Result<Result<Value, Raised>, Fault> {
+) -> Result<Result<Value, PythonException>, Fault> {
     let storage = storage.feed.storage;
     let first = first.max(0);
     let last = if last < 0 { first - last } else { last };
@@ -162,13 +162,17 @@ pub fn undo_log(
 }
 
 /// The first object from `from` on, with its data and the next oid.
-pub fn next_record(view: &dyn View, storage: &Served, from: Oid) -> Result<Result<Value, Raised>, Fault> {
+pub fn next_record(
+    view: &dyn View,
+    storage: &OpenStorage,
+    from: Oid,
+) -> Result<Result<Value, PythonException>, Fault> {
     let storage = storage.feed.storage;
     let after = from.0.checked_sub(1).map(Oid);
     let objects = every(|page: Option<&Oid>| objects::objects(view, storage, page.copied().or(after), 2));
     let mut objects = objects.take(2).collect::<Result<Vec<_>, Fault>>()?.into_iter();
     let Some((oid, tid, _)) = objects.next() else {
-        return Ok(Err(Raised::value_error("there are no more objects")));
+        return Ok(Err(PythonException::value_error("there are no more objects")));
     };
     let data = objects::load_serial(view, storage, oid, tid)?;
     Ok(Ok(Value::Tuple(vec![

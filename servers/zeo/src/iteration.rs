@@ -1,8 +1,8 @@
 //! Walks over all transactions of a storage, which clients take step by step.
 
 use crate::bytes::{bytes, oid, tid as tid_value};
+use crate::exception::PythonException;
 use crate::history::{extension, status};
-use crate::raised::Raised;
 use onward_node::Reader;
 use onward_statemachine::Order;
 use onward_statemachine::objects::{self, Oid, Storage, Tid};
@@ -28,8 +28,8 @@ enum Walk {
     },
 }
 
-fn gone() -> Raised {
-    Raised::key_error("there is no such iterator, or it is at its end")
+fn gone() -> PythonException {
+    PythonException::key_error("there is no such iterator, or it is at its end")
 }
 
 impl Iterators {
@@ -51,7 +51,7 @@ impl Iterators {
         reader: &Arc<dyn Reader>,
         storage: Storage,
         id: Option<i64>,
-    ) -> Result<Value, Raised> {
+    ) -> Result<Value, PythonException> {
         let id = id.ok_or_else(gone)?;
         let Some(Walk::Transactions { after, stop }) = self.all.get_mut(&id) else {
             return Err(gone());
@@ -85,11 +85,11 @@ impl Iterators {
         storage: Storage,
         id: Option<i64>,
         tid: Tid,
-    ) -> Result<Value, Raised> {
+    ) -> Result<Value, PythonException> {
         match id.and_then(|id| self.all.get(&id)) {
             Some(Walk::Transactions { after, .. }) if *after == Some(tid) => {}
             Some(_) => {
-                return Err(Raised::storage_error(format!(
+                return Err(PythonException::storage_error(format!(
                     "Out-of-order request for record iterator for transaction {tid}"
                 )));
             }
@@ -105,7 +105,7 @@ impl Iterators {
         reader: &Arc<dyn Reader>,
         storage: Storage,
         id: Option<i64>,
-    ) -> Result<Value, Raised> {
+    ) -> Result<Value, PythonException> {
         let id = id.ok_or_else(gone)?;
         let Some(Walk::Records { tid, oids }) = self.all.get_mut(&id) else {
             return Err(gone());

@@ -14,7 +14,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Why a command was not done.
 #[derive(Debug, thiserror::Error)]
-pub enum NotDone {
+pub enum CommitError {
     #[error(transparent)]
     Refused(Refusal),
     #[error("{0}")]
@@ -29,7 +29,7 @@ pub async fn propose(
     context: &NodeContext,
     actor: &Actor,
     command: objects::Command,
-) -> Result<Done, NotDone> {
+) -> Result<Done, CommitError> {
     propose_any(context, actor, Command::Objects(command)).await
 }
 
@@ -39,7 +39,7 @@ pub async fn propose_with(
     actor: &Actor,
     files: Vec<files::Command>,
     command: objects::Command,
-) -> Result<Done, NotDone> {
+) -> Result<Done, CommitError> {
     if files.is_empty() {
         return propose(context, actor, command).await;
     }
@@ -48,16 +48,16 @@ pub async fn propose_with(
     propose_any(context, actor, Command::Batch(all)).await
 }
 
-async fn propose_any(context: &NodeContext, actor: &Actor, command: Command) -> Result<Done, NotDone> {
+async fn propose_any(context: &NodeContext, actor: &Actor, command: Command) -> Result<Done, CommitError> {
     let mut proposal = Proposal::new(actor.clone(), command);
     let until = Instant::now() + PATIENCE;
     let outcome = loop {
         match context.proposer.propose(proposal.clone(), TRY_MS).await {
             Ok(outcome) => break outcome,
-            Err(error) if Instant::now() > until => return Err(NotDone::Other(error.to_string())),
+            Err(error) if Instant::now() > until => return Err(CommitError::Other(error.to_string())),
             Err(ProposeError::Unknown(id)) => proposal.command_id = Some(id),
             Err(ProposeError::NoLeader | ProposeError::Overloaded { .. }) => tokio::time::sleep(PAUSE).await,
-            Err(error) => return Err(NotDone::Other(error.to_string())),
+            Err(error) => return Err(CommitError::Other(error.to_string())),
         }
     };
     let (revision, reply) = match outcome {
@@ -75,11 +75,11 @@ async fn propose_any(context: &NodeContext, actor: &Actor, command: Command) -> 
     }
 }
 
-fn refused(refusal: AnyRefusal) -> NotDone {
+fn refused(refusal: AnyRefusal) -> CommitError {
     match refusal {
-        AnyRefusal::Objects(refusal) => NotDone::Refused(refusal),
+        AnyRefusal::Objects(refusal) => CommitError::Refused(refusal),
         AnyRefusal::Batch { refusal, .. } => refused(*refusal),
-        refusal => NotDone::Other(refusal.to_string()),
+        refusal => CommitError::Other(refusal.to_string()),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Packs that clients ask for. The leader carries them out.
 
-use crate::log::{NotDone, propose};
+use crate::log::{CommitError, propose};
 use onward_node::NodeContext;
 use onward_statemachine::objects::{self, Command, Storage, Tid};
 use onward_statemachine::{Actor, Millis};
@@ -13,7 +13,12 @@ pub fn until(seconds: f64) -> Tid {
 }
 
 /// Asks for a pack, and waits until it is done.
-pub async fn pack(context: NodeContext, actor: Actor, storage: Storage, until: Tid) -> Result<(), NotDone> {
+pub async fn pack(
+    context: NodeContext,
+    actor: Actor,
+    storage: Storage,
+    until: Tid,
+) -> Result<(), CommitError> {
     let (asked, _) = propose(&context, &actor, Command::Pack { storage, until }).await?;
     let mut seen = asked;
     while let Some(about) = context.reader.read(|view| objects::about(view, storage))

@@ -5,7 +5,7 @@ use crate::connected::Connected;
 use crate::frames::{self, Frame, Frames};
 use crate::log;
 use crate::session::{End, Session};
-use crate::storages::{Live, Served, Storages};
+use crate::storages::{Live, OpenStorage, Storages};
 use crate::tls::{self, Tls, TlsError};
 use chrono::Utc;
 use onward_access::{CertificateFiles, Required};
@@ -323,7 +323,7 @@ impl Server {
         self.config.transaction_timeout_s.map(Duration::from_secs)
     }
 
-    fn length_and_size(&self, storage: &Served) -> [(Value, Value); 2] {
+    fn length_and_size(&self, storage: &OpenStorage) -> [(Value, Value); 2] {
         let storage = storage.feed.storage;
         let (length, size) = self.context.reader.read(|view| {
             let about = objects::about(view, storage)?;
@@ -333,12 +333,12 @@ impl Server {
     }
 
     /// How many objects there are, and how large they are together.
-    pub fn sizes(&self, storage: &Served) -> Value {
+    pub fn sizes(&self, storage: &OpenStorage) -> Value {
         Value::Dict(self.length_and_size(storage).into())
     }
 
     /// What a client learns of the storage when it connects.
-    pub fn info(&self, storage: &Served) -> Value {
+    pub fn info(&self, storage: &OpenStorage) -> Value {
         let interface = |name: &str| Value::Tuple(vec![text("ZODB.interfaces"), text(name)]);
         let interfaces = [
             "IStorage",

@@ -1,7 +1,7 @@
 //! How storages are, by the names that ZEO's monitoring has for it (`ZEO.nagios`).
 
 use crate::server::{Server, text};
-use crate::storages::Served;
+use crate::storages::OpenStorage;
 use onward_statemachine::objects::{self, Phase, Storage};
 use onward_statemachine::{Fault, Millis, View, every};
 use onward_zodb::Value;
@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 impl Server {
     /// What clients of this node did in a storage since it started, and what goes on in the cluster.
-    pub fn status(&self, storage: &Served) -> Value {
+    pub fn status(&self, storage: &OpenStorage) -> Value {
         let counts = &storage.counts;
         let numbers = [
             ("aborts", &counts.aborts),
@@ -72,7 +72,7 @@ impl Server {
             .collect()
     }
 
-    fn told(&self, storage: &Arc<Served>) -> Json {
+    fn told(&self, storage: &Arc<OpenStorage>) -> Json {
         let Value::Dict(fields) = self.status(storage) else {
             return Json::Null;
         };

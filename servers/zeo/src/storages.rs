@@ -1,7 +1,7 @@
 //! The storages that clients of this node use.
 
 use crate::feed::Feed;
-use crate::log::{NotDone, propose};
+use crate::log::{CommitError, propose};
 use onward_node::NodeContext;
 use onward_statemachine::objects::{self, Command, Oid, Reply, Storage};
 use onward_statemachine::{Actor, Revision};
@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 const OIDS: u32 = 1000;
 
 /// A storage in use.
-pub struct Served {
+pub struct OpenStorage {
     pub name: String,
     pub feed: Feed,
     pub counts: Counts,
@@ -22,7 +22,7 @@ pub struct Served {
     oids: tokio::sync::Mutex<(Oid, u32)>,
 }
 
-impl Deref for Served {
+impl Deref for OpenStorage {
     type Target = Feed;
     fn deref(&self) -> &Feed {
         &self.feed
@@ -47,14 +47,14 @@ pub fn count(counter: &AtomicU64) {
 }
 
 #[derive(Default)]
-pub struct Storages(Mutex<BTreeMap<Storage, Arc<Served>>>);
+pub struct Storages(Mutex<BTreeMap<Storage, Arc<OpenStorage>>>);
 
 impl Storages {
     /// A storage that is there, whether a client of this node uses it or not.
-    pub fn served(&self, context: &NodeContext, storage: Storage, name: &str) -> Arc<Served> {
+    pub fn served(&self, context: &NodeContext, storage: Storage, name: &str) -> Arc<OpenStorage> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let served = all.entry(storage).or_insert_with(|| {
-            Arc::new(Served {
+            Arc::new(OpenStorage {
                 name: name.to_owned(),
                 feed: Feed::new(storage, context.reader.clone()),
                 counts: Counts::default(),
@@ -65,13 +65,13 @@ impl Storages {
     }
 
     /// Those that clients of this node use.
-    pub fn in_use(&self) -> Vec<Arc<Served>> {
+    pub fn in_use(&self) -> Vec<Arc<OpenStorage>> {
         let mut all = self.all();
         all.retain(|storage| storage.counts.connections.load(Relaxed) > 0);
         all
     }
 
-    pub fn all(&self) -> Vec<Arc<Served>> {
+    pub fn all(&self) -> Vec<Arc<OpenStorage>> {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.values().cloned().collect()
     }
@@ -83,7 +83,7 @@ impl Storages {
         actor: &Actor,
         name: &str,
         create: bool,
-    ) -> Result<Option<Arc<Served>>, NotDone> {
+    ) -> Result<Option<Arc<OpenStorage>>, CommitError> {
         let known = context.reader.read(|view| objects::storage(view, name));
         let storage = match known {
             Some(storage) => storage,
@@ -91,7 +91,7 @@ impl Storages {
                 let name = name.to_owned();
                 match propose(context, actor, Command::OpenStorage { name }).await? {
                     (_, Some(Reply::Opened { storage })) => storage,
-                    (_, reply) => return Err(NotDone::Other(format!("unexpected: {reply:?}"))),
+                    (_, reply) => return Err(CommitError::Other(format!("unexpected: {reply:?}"))),
                 }
             }
             None => return Ok(None),
@@ -100,14 +100,14 @@ impl Storages {
     }
 }
 
-impl Served {
+impl OpenStorage {
     /// Oids for new objects. None of them has an object yet, also where a program stored objects under oids of its own.
     pub async fn new_oids(
         &self,
         context: &NodeContext,
         actor: &Actor,
         wanted: usize,
-    ) -> Result<Vec<Oid>, NotDone> {
+    ) -> Result<Vec<Oid>, CommitError> {
         let mut pool = self.oids.lock().await;
         let mut oids = Vec::with_capacity(wanted);
         while oids.len() < wanted {
@@ -116,7 +116,7 @@ impl Served {
                 let allocate = Command::AllocateOidsIn { storage, count: OIDS };
                 *pool = match propose(context, actor, allocate).await? {
                     (_, Some(Reply::Allocated { first, count })) => (first, count),
-                    (_, reply) => return Err(NotDone::Other(format!("unexpected: {reply:?}"))),
+                    (_, reply) => return Err(CommitError::Other(format!("unexpected: {reply:?}"))),
                 };
             }
             let (Oid(first), left) = *pool;

@@ -39,7 +39,9 @@ pub fn server(certificate: &Path, key: &Path, clients: Option<&Path>) -> Result<
     let files = CertificateFiles::open(certificate.to_owned(), key.to_owned())?;
     let builder = ServerConfig::builder();
     let builder = match clients {
-        Some(clients) => builder.with_client_cert_verifier(Arc::new(Known::new(certificates(clients)?))),
+        Some(clients) => {
+            builder.with_client_cert_verifier(Arc::new(ClientVerifier::new(certificates(clients)?)))
+        }
         None => builder.with_no_client_auth(),
     };
     let server = builder.with_cert_resolver(Arc::clone(&files) as _);
@@ -79,20 +81,20 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 /// Lets in who shows one of these certificates, or one that an authority among them has issued. The former are often issued by
 /// themselves, which the usual rules refuse.
 #[derive(Debug)]
-struct Known {
+struct ClientVerifier {
     certificates: Vec<CertificateDer<'static>>,
     issued: Option<Arc<dyn ClientCertVerifier>>,
     provider: Arc<CryptoProvider>,
 }
 
-impl Known {
+impl ClientVerifier {
     fn new(certificates: Vec<CertificateDer<'static>>) -> Self {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates.iter().cloned());
         let provider = CryptoProvider::get_default()
             .expect("one was chosen above")
             .clone();
-        Known {
+        ClientVerifier {
             issued: WebPkiClientVerifier::builder(roots.into()).build().ok(),
             certificates,
             provider,
@@ -100,7 +102,7 @@ impl Known {
     }
 }
 
-impl ClientCertVerifier for Known {
+impl ClientCertVerifier for ClientVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

@@ -4,14 +4,14 @@
 //! come between them. The vote takes the rest. Once it is settled without conflicts, the transaction belongs to the cluster: it can
 //! be committed whoever leads.
 
-use crate::log::{NotDone, propose, propose_with};
-use crate::raised::Raised;
+use crate::exception::PythonException;
+use crate::log::{CommitError, propose, propose_with};
 use crate::storages::Live;
 use crate::{blobs, bytes};
 use onward_node::NodeContext;
 use onward_statemachine::objects::{
-    self, Ballot, Command, Conflict, Failure, Load, Oid, Op, Phase, Piece, Place, Refusal, Reply, Storage,
-    Tid, Verdict,
+    self, Command, Conflict, DataLocation, Failure, Load, Oid, Op, Phase, Piece, Refusal, Reply, Storage,
+    Tid, VoteRequest, VoteResult,
 };
 use onward_statemachine::{Actor, Fault, NodeId, Revision, View};
 use onward_zodb::Value;
@@ -34,7 +34,7 @@ pub struct Log {
 pub struct Transaction {
     /// What its client calls it.
     pub id: Value,
-    ballot: Ballot,
+    ballot: VoteRequest,
     /// Data that are not in the log yet.
     pieces: Vec<Piece>,
     bytes: usize,
@@ -45,19 +45,19 @@ pub struct Transaction {
     /// The revision that it began with in the log.
     pub began: Option<Revision>,
     /// What went wrong before the vote, which tells the client.
-    pub failed: Option<Raised>,
+    pub failed: Option<PythonException>,
     pub is_ready: bool,
     /// Whether its last vote found conflicts.
     pub had_conflicts: bool,
 }
 
 /// What a vote came to, for the client.
-pub struct Voted {
+pub struct VoteReply {
     pub began: Option<Revision>,
-    pub answer: Result<Settled, Raised>,
+    pub answer: Result<VoteOutcome, PythonException>,
 }
 
-pub enum Settled {
+pub enum VoteOutcome {
     /// These were written by taking back what others did.
     Ready(Vec<objects::Oid>),
     /// Each with the data that the client wanted to write.
@@ -68,7 +68,7 @@ impl Transaction {
     pub fn new(id: Value, metadata: objects::Metadata, tid: Option<Tid>) -> Self {
         Transaction {
             id,
-            ballot: Ballot {
+            ballot: VoteRequest {
                 metadata,
                 tid,
                 ops: Vec::new(),
@@ -166,14 +166,14 @@ impl Transaction {
             std::mem::take(&mut self.ballot.ops),
             std::mem::take(&mut self.ballot.blobs),
         );
-        let Ballot { metadata, tid, .. } = self.ballot.clone();
+        let VoteRequest { metadata, tid, .. } = self.ballot.clone();
         self.bytes = 0;
         Command::Vote {
             storage: log.storage,
             transaction: self.began,
             owner: log.node,
             pieces: std::mem::take(&mut self.pieces),
-            ballot: Ballot {
+            ballot: VoteRequest {
                 metadata,
                 tid,
                 ops,
@@ -185,19 +185,19 @@ impl Transaction {
 
 impl Log {
     /// Sends a part of the data ahead of the vote; answers with the revision that the transaction began with.
-    pub async fn store(&self, command: Command) -> Result<Revision, Raised> {
+    pub async fn store(&self, command: Command) -> Result<Revision, PythonException> {
         match propose(&self.context, &self.actor, command).await {
             Ok((_, Some(Reply::Stored { transaction }))) => {
                 self.live.begin(transaction);
                 Ok(transaction)
             }
-            Ok((_, reply)) => Err(Raised::storage_error(format!("unexpected: {reply:?}"))),
-            Err(error) => Err(raised(&error)),
+            Ok((_, reply)) => Err(PythonException::storage_error(format!("unexpected: {reply:?}"))),
+            Err(error) => Err(exception(&error)),
         }
     }
 
     /// Votes, and waits until the vote is settled.
-    pub async fn vote(&self, began: Option<Revision>, command: Command) -> Voted {
+    pub async fn vote(&self, began: Option<Revision>, command: Command) -> VoteReply {
         let holds = match &command {
             Command::Vote { ballot, .. } => blobs::holds(self.storage, &ballot.blobs),
             _ => Vec::new(),
@@ -205,33 +205,35 @@ impl Log {
         let (transaction, verdict) = match propose_with(&self.context, &self.actor, holds, command).await {
             Ok((_, Some(Reply::Voted { transaction, verdict }))) => (transaction, verdict),
             Ok((_, reply)) => {
-                let answer = Err(Raised::storage_error(format!("unexpected: {reply:?}")));
-                return Voted { began, answer };
+                let answer = Err(PythonException::storage_error(format!("unexpected: {reply:?}")));
+                return VoteReply { began, answer };
             }
             Err(error) => {
-                let answer = Err(raised(&error));
-                return Voted { began, answer };
+                let answer = Err(exception(&error));
+                return VoteReply { began, answer };
             }
         };
         self.live.begin(transaction);
         let verdict = match verdict {
-            Verdict::Waiting => self.settled(transaction).await,
+            VoteResult::Waiting => self.settled(transaction).await,
             verdict => verdict,
         };
         let answer = match verdict {
-            Verdict::Ready { undone } => Ok(Settled::Ready(undone)),
-            Verdict::Failed(failure) => Err((&failure).into()),
-            Verdict::Conflicts(conflicts) => self.mergeable(transaction, conflicts).map(Settled::Conflicts),
-            Verdict::Waiting => Err(Raised::lost()),
+            VoteResult::Ready { undone } => Ok(VoteOutcome::Ready(undone)),
+            VoteResult::Failed(failure) => Err((&failure).into()),
+            VoteResult::Conflicts(conflicts) => {
+                self.mergeable(transaction, conflicts).map(VoteOutcome::Conflicts)
+            }
+            VoteResult::Waiting => Err(PythonException::lost()),
         };
-        Voted {
+        VoteReply {
             began: Some(transaction),
             answer,
         }
     }
 
     /// Waits for others that have objects of the transaction; `Waiting` if it was given up meanwhile.
-    async fn settled(&self, transaction: Revision) -> Verdict {
+    async fn settled(&self, transaction: Revision) -> VoteResult {
         let mut seen = self.context.reader.stamp().applied;
         loop {
             let row = self
@@ -241,7 +243,7 @@ impl Log {
             match row.map(|row| row.phase) {
                 Some(Phase::Waiting(_)) => seen = self.context.reader.changed(seen).await,
                 Some(phase) => return (&phase).into(),
-                None => return Verdict::Waiting,
+                None => return VoteResult::Waiting,
             }
         }
     }
@@ -252,7 +254,7 @@ impl Log {
         &self,
         transaction: Revision,
         conflicts: Vec<Conflict>,
-    ) -> Result<Vec<(Conflict, Vec<u8>)>, Raised> {
+    ) -> Result<Vec<(Conflict, Vec<u8>)>, PythonException> {
         let wanted = self
             .context
             .reader
@@ -264,7 +266,7 @@ impl Log {
         match changed.is_empty() {
             true => Ok(wanted
                 .into_iter()
-                .map(|Wanted { conflict, data, .. }| (conflict, data))
+                .map(|ConflictingData { conflict, data, .. }| (conflict, data))
                 .collect()),
             false => Err((&Failure::ChangedSince(changed)).into()),
         }
@@ -275,7 +277,7 @@ impl Log {
         view: &dyn View,
         transaction: Revision,
         conflicts: Vec<Conflict>,
-    ) -> Result<Vec<Wanted>, Fault> {
+    ) -> Result<Vec<ConflictingData>, Fault> {
         let Some(row) = objects::pending(view, self.storage, transaction)? else {
             return Ok(Vec::new());
         };
@@ -285,7 +287,7 @@ impl Log {
             .map(|stored| (stored.data, stored.parts))
             .collect();
         // The last one counts.
-        let stored: HashMap<Oid, Place> = row
+        let stored: HashMap<Oid, DataLocation> = row
             .ballot
             .ops
             .iter()
@@ -294,7 +296,7 @@ impl Log {
                     let parts = *parts.get(&data)?;
                     Some((
                         oid,
-                        Place::Stored {
+                        DataLocation::Stored {
                             transaction,
                             data,
                             parts,
@@ -314,7 +316,7 @@ impl Log {
                 },
             };
             let is_undone = !stored.contains_key(&oid);
-            Ok(Wanted {
+            Ok(ConflictingData {
                 conflict,
                 data,
                 is_undone,
@@ -323,7 +325,7 @@ impl Log {
         conflicts.into_iter().map(wanted).collect()
     }
 
-    pub async fn finish(&self, transaction: Revision) -> Result<Tid, Raised> {
+    pub async fn finish(&self, transaction: Revision) -> Result<Tid, PythonException> {
         let finish = Command::Finish {
             storage: self.storage,
             transaction,
@@ -333,8 +335,8 @@ impl Log {
                 self.live.end(transaction);
                 Ok(tid)
             }
-            Ok((_, reply)) => Err(Raised::storage_error(format!("unexpected: {reply:?}"))),
-            Err(error) => Err(raised(&error)),
+            Ok((_, reply)) => Err(PythonException::storage_error(format!("unexpected: {reply:?}"))),
+            Err(error) => Err(exception(&error)),
         }
     }
 
@@ -352,7 +354,7 @@ impl Log {
 }
 
 /// The data that are in conflict with what is there.
-struct Wanted {
+struct ConflictingData {
     conflict: Conflict,
     data: Vec<u8>,
     /// Whether undoing would put them back.
@@ -364,10 +366,10 @@ fn merges(record: &[u8]) -> bool {
     onward_zodb::records::class_name(record).is_ok_and(|name| name.starts_with("BTrees."))
 }
 
-fn raised(error: &NotDone) -> Raised {
+fn exception(error: &CommitError) -> PythonException {
     match error {
-        NotDone::Refused(refusal) => refusal.into(),
-        NotDone::Other(why) => Raised::storage_error(why),
+        CommitError::Refused(refusal) => refusal.into(),
+        CommitError::Other(why) => PythonException::storage_error(why),
     }
 }
 

@@ -27,7 +27,7 @@ pub use ids::{
 pub(crate) use key::{Key, after_prefix, encode_bytes, take_array};
 pub use page::{Page, every};
 pub use span::Span;
-pub use store::{Changes, Fault, Found, MemoryStore, Order, View, Visit};
+pub use store::{Changes, Fault, MemoryStore, Order, ValueVisitor, View, Visit};
 pub(crate) use table::{Range, Table};
 pub use txn::Txn;
 pub use violation::Violation;

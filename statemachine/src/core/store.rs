@@ -47,12 +47,12 @@ pub enum Order {
 pub type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
 /// What a lookup calls with a value that is there. It must not use the view that calls it.
-pub type Found<'a> = &'a mut dyn FnMut(&[u8]);
+pub type ValueVisitor<'a> = &'a mut dyn FnMut(&[u8]);
 
 /// Read-only, consistent state.
 pub trait View {
     /// Lends the value at `key` to `found`, where there is one.
-    fn find(&self, key: &[u8], found: Found<'_>) -> Result<(), Fault>;
+    fn find(&self, key: &[u8], found: ValueVisitor<'_>) -> Result<(), Fault>;
 
     /// A copy of the value at `key`.
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
@@ -111,7 +111,7 @@ impl MemoryStore {
 }
 
 impl View for MemoryStore {
-    fn find(&self, key: &[u8], found: Found<'_>) -> Result<(), Fault> {
+    fn find(&self, key: &[u8], found: ValueVisitor<'_>) -> Result<(), Fault> {
         if let Some(value) = self.rows.get(key) {
             found(value);
         }

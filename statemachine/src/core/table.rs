@@ -1,7 +1,7 @@
 //! Typed tables over the ordered bytes of a [`View`].
 
 use super::key::{after_prefix, encode_bytes_prefix};
-use super::{Fault, Found, Key, Order, Page, Txn, View, codec};
+use super::{Fault, Key, Order, Page, Txn, ValueVisitor, View, codec};
 use serde::{Serialize, de::DeserializeOwned};
 use std::cell::Cell;
 use std::marker::PhantomData;
@@ -40,7 +40,7 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
     }
 
     /// Looks for the row at `key`. The buffer of the key is reused, because most rows are so small that an allocation shows.
-    fn find(&self, view: &dyn View, key: &K, found: Found<'_>) -> Result<(), Fault> {
+    fn find(&self, view: &dyn View, key: &K, found: ValueVisitor<'_>) -> Result<(), Fault> {
         thread_local!(static KEY: Cell<Vec<u8>> = const { Cell::new(Vec::new()) });
         let mut bytes = KEY.take();
         bytes.clear();

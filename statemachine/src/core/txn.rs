@@ -1,7 +1,7 @@
 //! The write overlay: reads see the writes of earlier commands of the same batch, and all of it lands at once.
 
 use super::store::bounds;
-use super::{Changes, Fault, Found, Order, View, Visit};
+use super::{Changes, Fault, Order, ValueVisitor, View, Visit};
 use std::ops::ControlFlow;
 
 /// Changes on top of a [`View`]. A `Txn` is a `View` itself, so overlays nest: each entry is applied in a child of that of
@@ -50,7 +50,7 @@ impl<'a> Txn<'a> {
 }
 
 impl View for Txn<'_> {
-    fn find(&self, key: &[u8], found: Found<'_>) -> Result<(), Fault> {
+    fn find(&self, key: &[u8], found: ValueVisitor<'_>) -> Result<(), Fault> {
         match self.change(key) {
             Some(Some(value)) => found(value),
             Some(None) => {}

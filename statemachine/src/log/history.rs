@@ -15,7 +15,9 @@
 //! out. A state that was folded holds the rows of the domains, feature level and retention, and a clock at its revision;
 //! it has no journal, no replies and no measure of the journal.
 
-use crate::core::{Changes, Fault, Found, MemoryStore, Order, Revision, Txn, View, Visit, after_prefix};
+use crate::core::{
+    Changes, Fault, MemoryStore, Order, Revision, Txn, ValueVisitor, View, Visit, after_prefix,
+};
 use crate::log::{journal, system};
 use crate::{apply, keys};
 use std::ops::ControlFlow;
@@ -67,7 +69,7 @@ fn based(key: &[u8]) -> Vec<u8> {
 }
 
 impl View for Base<'_> {
-    fn find(&self, key: &[u8], found: Found<'_>) -> Result<(), Fault> {
+    fn find(&self, key: &[u8], found: ValueVisitor<'_>) -> Result<(), Fault> {
         self.0.find(&based(key), found)
     }
 

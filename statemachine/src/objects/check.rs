@@ -67,9 +67,9 @@ fn check_pending(view: &dyn View, storage: Storage, broken: &mut dyn FnMut(Strin
     }
     let mut places = BTreeSet::new();
     RECORDS.scan(view, &storage.range(), Order::Ascending, |(_, _, tid), record| {
-        if let Holds::Bytes {
+        if let Payload::Bytes {
             place:
-                Place::Stored {
+                DataLocation::Stored {
                     transaction,
                     data,
                     parts,

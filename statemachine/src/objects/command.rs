@@ -1,7 +1,7 @@
 use super::types::*;
 use super::{
-    Ballot, Blob, Event, Failure, Oid, Original, Piece, Removal, Settings, Storage, Tid, Verdict, blobs,
-    import, pack, query, storage, vote,
+    Blob, Event, Failure, Oid, Original, Piece, Removal, Settings, Storage, Tid, VoteRequest, VoteResult,
+    blobs, import, pack, query, storage, vote,
 };
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
@@ -44,7 +44,7 @@ pub enum Command {
         transaction: Option<Revision>,
         owner: NodeId,
         pieces: Vec<Piece>,
-        ballot: Ballot,
+        ballot: VoteRequest,
     },
     /// Commit a transaction that has voted.
     Finish { storage: Storage, transaction: Revision },
@@ -164,7 +164,10 @@ pub enum Reply {
     /// The data are kept.
     Stored { transaction: Revision },
     /// The vote was taken.
-    Voted { transaction: Revision, verdict: Verdict },
+    Voted {
+        transaction: Revision,
+        verdict: VoteResult,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

@@ -1,4 +1,4 @@
-use super::pending::{Change, Counted, Pending, Phase, Piece, Stored};
+use super::pending::{Change, CountChange, Pending, Phase, Piece, Stored};
 use super::tid::Newest;
 use super::types::*;
 use super::{
@@ -62,7 +62,7 @@ pub enum Event {
         metadata: Metadata,
         changes: Vec<Change>,
         blobs: Vec<(Oid, Blob)>,
-        counted: Counted,
+        counted: CountChange,
         /// Data that it wrote over itself.
         unused: Vec<Stored>,
     },
@@ -91,7 +91,7 @@ pub enum Event {
         staged: Option<(Revision, Option<Stored>)>,
         transactions: Vec<Imported>,
         pieces: Vec<Piece>,
-        counted: Counted,
+        counted: CountChange,
         /// The last one that was packed there.
         packed: Option<Tid>,
         /// Data that were written over in the same transaction.

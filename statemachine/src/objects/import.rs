@@ -1,7 +1,7 @@
 //! Taking over what another storage had: whole transactions, as they are.
 
 use super::command::{Refusal, Reply, refuse};
-use super::pending::{Change, Counted, Piece, Restored, Stored};
+use super::pending::{Change, CountChange, Piece, Restored, Stored};
 use super::types::*;
 use super::{Event, Oid, Storage, Tid, query, vote};
 use crate::core::{Accepted, Context, Decision, Fault, NodeId, Revision, Stop, View};
@@ -59,7 +59,7 @@ pub(super) fn take(
     vote::store(&mut stored, pieces)?;
     let head = query::head(view, storage)?;
     let place = staged.unwrap_or(ctx.revision);
-    let mut taken = Taken {
+    let mut taken = Importer {
         view,
         storage,
         place,
@@ -68,7 +68,7 @@ pub(super) fn take(
         last: head.oid,
         changed: BTreeMap::new(),
     };
-    let (mut last, mut packed, mut counted) = (head.tid, None, Counted::default());
+    let (mut last, mut packed, mut counted) = (head.tid, None, CountChange::default());
     let mut transactions = Vec::with_capacity(originals.len());
     for original in originals {
         let tid = original.tid;
@@ -91,7 +91,7 @@ pub(super) fn take(
             changes,
         });
     }
-    let Taken { stored, used, .. } = taken;
+    let Importer { stored, used, .. } = taken;
     Ok(Accepted::event(Event::Imported {
         storage,
         staged: staged.zip(Some(after)),
@@ -106,7 +106,7 @@ pub(super) fn take(
     }))
 }
 
-struct Taken<'a> {
+struct Importer<'a> {
     view: &'a dyn View,
     storage: Storage,
     /// The revision under which the data lie.
@@ -117,16 +117,16 @@ struct Taken<'a> {
     /// The largest oid that there was before.
     last: Oid,
     /// What these transactions wrote so far.
-    changed: BTreeMap<Oid, Vec<(Tid, Holds)>>,
+    changed: BTreeMap<Oid, Vec<(Tid, Payload)>>,
 }
 
-impl Taken<'_> {
-    fn holds(&mut self, oid: Oid, content: &Restored) -> Result<Holds, Stop<Refusal>> {
+impl Importer<'_> {
+    fn holds(&mut self, oid: Oid, content: &Restored) -> Result<Payload, Stop<Refusal>> {
         if oid > OID_MAX {
             return refuse(Refusal::OidRange { oid });
         }
         match *content {
-            Restored::Deleted => Ok(Holds::Nothing { same: None }),
+            Restored::Deleted => Ok(Payload::Nothing { same: None }),
             Restored::Data(data) => {
                 let place = self.stored.binary_search_by_key(&data, |stored| stored.data);
                 let Ok(place) = place else {
@@ -135,12 +135,12 @@ impl Taken<'_> {
                 let Stored { size, parts, .. } = self.stored[place];
                 let transaction = self.place;
                 self.used.insert(data);
-                let place = Place::Stored {
+                let place = DataLocation::Stored {
                     transaction,
                     data,
                     parts,
                 };
-                Ok(Holds::Bytes {
+                Ok(Payload::Bytes {
                     size,
                     place,
                     same: None,

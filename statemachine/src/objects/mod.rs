@@ -45,7 +45,8 @@ pub(crate) use event::evolve;
 pub use import::{IMPORT_PATIENCE_MS, IMPORTER, Imported, Original};
 pub use pack::{Removal, SWEEP_MAX, Swept};
 pub use pending::{
-    Ballot, Change, Counted, Failure, Op, Pending, Phase, Piece, Prepared, Restored, Stored, Verdict,
+    Change, CountChange, Failure, Op, Pending, Phase, Piece, Prepared, Restored, Stored, VoteRequest,
+    VoteResult,
 };
 pub use query::*;
 pub use storage::{About, FIRST_NAME, Pack, Settings, Storage};

@@ -141,7 +141,7 @@ pub(super) fn remove(
             RECORDS.delete(txn, &revision);
             blobs::remove(txn, storage, *oid, *tid)?;
             match holds {
-                Holds::Bytes { place, .. } if !stays => delete_bytes(txn, storage, *oid, place),
+                Payload::Bytes { place, .. } if !stays => delete_bytes(txn, storage, *oid, place),
                 _ => {}
             }
             gone_for_good += u64::from(query::current(txn, storage, *oid)?.is_none());
@@ -169,10 +169,10 @@ pub(super) fn remove(
     })
 }
 
-fn delete_bytes(txn: &mut Txn<'_>, storage: Storage, oid: Oid, place: Place) {
+fn delete_bytes(txn: &mut Txn<'_>, storage: Storage, oid: Oid, place: DataLocation) {
     match place {
-        Place::Row(tid) => BYTES.delete(txn, &(storage, oid, Newest(tid))),
-        Place::Stored {
+        DataLocation::Row(tid) => BYTES.delete(txn, &(storage, oid, Newest(tid))),
+        DataLocation::Stored {
             transaction,
             data,
             parts,

@@ -1,8 +1,7 @@
 //! What is kept of a transaction between its first bytes and its commit.
 
-use super::Conflict;
 use super::types::*;
-use super::{Blob, Oid, Storage, Tid};
+use super::{Blob, Conflict, Oid, Storage, Tid};
 use crate::core::{Fault, Millis, NodeId, Revision, View};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -48,7 +47,7 @@ pub struct Stored {
 
 /// What a transaction says of itself when it votes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ballot {
+pub struct VoteRequest {
     pub metadata: Metadata,
     /// Which tid it is to have, later than any other; without it, that of the moment.
     pub tid: Option<Tid>,
@@ -66,7 +65,7 @@ pub struct Pending {
     pub begun: Millis,
     /// The data that came, in order of its number.
     pub stored: Vec<Stored>,
-    pub ballot: Ballot,
+    pub ballot: VoteRequest,
     pub phase: Phase,
 }
 
@@ -88,7 +87,7 @@ pub enum Phase {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prepared {
     pub changes: Vec<Change>,
-    pub counted: Counted,
+    pub counted: CountChange,
     /// What it wrote by taking back what others did.
     pub undone: Vec<Oid>,
     pub blobs: Vec<(Oid, Blob)>,
@@ -96,7 +95,7 @@ pub struct Prepared {
 
 /// What transactions do to the number of objects.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counted {
+pub struct CountChange {
     /// Objects that exist afterwards and did not before.
     pub added: u64,
     /// The other way around.
@@ -105,7 +104,7 @@ pub struct Counted {
     pub new: u64,
 }
 
-impl Counted {
+impl CountChange {
     /// Counts a write to an object that existed before or not; `None` if it had no revision.
     pub(super) fn write(&mut self, existed: Option<bool>, exists: bool) {
         self.added += u64::from(exists && existed != Some(true));
@@ -118,7 +117,7 @@ impl Counted {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     pub oid: Oid,
-    pub holds: Holds,
+    pub holds: Payload,
 }
 
 /// Why a transaction cannot be committed.
@@ -138,7 +137,7 @@ pub enum Failure {
 
 /// What a vote came to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Verdict {
+pub enum VoteResult {
     /// It is settled when others let go of what the transaction touches.
     Waiting,
     /// These objects changed. The transaction has them now, and may vote again with what it makes of that.
@@ -151,15 +150,15 @@ pub enum Verdict {
     Failed(Failure),
 }
 
-impl From<&Phase> for Verdict {
+impl From<&Phase> for VoteResult {
     fn from(phase: &Phase) -> Self {
         match phase {
-            Phase::Open | Phase::Waiting(_) => Verdict::Waiting,
-            Phase::Conflicting(conflicts) => Verdict::Conflicts(conflicts.clone()),
-            Phase::Ready(prepared) => Verdict::Ready {
+            Phase::Open | Phase::Waiting(_) => VoteResult::Waiting,
+            Phase::Conflicting(conflicts) => VoteResult::Conflicts(conflicts.clone()),
+            Phase::Ready(prepared) => VoteResult::Ready {
                 undone: prepared.undone.clone(),
             },
-            Phase::Failed(failure) => Verdict::Failed(failure.clone()),
+            Phase::Failed(failure) => VoteResult::Failed(failure.clone()),
         }
     }
 }

@@ -33,10 +33,10 @@ pub fn storages(
 }
 
 /// The bytes at `place`, of a revision of `oid`.
-pub fn bytes(view: &dyn View, storage: Storage, oid: Oid, place: Place) -> Result<Vec<u8>, Fault> {
+pub fn bytes(view: &dyn View, storage: Storage, oid: Oid, place: DataLocation) -> Result<Vec<u8>, Fault> {
     match place {
-        Place::Row(tid) => Ok(BYTES.expect(view, &(storage, oid, Newest(tid)))?.0),
-        Place::Stored {
+        DataLocation::Row(tid) => Ok(BYTES.expect(view, &(storage, oid, Newest(tid)))?.0),
+        DataLocation::Stored {
             transaction,
             data,
             parts,
@@ -100,8 +100,8 @@ pub fn load_at(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<
     };
     let (_, _, Newest(serial)) = key;
     Ok(match record.holds(serial) {
-        Holds::Nothing { .. } => Load::Deleted { serial, next },
-        Holds::Bytes { place, .. } => Load::Found {
+        Payload::Nothing { .. } => Load::Deleted { serial, next },
+        Payload::Bytes { place, .. } => Load::Found {
             serial,
             next,
             bytes: bytes(view, storage, oid, place)?,
@@ -118,8 +118,8 @@ pub fn load_serial(
 ) -> Result<Option<Vec<u8>>, Fault> {
     let record = record(view, storage, oid, serial)?;
     match record.map(|record| record.holds(serial)) {
-        Some(Holds::Bytes { place, .. }) => bytes(view, storage, oid, place).map(Some),
-        Some(Holds::Nothing { .. }) | None => Ok(None),
+        Some(Payload::Bytes { place, .. }) => bytes(view, storage, oid, place).map(Some),
+        Some(Payload::Nothing { .. }) | None => Ok(None),
     }
 }
 
@@ -129,7 +129,7 @@ pub fn record(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<O
 }
 
 /// What transaction `tid` left of `oid`, as far as it repeats a revision that is still there and was not packed with it.
-pub fn holds(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<Option<Holds>, Fault> {
+pub fn holds(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<Option<Payload>, Fault> {
     let Some(record) = record(view, storage, oid, tid)? else {
         return Ok(None);
     };

@@ -1,16 +1,15 @@
 //! What a transaction that votes comes to: what it will write, or what keeps it from that.
 
 use super::pending::*;
-use super::tid;
 use super::types::*;
-use super::{Blob, Conflict, Oid, Storage, Tid, query};
+use super::{Blob, Conflict, Oid, Storage, Tid, query, tid};
 use crate::core::{Fault, Order, Range, Revision, View};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 /// A transaction that votes, and has what it touches to itself.
-pub(super) struct Voter<'a> {
+pub(super) struct PreparedTransaction<'a> {
     pub view: &'a dyn View,
     pub storage: Storage,
     /// The revision that it began with.
@@ -29,17 +28,17 @@ type Newest = Option<(Tid, Record)>;
 #[derive(Default)]
 struct Changes {
     /// Each with the place of its last change among all.
-    all: BTreeMap<Oid, (usize, Holds)>,
+    all: BTreeMap<Oid, (usize, Payload)>,
     next: usize,
 }
 
 impl Changes {
-    fn insert(&mut self, oid: Oid, holds: Holds) {
+    fn insert(&mut self, oid: Oid, holds: Payload) {
         self.all.insert(oid, (self.next, holds));
         self.next += 1;
     }
 
-    fn get(&self, oid: Oid) -> Option<Holds> {
+    fn get(&self, oid: Oid) -> Option<Payload> {
         self.all.get(&oid).map(|(_, holds)| *holds)
     }
 
@@ -56,7 +55,7 @@ impl Changes {
 /// From how many objects on they are looked up together.
 const MANY: usize = 64;
 
-impl Voter<'_> {
+impl PreparedTransaction<'_> {
     pub(super) fn settle(&self) -> Result<Phase, Fault> {
         self.look_ahead()?;
         let mut changes = Changes::default();
@@ -78,11 +77,11 @@ impl Voter<'_> {
                     if let Some(conflict) = self.stale(oid, read)? {
                         return Ok(Phase::Failed(Failure::Deleted(conflict)));
                     }
-                    changes.insert(oid, Holds::Nothing { same: None });
+                    changes.insert(oid, Payload::Nothing { same: None });
                 }
                 Op::Check { oid, read } => {
                     // As in FileStorage, a deletion counts that was restored by undoing.
-                    let gone = Holds::Nothing { same: None };
+                    let gone = Payload::Nothing { same: None };
                     let current = self.current(oid)?;
                     if current.is_none_or(|(tid, record)| record.holds(tid) == gone) {
                         return Ok(Phase::Failed(Failure::Missing { oid }));
@@ -94,7 +93,7 @@ impl Voter<'_> {
                 Op::Restore { oid, content } => {
                     let holds = match content {
                         Restored::Data(data) => self.stored(data)?,
-                        Restored::Deleted => Holds::Nothing { same: None },
+                        Restored::Deleted => Payload::Nothing { same: None },
                         Restored::Same(tid) => match self.written(oid, tid)? {
                             Some(holds) => holds.again(tid),
                             None => return Ok(Phase::Failed(Failure::Missing { oid })),
@@ -187,12 +186,12 @@ impl Voter<'_> {
         Ok(current)
     }
 
-    fn stored(&self, data: u32) -> Result<Holds, Fault> {
+    fn stored(&self, data: u32) -> Result<Payload, Fault> {
         let stored = self.pending.stored(data);
         let stored = stored.ok_or_else(|| Fault::invariant(format!("a vote has no data {data}")))?;
-        Ok(Holds::Bytes {
+        Ok(Payload::Bytes {
             size: stored.size,
-            place: Place::Stored {
+            place: DataLocation::Stored {
                 transaction: self.transaction,
                 data,
                 parts: stored.parts,
@@ -216,7 +215,7 @@ impl Voter<'_> {
     }
 
     /// What transaction `tid` left of an object.
-    fn written(&self, oid: Oid, tid: Tid) -> Result<Option<Holds>, Fault> {
+    fn written(&self, oid: Oid, tid: Tid) -> Result<Option<Payload>, Fault> {
         let record = RECORDS.get(self.view, &(self.storage, oid, tid::Newest(tid)))?;
         Ok(record.map(|record| record.holds(tid)))
     }
@@ -260,7 +259,7 @@ impl Voter<'_> {
             let before = RECORDS.list(self.view, &range, 1)?.pop();
             let holds = match before {
                 Some(((_, _, tid::Newest(tid)), record)) => record.holds(tid).again(tid),
-                None => Holds::Nothing { same: None },
+                None => Payload::Nothing { same: None },
             };
             if is_same {
                 changes.insert(oid, holds);
@@ -289,13 +288,13 @@ impl Voter<'_> {
         }
     }
 
-    fn is_equal(&self, oid: Oid, one: Holds, other: Holds) -> Result<bool, Fault> {
+    fn is_equal(&self, oid: Oid, one: Payload, other: Payload) -> Result<bool, Fault> {
         match (one, other) {
             (
-                Holds::Bytes {
+                Payload::Bytes {
                     place: a, size: m, ..
                 },
-                Holds::Bytes {
+                Payload::Bytes {
                     place: b, size: n, ..
                 },
             ) => Ok(a == b

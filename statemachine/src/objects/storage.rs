@@ -206,7 +206,7 @@ mod tests {
     use super::super::Oid;
     use super::*;
 
-    type Place = (Storage, Oid);
+    type ObjectKey = (Storage, Oid);
 
     #[test]
     fn keys_of_the_first_storage_are_as_short_as_before_there_were_others() {
@@ -216,7 +216,7 @@ mod tests {
         for place in [(Storage::FIRST, Oid(7)), (Storage(300), OID_MAX)] {
             let mut key = Vec::new();
             place.encode(&mut key);
-            assert_eq!(Place::decode(&mut &key[..]).expect("a key"), place);
+            assert_eq!(ObjectKey::decode(&mut &key[..]).expect("a key"), place);
         }
     }
 }

@@ -99,15 +99,15 @@ pub enum Record {
     /// Its bytes lie under its own key.
     Whole { size: u64, created: Revision },
     /// A transaction wrote it that had voted before.
-    Voted { holds: Holds, created: Revision },
+    Voted { holds: Payload, created: Revision },
 }
 
 /// What a revision of an object holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Holds {
+pub enum Payload {
     Bytes {
         size: u64,
-        place: Place,
+        place: DataLocation,
         /// The transaction whose revision this one repeats, as undoing does it.
         same: Option<Tid>,
     },
@@ -120,7 +120,7 @@ pub enum Holds {
 
 /// Where the bytes of a revision lie.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Place {
+pub enum DataLocation {
     /// Under the object and this transaction.
     Row(Tid),
     /// Among what a transaction stored before it voted.
@@ -154,12 +154,12 @@ impl Record {
     }
 
     /// What it holds, of the record that transaction `tid` wrote.
-    pub fn holds(&self, tid: Tid) -> Holds {
+    pub fn holds(&self, tid: Tid) -> Payload {
         match *self {
-            Record::Deleted { .. } => Holds::Nothing { same: None },
-            Record::Whole { size, .. } => Holds::Bytes {
+            Record::Deleted { .. } => Payload::Nothing { same: None },
+            Record::Whole { size, .. } => Payload::Bytes {
                 size,
-                place: Place::Row(tid),
+                place: DataLocation::Row(tid),
                 same: None,
             },
             Record::Voted { holds, .. } => holds,
@@ -167,31 +167,31 @@ impl Record {
     }
 }
 
-impl Holds {
+impl Payload {
     /// How many bytes; `None` where the object does not exist.
     pub fn size(&self) -> Option<u64> {
         match *self {
-            Holds::Bytes { size, .. } => Some(size),
-            Holds::Nothing { .. } => None,
+            Payload::Bytes { size, .. } => Some(size),
+            Payload::Nothing { .. } => None,
         }
     }
 
     /// The transaction whose revision it repeats.
     pub fn same(&self) -> Option<Tid> {
         match *self {
-            Holds::Bytes { same, .. } | Holds::Nothing { same } => same,
+            Payload::Bytes { same, .. } | Payload::Nothing { same } => same,
         }
     }
 
     /// The same without a word of what it repeats.
     pub(super) fn alone(self) -> Self {
         match self {
-            Holds::Bytes { size, place, .. } => Holds::Bytes {
+            Payload::Bytes { size, place, .. } => Payload::Bytes {
                 size,
                 place,
                 same: None,
             },
-            Holds::Nothing { .. } => Holds::Nothing { same: None },
+            Payload::Nothing { .. } => Payload::Nothing { same: None },
         }
     }
 
@@ -199,8 +199,8 @@ impl Holds {
     pub(super) fn again(self, tid: Tid) -> Self {
         let same = Some(tid);
         match self {
-            Holds::Bytes { size, place, .. } => Holds::Bytes { size, place, same },
-            Holds::Nothing { .. } => Holds::Nothing { same },
+            Payload::Bytes { size, place, .. } => Payload::Bytes { size, place, same },
+            Payload::Nothing { .. } => Payload::Nothing { same },
         }
     }
 }

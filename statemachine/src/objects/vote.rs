@@ -6,7 +6,7 @@
 
 use super::command::{Refusal, Reply, refuse};
 use super::pending::*;
-use super::settle::Voter;
+use super::settle::PreparedTransaction;
 use super::types::*;
 use super::unfinished::{self, voted};
 use super::{Event, Oid, Storage, evolve, import, query};
@@ -101,7 +101,7 @@ pub(super) fn vote(
     (storage, transaction): (Storage, Option<Revision>),
     owner: NodeId,
     pieces: &[Piece],
-    ballot: &Ballot,
+    ballot: &VoteRequest,
 ) -> Decided {
     let about = about(view, storage)?;
     if import::is_under_way(&about, ctx) {
@@ -146,7 +146,7 @@ pub(super) fn vote(
             phase => phase,
         },
     };
-    let verdict = Verdict::from(&row.phase);
+    let verdict = VoteResult::from(&row.phase);
     Ok(Accepted {
         events: vec![Event::Voted {
             storage,
@@ -166,7 +166,7 @@ fn settle(
     pending: &Pending,
     about: &super::About,
 ) -> Result<Phase, Fault> {
-    let voter = Voter {
+    let voter = PreparedTransaction {
         view,
         storage,
         transaction,
@@ -181,9 +181,9 @@ fn check_ballot(
     view: &dyn View,
     storage: Storage,
     row: &Pending,
-    ballot: &Ballot,
+    ballot: &VoteRequest,
 ) -> Result<(), Stop<Refusal>> {
-    let Ballot {
+    let VoteRequest {
         metadata, tid, ops, ..
     } = ballot;
     metadata.check()?;
@@ -276,9 +276,9 @@ pub(super) fn finish(view: &dyn View, ctx: &Context, storage: Storage, transacti
         None => following().map_err(Stop::Refuse)?,
     };
     let place = |change: &Change| match change.holds {
-        Holds::Bytes {
+        Payload::Bytes {
             place:
-                Place::Stored {
+                DataLocation::Stored {
                     transaction: of,
                     data,
                     ..
@@ -398,7 +398,7 @@ impl Pending {
             owner,
             begun: ctx.now,
             stored: Vec::new(),
-            ballot: Ballot::default(),
+            ballot: VoteRequest::default(),
             phase: Phase::Open,
         }
     }

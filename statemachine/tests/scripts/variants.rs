@@ -94,7 +94,7 @@ fn names<T: DeserializeOwned>() -> BTreeSet<String> {
 
 /// The variants of an enum, or of the enum that its variant `within` holds.
 fn variants<T: DeserializeOwned>(within: Option<&'static str>) -> Option<&'static [&'static str]> {
-    let mut asked = Asked {
+    let mut asked = VariantProbe {
         within,
         variants: None,
     };
@@ -103,7 +103,7 @@ fn variants<T: DeserializeOwned>(within: Option<&'static str>) -> Option<&'stati
 }
 
 /// A deserializer that has no value, and only listens to what it is asked for.
-struct Asked {
+struct VariantProbe {
     within: Option<&'static str>,
     variants: Option<&'static [&'static str]>,
 }
@@ -112,7 +112,7 @@ fn no_value<T>() -> Result<T, Error> {
     Err(Error::custom("only the names were wanted"))
 }
 
-impl<'de> Deserializer<'de> for &mut Asked {
+impl<'de> Deserializer<'de> for &mut VariantProbe {
     type Error = Error;
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -138,7 +138,7 @@ impl<'de> Deserializer<'de> for &mut Asked {
     }
 }
 
-impl<'de> EnumAccess<'de> for &mut Asked {
+impl<'de> EnumAccess<'de> for &mut VariantProbe {
     type Error = Error;
     type Variant = Self;
 
@@ -148,7 +148,7 @@ impl<'de> EnumAccess<'de> for &mut Asked {
     }
 }
 
-impl<'de> VariantAccess<'de> for &mut Asked {
+impl<'de> VariantAccess<'de> for &mut VariantProbe {
     type Error = Error;
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Error> {

@@ -3,14 +3,14 @@
 /// The transactions in the order of the file.
 #[derive(Default)]
 pub(super) struct Index {
-    transactions: Vec<Place>,
+    transactions: Vec<IndexEntry>,
     /// Object and position. Those of a whole transaction are sorted.
     records: Vec<(u64, u64)>,
     /// How many records whole transactions have. The rest belongs to the transaction that is under way.
     whole: usize,
 }
 
-struct Place {
+struct IndexEntry {
     tid: u64,
     position: u64,
     /// The index of its first record.
@@ -33,7 +33,7 @@ impl Index {
         let first = self.whole;
         self.records[first..].sort_unstable();
         self.whole = self.records.len();
-        self.transactions.push(Place { tid, position, first });
+        self.transactions.push(IndexEntry { tid, position, first });
     }
 
     /// Forgets the transaction that is under way.

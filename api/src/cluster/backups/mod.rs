@@ -8,7 +8,7 @@ pub use client::Download;
 
 use crate::cluster::view::of_leader;
 use crate::endpoint::endpoints;
-use crate::server::answer::{Answer, REVISION, Seen};
+use crate::server::answer::{Answer, REVISION, ReadResult};
 use crate::server::app::App;
 use crate::server::params::{Now, query};
 use crate::server::request::Params;
@@ -62,7 +62,7 @@ async fn backups(app: App, Params(Whose { view }): Params<Whose>) -> Answer {
         .as_ref()
         .map(|schedule| schedule.status());
     let cluster = app.dependencies.cluster.status();
-    Seen {
+    ReadResult {
         value: wire::Backups {
             known_to: view.map(|_| known_to(cluster.node, cluster.role == Role::Leader)),
             schedule: status.map(wire::Schedule::from),

@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 /// The scheduled backups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Backups {
-    /// Who knows this, where a `view` was asked for.
+    /// The node whose view this is, where a `view` was asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_to: Option<KnownTo>,
     /// Where they stand; null where nothing is scheduled.
@@ -19,9 +19,9 @@ pub struct Backups {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = BackupsKnownTo)]
 pub struct KnownTo {
-    /// Its id.
+    /// The node's id.
     pub node: u64,
-    /// Whether it leads, and so takes them.
+    /// Whether the node leads, and so takes the backups.
     pub leads: bool,
 }
 
@@ -53,7 +53,7 @@ pub struct Schedule {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = StoredBackup)]
 pub struct Stored {
-    /// What it is called there.
+    /// The backup's name at the destination.
     pub name: String,
     /// The revision whose state the backup has.
     pub revision: u64,

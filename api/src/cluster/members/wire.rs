@@ -16,7 +16,7 @@ pub struct NewMember {
 /// A node that may start. It follows as a learner first, and votes once it has caught up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AdmittedMember {
-    /// Its id. A node that asks from this address gets it once; one that has lost its data since gets another.
+    /// The new member's id. A node that asks from this address gets it once; one that has lost its data since gets another.
     pub node: u64,
     /// Where its peers will reach it.
     pub peer_address: String,
@@ -29,7 +29,7 @@ pub struct AdmittedMember {
     pub command: String,
 }
 
-/// Who should lead.
+/// The member that is to lead.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Transfer {
@@ -38,7 +38,7 @@ pub struct Transfer {
     pub to: Option<u64>,
 }
 
-/// Who leads.
+/// The member that leads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Leader {
     /// The id of the node that leads now.

@@ -10,7 +10,7 @@ use crate::cluster::backups;
 use crate::cluster::view::of_leader;
 use crate::deployments::{apps::condition, data, jobs};
 use crate::endpoint::endpoints;
-use crate::server::answer::{Answer, Seen, document};
+use crate::server::answer::{Answer, ReadResult, document};
 use crate::server::app::App;
 use crate::server::params::{Nothing, query};
 use crate::server::problem::{self, NOT_READY};
@@ -92,7 +92,7 @@ async fn status(app: App, Params(also): Params<Also>) -> Answer {
         // Clients of the first release take no field that they do not know.
         None => value.notes.clear(),
     }
-    Seen {
+    ReadResult {
         value,
         revision,
         age_ms: Some(stamp.age_ms),
@@ -130,7 +130,7 @@ async fn hash(app: App, Params(Nothing): Params<Nothing>) -> Answer {
     let (revision, hash) = hashed
         .await
         .expect("reading neither panics nor is cancelled: a fault stops the node");
-    Seen {
+    ReadResult {
         value: wire::StateHash::new(node, hash),
         revision,
         age_ms: Some(age_ms),

@@ -93,19 +93,19 @@ pub struct Member {
     pub matched: Option<u64>,
     /// How many entries of the leader's log it lacks, where that is known.
     pub lag: Option<u64>,
-    /// When it last answered, in ms ago; only the leader knows it of others. Of one that has not answered this leader, for
+    /// When the member last answered, in ms ago; only the leader knows it of others. Of one that has not answered this leader, for
     /// how long it might have; `null` where its place is kept and it has not come.
     pub last_contact_ms: Option<u64>,
-    /// Its disk, as it last reported it.
+    /// The member's disk, as it last reported it.
     #[serde(default)]
     pub disk: Option<Disk>,
     /// The highest feature level that its release knows, as it last reported it; `null` while it reports nothing.
     #[serde(default)]
     pub feature_level_max: Option<u32>,
-    /// Its servers and loops, where they were asked for (`tasks`) and it tells.
+    /// The member's servers and loops, where they were asked for (`tasks`) and it tells.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<Task>,
-    /// Whether it knows a leader that it heard lately; as it says itself, where `tasks` were asked for and it answered.
+    /// Whether the member knows a leader that it heard lately; as it says itself, where `tasks` were asked for and it answered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healthy: Option<bool>,
     /// The last entry that it applied; as it says itself, in the same way.
@@ -124,7 +124,7 @@ pub struct Task {
     pub name: String,
     /// Where it listens, `HOST:PORT`; empty for a loop.
     pub listens: Vec<String>,
-    /// What it does or waits for, for people.
+    /// What the task does or waits for, for people.
     pub state: String,
     /// For how long, in ms.
     pub state_ms: u64,

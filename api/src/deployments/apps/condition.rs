@@ -64,7 +64,7 @@ fn alarms_of(conditions: &[Condition]) -> Vec<String> {
         })
         .collect();
     let more = alarms.len().saturating_sub(ALARMS_MAX);
-    // One that would stand for a single app says no less itself.
+    // A single alarm that is left over is shown instead of a count.
     if more > 1 {
         alarms.truncate(ALARMS_MAX);
         alarms.push(format!("{more} more apps are not well: see `onward app list`"));

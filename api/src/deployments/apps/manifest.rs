@@ -31,25 +31,25 @@ impl App {
 }
 
 impl Kind for App {
-    type Wanted = (Name, Box<apps::Spec>);
+    type Desired = (Name, Box<apps::Spec>);
     const OF: access::Kind = access::Kind::App;
 
     fn name(&self) -> Result<String, Invalid> {
         Ok(self.name.clone())
     }
-    fn wanted(self) -> Result<Self::Wanted, Invalid> {
+    fn wanted(self) -> Result<Self::Desired, Invalid> {
         Ok((Name(self.name), Box::new(self.spec.try_into()?)))
     }
-    fn present((name, _): &Self::Wanted, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
+    fn present((name, _): &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
         Ok(apps::get(view, name)?.map(|row| (App::new(name.clone(), row.spec), row.modified)))
     }
-    fn shown((name, spec): &Self::Wanted, _present: Option<&Self>) -> Self {
+    fn shown((name, spec): &Self::Desired, _present: Option<&Self>) -> Self {
         App::new(name.clone(), apps::Spec::clone(spec))
     }
-    fn needs_deploy((name, spec): &Self::Wanted, view: &dyn View) -> Result<bool, Fault> {
+    fn needs_deploy((name, spec): &Self::Desired, view: &dyn View) -> Result<bool, Fault> {
         instances::needs_deploy(view, name, spec)
     }
-    fn commands(changes: Vec<(Self::Wanted, Revision)>) -> Vec<Command> {
+    fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
         let set = |((name, spec), modified)| {
             let expect = Some(modified);
             Command::Apps(apps::Command::Set { name, spec, expect })

@@ -10,7 +10,7 @@ pub mod wire;
 use super::app_of;
 use crate::areas::Subject;
 use crate::deployments::{builds, instances, releases};
-use crate::history::{Life, Told, named, shown};
+use crate::history::{HistoryObject, Life, named, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use crate::wire::Invalid;
@@ -70,7 +70,7 @@ pub(crate) fn stop(app: AppName) -> Result<Command, Invalid> {
     Ok(Command::Stop { name, expect })
 }
 
-impl Told for Name {
+impl HistoryObject for Name {
     const FORM: &'static str = "app/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -79,13 +79,13 @@ impl Told for Name {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "app/{self}")
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::App, self.0.as_bytes().into())
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         app_of(event) == Some(self)
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(apps::get(view, self)?.map(|app| (app.created, None)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

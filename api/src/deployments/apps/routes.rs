@@ -6,7 +6,7 @@ use crate::endpoint::endpoints;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
-use crate::server::cursor::{List as Cursors, Place, visible};
+use crate::server::cursor::{CursorKey, List as Cursors, visible};
 use crate::server::params::{List, Read};
 use crate::server::request::{Conditional, Json, Params, Path};
 use onward_statemachine::deployments::apps::{self, Name};
@@ -59,7 +59,7 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
         .answer()
 }
 
-impl Place for Name {
+impl CursorKey for Name {
     fn name(&self) -> Cow<'_, [u8]> {
         self.0.as_bytes().into()
     }

@@ -260,7 +260,7 @@ fn root() -> String {
 #[serde(deny_unknown_fields)]
 #[schema(as = AppHealth)]
 pub struct Health {
-    /// It answers GET of this path with 2xx or 3xx; without it, it takes a connection.
+    /// The instance answers GET of this path with 2xx or 3xx; without it, it takes a connection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_path: Option<String>,
     /// The time between two probes, in ms: 20 to 60000, 250 if not said.

@@ -21,7 +21,7 @@ pub struct App {
     pub spec: Spec,
     /// Whether the app is to run; false after `stop`.
     pub running: bool,
-    /// Whether it was deleted, and goes once nothing of it runs.
+    /// Whether the app was deleted, and goes once nothing of it runs.
     pub deleting: bool,
     /// How often what is desired changed, from 1.
     pub generation: u64,
@@ -33,7 +33,7 @@ pub struct App {
     pub modified_at: Time,
     /// What of it is under way and what serves.
     pub serving: Serving,
-    /// What it keeps in its data folder, if it has written there.
+    /// What the app keeps in its data folder, if it has written there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Data>,
     /// What is wrong with it: `down` (no instance serves, though one did), `crashing` (it serves, and crashes again and
@@ -130,7 +130,7 @@ impl AppName {
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = AppEvent)]
 pub enum Event {
-    /// It was declared.
+    /// The app was declared.
     Set {
         /// The app's name.
         app: String,
@@ -138,17 +138,17 @@ pub enum Event {
         #[serde(deserialize_with = "known::fields")]
         spec: Box<Spec>,
     },
-    /// It is to go.
+    /// The app was marked for deletion.
     Deleted {
         /// The app's name.
         app: String,
     },
-    /// It is to run.
+    /// The app was started.
     Started {
         /// The app's name.
         app: String,
     },
-    /// It is not to run.
+    /// The app was stopped.
     Stopped {
         /// The app's name.
         app: String,
@@ -158,7 +158,7 @@ pub enum Event {
         /// The app's name.
         app: String,
     },
-    /// Its data are on this node.
+    /// The app's data are on this node.
     DataFound {
         /// The app's name.
         app: String,
@@ -167,19 +167,19 @@ pub enum Event {
         /// The folder, on that node.
         path: String,
     },
-    /// It has no data any more.
+    /// The app has no data any more.
     DataGone {
         /// The app's name.
         app: String,
     },
-    /// It waits for the node that has its data, or no longer does.
+    /// The app waits for the node that has its data, or no longer does.
     DataAwaited {
         /// The app's name.
         app: String,
         /// Whether the app waits from now on.
         waits: bool,
     },
-    /// It runs without the data that it had.
+    /// The app runs without the data that it had.
     DataGivenUp {
         /// The app's name.
         app: String,
@@ -205,7 +205,7 @@ pub enum Event {
     NodeOfferReported {
         /// The id of the node.
         node: u64,
-        /// What it offers.
+        /// What the node offers.
         offer: Offer,
     },
     /// A node runs a job of it.
@@ -220,7 +220,7 @@ pub enum Event {
         release: u64,
         /// The id of the node.
         node: u64,
-        /// When it was due; missing where somebody asked for it.
+        /// When the run was due; missing where somebody asked for it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         due_at: Option<Time>,
     },
@@ -230,7 +230,7 @@ pub enum Event {
         app: String,
         /// The job.
         job: String,
-        /// When it was due.
+        /// When the run was due.
         due_at: Time,
     },
     /// A job of it ended.

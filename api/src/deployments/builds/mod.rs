@@ -6,7 +6,7 @@ pub mod wire;
 
 use super::PARTS_MAX;
 use crate::areas::Subject;
-use crate::history::{Told, shown};
+use crate::history::{HistoryObject, shown};
 use crate::server::access::Kind;
 use crate::server::problem::codes;
 use onward_statemachine::deployments::apps::Name;
@@ -36,13 +36,13 @@ pub(crate) fn reply(builds::Reply::Number(number): &builds::Reply) -> Value {
 
 /// One of an app, by its number.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Of(Name, u64);
+pub(crate) struct BuildId(Name, u64);
 
-impl Told for Of {
+impl HistoryObject for BuildId {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "build/{}/{}", self.0, self.1)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::App, self.0.0.as_bytes().into())
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
@@ -55,6 +55,6 @@ impl Told for Of {
 pub(crate) fn find(view: &dyn View, app: &Name, found: &mut BTreeSet<Subject>) -> Result<(), Fault> {
     let listing = builds::list(view, app, None, PARTS_MAX)?;
     let numbers = listing.items.into_iter().map(|(number, _)| number.0);
-    found.extend(numbers.map(|number| Subject::Build(Of(app.clone(), number))));
+    found.extend(numbers.map(|number| Subject::Build(BuildId(app.clone(), number))));
     Ok(())
 }

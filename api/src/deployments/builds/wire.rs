@@ -29,9 +29,9 @@ pub struct Build {
     pub attempt: u32,
     /// When the build was first asked for.
     pub queued_at: Time,
-    /// When it was last started.
+    /// When the build was last started.
     pub started_at: Option<Time>,
-    /// When it last came to an end.
+    /// When the build last came to an end.
     pub finished_at: Option<Time>,
     /// The revision at which it was queued.
     pub created: u64,
@@ -78,7 +78,7 @@ impl Build {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum BuildEvent {
-    /// It is to be made.
+    /// The build was queued.
     Queued {
         /// The app's name.
         app: String,
@@ -96,7 +96,7 @@ pub enum BuildEvent {
         /// The id of the node that builds.
         node: u64,
     },
-    /// Its files are there.
+    /// The build succeeded.
     Succeeded {
         /// The app's name.
         app: String,

@@ -45,7 +45,7 @@ endpoints! {
 
 /// Where a command is to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Found {
+struct ExecTarget {
     within: Within,
     /// Any will do without it.
     node: Option<NodeId>,
@@ -59,7 +59,7 @@ async fn exec(app: App, Path(name): Path<String>, Params(which): Params<Where>, 
     if which.new == Some(true) && which.instance.is_some() {
         return Err(QUERY_INVALID.because("query parameters `instance` and `new` exclude each other"));
     }
-    let find = |view: &onward_access::Sight<'_>| {
+    let find = |view: &onward_access::AuthorizedView<'_>| {
         let known = apps::get(view, &name)?.is_some();
         Ok((known, find(view, &name, &which)?))
     };
@@ -88,7 +88,7 @@ async fn exec(app: App, Path(name): Path<String>, Params(which): Params<Where>, 
     }))
 }
 
-fn find(view: &dyn View, app: &Name, which: &Where) -> Result<Option<Found>, Fault> {
+fn find(view: &dyn View, app: &Name, which: &Where) -> Result<Option<ExecTarget>, Fault> {
     let serving = instances::serving(view, app)?.unwrap_or_default();
     let active = serving.active.last();
     if which.new == Some(true) {
@@ -107,7 +107,7 @@ fn find(view: &dyn View, app: &Name, which: &Where) -> Result<Option<Found>, Fau
             .map(NodeId)
             .or(data)
             .or(active.map(|active| active.node));
-        return Ok(release.map(|release| Found {
+        return Ok(release.map(|release| ExecTarget {
             within: Within::Release(release),
             node,
         }));
@@ -124,7 +124,7 @@ fn find(view: &dyn View, app: &Name, which: &Where) -> Result<Option<Found>, Fau
         return Ok(None);
     };
     let instance = instances::instance(view, app, release, ordinal)?;
-    Ok(instance.map(|instance| Found {
+    Ok(instance.map(|instance| ExecTarget {
         within: Within::Instance {
             release,
             ordinal,

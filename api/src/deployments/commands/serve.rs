@@ -5,7 +5,7 @@ use crate::server::app::App;
 use axum::extract::ws::{Message, WebSocket};
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
-use onward_node::{AppCommand, CommandInput, CommandOutput, Input, RunningCommand, Said, Within};
+use onward_node::{AppCommand, CommandEvent, CommandInput, CommandOutput, Input, RunningCommand, Within};
 use onward_statemachine::deployments::apps::Name;
 use std::time::Duration;
 
@@ -132,9 +132,9 @@ async fn tell(
         }
         let message = match said {
             Err(_) => Message::Ping(Vec::new().into()),
-            Ok(Some(Said::Output(bytes))) => marked(OUTPUT, bytes),
-            Ok(Some(Said::Errors(bytes))) => marked(ERRORS, bytes),
-            Ok(Some(Said::Ended(status))) => return FromCommand::Exited { status },
+            Ok(Some(CommandEvent::Output(bytes))) => marked(OUTPUT, bytes),
+            Ok(Some(CommandEvent::Errors(bytes))) => marked(ERRORS, bytes),
+            Ok(Some(CommandEvent::Ended(status))) => return FromCommand::Exited { status },
             Ok(None) => return failed("the command is gone, and nobody saw how it ended".to_owned()),
         };
         // One that is gone is noticed by what it sends, too.

@@ -49,7 +49,7 @@ pub enum ToCommand {
 pub enum FromCommand {
     /// The command ended. Nothing comes after that.
     Exited {
-        /// Its exit status; of a command that a signal ended, 128 and the signal's number.
+        /// The command's exit status; of a command that a signal ended, 128 and the signal's number.
         status: i32,
     },
     /// The command could not be started.

@@ -6,12 +6,12 @@ pub mod wire;
 
 use super::PARTS_MAX;
 use crate::areas::Subject;
-use crate::history::{Told, shown};
+use crate::history::{HistoryObject, shown};
 use crate::server::access::Kind;
 use crate::server::app::App;
 use crate::server::problem::{Problem, codes};
 use crate::server::request::Fresh;
-use onward_access::Sight;
+use onward_access::AuthorizedView;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{self, InstanceCursor, Ordinal, RolloutNumber};
 use onward_statemachine::deployments::releases;
@@ -67,7 +67,7 @@ pub(crate) async fn name_replaced(app: &App, batch: &mut Command) -> Result<bool
     if restarts.is_empty() {
         return Ok(false);
     }
-    let name = |view: &Sight<'_>| {
+    let name = |view: &AuthorizedView<'_>| {
         for (app, replaces) in restarts {
             *replaces = active(view, app)?;
         }
@@ -87,11 +87,11 @@ fn active(view: &dyn View, app: &Name) -> Result<Option<Ordinal>, Fault> {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RolloutOf(Name, u64);
 
-impl Told for RolloutOf {
+impl HistoryObject for RolloutOf {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "rollout/{}/{}", self.0, self.1)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::App, self.0.0.as_bytes().into())
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
@@ -104,11 +104,11 @@ impl Told for RolloutOf {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct InstanceOf(Name, u64, u64);
 
-impl Told for InstanceOf {
+impl HistoryObject for InstanceOf {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "instance/{}/{}/{}", self.0, self.1, self.2)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::App, self.0.0.as_bytes().into())
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

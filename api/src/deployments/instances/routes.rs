@@ -6,7 +6,7 @@ use crate::endpoint::endpoints;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, Done, page};
 use crate::server::app::App;
-use crate::server::cursor::{List as Cursors, Place, visible};
+use crate::server::cursor::{CursorKey, List as Cursors, visible};
 use crate::server::params::{List, Read};
 use crate::server::request::{Call, Fresh, MaybeJson, Params, Path};
 use onward_statemachine::deployments::apps::{self, Name};
@@ -193,7 +193,7 @@ async fn list_instances(app: &App, name: Option<Name>, List { fresh, page: which
         .answer()
 }
 
-impl Place for instances::InstanceCursor {
+impl CursorKey for instances::InstanceCursor {
     fn name(&self) -> Cow<'_, [u8]> {
         self.0.0.as_bytes().into()
     }

@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 #[serde(deny_unknown_fields)]
 #[schema(as = JobSpec)]
 pub struct Spec {
-    /// When it is due, as cron has it: `0 3 * * *`, `*/15 * * * *`, `@daily`. Without one it runs when somebody asks.
+    /// When the job is due, as cron has it: `0 3 * * *`, `*/15 * * * *`, `@daily`. Without one it runs when somebody asks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
     /// The time zone of the schedule, such as `Asia/Tokyo`; UTC without one.
@@ -70,7 +70,7 @@ pub(crate) fn from_log(jobs: BTreeMap<String, jobs::Job>) -> BTreeMap<String, Sp
 pub struct Job {
     /// The name of the job.
     pub job: String,
-    /// When it is due, as cron has it.
+    /// When the job is due, as cron has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
     /// The time zone of the schedule; UTC without one.
@@ -78,13 +78,13 @@ pub struct Job {
     pub timezone: Option<String>,
     /// Shell text.
     pub run: String,
-    /// When it is due next.
+    /// When the job is due next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_at: Option<Time>,
     /// The run that is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running: Option<u64>,
-    /// Its last run that is kept.
+    /// The job's last run that is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last: Option<Run>,
 }
@@ -113,7 +113,7 @@ impl Job {
 pub struct Run {
     /// The name of the app.
     pub app: String,
-    /// Its number, over all jobs of the app.
+    /// The run's number, over all jobs of the app.
     pub run: u64,
     /// The job.
     pub job: String,
@@ -126,12 +126,12 @@ pub struct Run {
     /// Why it failed, with its last output.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// When it was due; missing of one that somebody asked for.
+    /// When the run was due; missing of one that somebody asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due_at: Option<Time>,
-    /// When it was begun.
+    /// When the run was begun.
     pub started_at: Time,
-    /// When it ended.
+    /// When the run ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<Time>,
 }
@@ -163,7 +163,7 @@ impl Run {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = JobStarted)]
 pub struct Started {
-    /// Its number.
+    /// The run's number.
     pub run: u64,
 }
 

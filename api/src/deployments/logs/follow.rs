@@ -1,13 +1,13 @@
 //! Reading several outputs as one stream, as far as they go or for as long as somebody listens.
 
-use super::select::{self, Source, Speaker, Wanted};
+use super::select::{self, LogSelector, Source, Speaker};
 use super::wire::LogPart;
 use super::{END, NEXT, start, written};
 use crate::server::app::App;
 use crate::server::problem::{self, CURSOR_INVALID, NOT_FOUND, ROUTE_NOT_FOUND};
 use crate::wire::Problem;
 use http::StatusCode;
-use onward_node::{Piece, Place, Start};
+use onward_node::{LogPosition, Piece, Start};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Ordinal;
 use onward_statemachine::deployments::{builds, jobs};
@@ -36,7 +36,7 @@ struct Reading {
 pub(super) struct Following {
     app: App,
     name: Name,
-    wanted: Wanted,
+    wanted: LogSelector,
     follow: bool,
     readings: Vec<Reading>,
     /// The newest instance that is or was read.
@@ -55,7 +55,12 @@ impl Drop for Following {
 }
 
 impl Following {
-    pub(super) fn new(app: &App, name: Name, wanted: Wanted, follow: bool) -> Result<Self, problem::Problem> {
+    pub(super) fn new(
+        app: &App,
+        name: Name,
+        wanted: LogSelector,
+        follow: bool,
+    ) -> Result<Self, problem::Problem> {
         let permit = app.stream_permit()?;
         app.metrics.streams.fetch_add(1, Relaxed);
         Ok(Following {
@@ -202,7 +207,7 @@ impl Following {
                     let nothing = || Piece {
                         next: match reading.start {
                             Start::At(place) => place,
-                            Start::Last(_) => Place::default(),
+                            Start::Last(_) => LogPosition::default(),
                         },
                         end: true,
                         ..Piece::default()
@@ -271,7 +276,7 @@ impl Following {
             }
         }
         for source in new {
-            self.add(source, Start::At(Place::default()));
+            self.add(source, Start::At(LogPosition::default()));
         }
     }
 

@@ -20,11 +20,11 @@ use axum::response::Response;
 pub use client::{Logs, WhichLogs};
 use follow::Following;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
-use onward_access::Sight;
-use onward_node::{Place, Start};
+use onward_access::AuthorizedView;
+use onward_node::{LogPosition, Start};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{builds, jobs};
-use select::Wanted;
+use select::LogSelector;
 use std::convert::Infallible;
 use wire::LogPart;
 
@@ -97,7 +97,7 @@ async fn logs(
             ))
         })?,
     };
-    let wanted = Wanted {
+    let wanted = LogSelector {
         instance: which.instance,
         build: which.build,
         run: which.run,
@@ -114,7 +114,7 @@ async fn logs(
             .because("query parameters `instance`, `build`, `run` and `previous` exclude each other"));
     }
     // Logs are wanted most when something is wrong, so a replica that nobody confirms will do.
-    let found = |view: &Sight<'_>| {
+    let found = |view: &AuthorizedView<'_>| {
         let known = apps::get(view, &name)?.is_some();
         Ok((known, select::select(view, &name, wanted)?))
     };
@@ -168,24 +168,24 @@ async fn logs(
 }
 
 /// Why there is nothing to read, and what to do.
-fn nothing(app: &Name, wanted: Wanted) -> String {
+fn nothing(app: &Name, wanted: LogSelector) -> String {
     match wanted {
-        Wanted {
+        LogSelector {
             build: Some(build), ..
         } => format!(
             "app `{app}` has no build {build} that was begun; `onward build list {app}` shows its builds"
         ),
-        Wanted { run: Some(run), .. } => {
+        LogSelector { run: Some(run), .. } => {
             format!("app `{app}` has no run {run} that is kept; `onward job runs {app}` shows its runs")
         }
-        Wanted {
+        LogSelector {
             instance: Some(instance),
             ..
         } => format!(
             "app `{app}` has no instance {instance} that was started, or it is no longer kept; `onward app instances {app}` \
              shows its instances"
         ),
-        Wanted { previous: true, .. } => format!("no instance of app `{app}` has ended"),
+        LogSelector { previous: true, .. } => format!("no instance of app `{app}` has ended"),
         _ => format!("nothing of app `{app}` was built or run; `onward deploy {app}` does that"),
     }
 }
@@ -216,7 +216,7 @@ fn start(text: &str) -> Option<Start> {
         return lines.parse().ok().map(Start::Last);
     }
     let (aside, offset) = text.split_once('.')?;
-    Some(Start::At(Place {
+    Some(Start::At(LogPosition {
         aside: aside.parse().ok()?,
         offset: offset.parse().ok()?,
     }))

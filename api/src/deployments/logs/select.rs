@@ -8,7 +8,7 @@ use onward_statemachine::{Fault, NodeId, View};
 
 /// What a request asks for; what the app runs without any.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Wanted {
+pub(super) struct LogSelector {
     pub(super) instance: Option<u64>,
     pub(super) build: Option<u64>,
     pub(super) run: Option<u64>,
@@ -16,7 +16,7 @@ pub(super) struct Wanted {
     pub(super) previous: bool,
 }
 
-impl Wanted {
+impl LogSelector {
     /// Whether instances that come later are wanted, too.
     pub(super) fn later(&self) -> bool {
         self.instance.is_none() && self.build.is_none() && self.run.is_none() && !self.previous
@@ -135,7 +135,7 @@ pub(super) fn since(view: &dyn View, app: &Name, last: Ordinal) -> Result<Vec<So
 }
 
 /// What is wanted; nothing where there is none.
-pub(super) fn select(view: &dyn View, app: &Name, wanted: Wanted) -> Result<Vec<Source>, Fault> {
+pub(super) fn select(view: &dyn View, app: &Name, wanted: LogSelector) -> Result<Vec<Source>, Fault> {
     if let Some(number) = wanted.build {
         return Ok(of_build(view, app, builds::Number(number))?.into_iter().collect());
     }

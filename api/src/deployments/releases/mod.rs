@@ -6,7 +6,7 @@ pub mod wire;
 
 use super::PARTS_MAX;
 use crate::areas::Subject;
-use crate::history::{Told, shown};
+use crate::history::{HistoryObject, shown};
 use crate::server::access::Kind;
 use crate::server::problem::codes;
 use onward_statemachine::deployments::apps::Name;
@@ -33,13 +33,13 @@ pub(crate) fn reply(releases::Reply::Number(number): &releases::Reply) -> Value 
 
 /// One of an app, by its number.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Of(Name, u64);
+pub(crate) struct ReleaseId(Name, u64);
 
-impl Told for Of {
+impl HistoryObject for ReleaseId {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "release/{}/{}", self.0, self.1)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::App, self.0.0.as_bytes().into())
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
@@ -52,6 +52,6 @@ impl Told for Of {
 pub(crate) fn find(view: &dyn View, app: &Name, found: &mut BTreeSet<Subject>) -> Result<(), Fault> {
     let listing = releases::list(view, app, None, PARTS_MAX)?;
     let numbers = listing.items.into_iter().map(|(number, _)| number.0);
-    found.extend(numbers.map(|number| Subject::Release(Of(app.clone(), number))));
+    found.extend(numbers.map(|number| Subject::Release(ReleaseId(app.clone(), number))));
     Ok(())
 }

@@ -54,7 +54,7 @@ impl Release {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum ReleaseEvent {
-    /// It was made.
+    /// The release was made.
     Created {
         /// The app's name.
         app: String,

@@ -6,7 +6,7 @@ use crate::server::app::App;
 use crate::server::problem::{BODY_INVALID, Coded, Problem};
 use crate::server::request::{Call, Fresh};
 use crate::wire::Invalid;
-use onward_statemachine::dns::zones::{self, Command, Data, Name, Place, Refusal, Set, Zone};
+use onward_statemachine::dns::zones::{self, Command, Data, Name, Refusal, RrsetKey, Set, Zone};
 use onward_statemachine::{Command as AnyCommand, Revision};
 
 /// What goes into one command, in bytes of data.
@@ -15,9 +15,9 @@ const COMMAND_BYTES: usize = 3 << 20;
 const TRIES_MAX: usize = 5;
 
 /// A zone as a file has it.
-struct Wanted {
+struct ParsedZone {
     soa: Set,
-    sets: Vec<(Place, Set)>,
+    sets: Vec<(RrsetKey, Set)>,
 }
 
 /// Has a zone with the records of a text and no others.
@@ -41,12 +41,12 @@ pub(super) async fn import(
         };
         return app.propose(call, AnyCommand::Zones(command)).await?.answer();
     }
-    large(app, call, &zone, Wanted { soa, sets }, expect)
+    large(app, call, &zone, ParsedZone { soa, sets }, expect)
         .await?
         .answer()
 }
 
-fn size(sets: &[(Place, Set)]) -> usize {
+fn size(sets: &[(RrsetKey, Set)]) -> usize {
     sets.iter().map(|(_, set)| set.data.bytes() + 40).sum()
 }
 
@@ -55,7 +55,7 @@ async fn large(
     app: &App,
     call: Call,
     zone: &Name,
-    Wanted { soa, sets }: Wanted,
+    ParsedZone { soa, sets }: ParsedZone,
     expect: Option<Revision>,
 ) -> Result<Done, Problem> {
     let again = || Call {
@@ -119,7 +119,7 @@ async fn in_parts(
     app: &App,
     call: impl Fn() -> Call,
     zone: &Name,
-    sets: Vec<(Place, Set)>,
+    sets: Vec<(RrsetKey, Set)>,
     finish: impl Fn(Revision) -> Command,
 ) -> Result<Done, Problem> {
     let mut load = None;

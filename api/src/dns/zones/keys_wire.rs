@@ -32,7 +32,7 @@ impl Algorithm {
     }
 }
 
-/// How it is proved that there is no such name.
+/// How the zone proves that a name does not exist.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 #[schema(as = ZoneDenial)]
@@ -51,7 +51,7 @@ pub enum Denial {
 pub struct Sign {
     /// How signatures are made; another one than before begins with a new key.
     pub algorithm: Algorithm,
-    /// How it is proved that there is no such name.
+    /// How the zone proves that a name does not exist.
     pub denial: Denial,
 }
 
@@ -64,7 +64,7 @@ pub enum Stage {
     New,
     /// The zone above is to have its `DS`.
     Present,
-    /// It goes once the zone above has the `DS` of the one after it.
+    /// The key goes once the zone above has the `DS` of the one after it.
     Old,
 }
 
@@ -74,7 +74,7 @@ pub enum Stage {
 pub struct SigningKey {
     /// The number by which signatures name it.
     pub tag: u16,
-    /// Its algorithm, by the number in the registry of DNSSEC.
+    /// The key's algorithm, by the number in the registry of DNSSEC.
     pub algorithm: u8,
     /// How far it is.
     pub stage: Stage,
@@ -86,7 +86,7 @@ pub struct SigningKey {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = ZoneSigning)]
 pub struct Signing {
-    /// How it is proved that there is no such name.
+    /// How the zone proves that a name does not exist.
     pub denial: Denial,
     /// The keys.
     pub keys: Vec<SigningKey>,
@@ -203,10 +203,10 @@ impl From<Hmac> for zones::Hmac {
 pub struct Grant {
     /// The name of the zone.
     pub zone: String,
-    /// Whether it may have all of it (AXFR, IXFR).
+    /// Whether the key may transfer the zone (AXFR, IXFR).
     #[serde(default)]
     pub transfer: bool,
-    /// Whether it may change records (RFC 2136).
+    /// Whether the key may change records (RFC 2136).
     #[serde(default)]
     pub update: bool,
     /// At these names alone, relative to the zone; `*.apps` stands for all below `apps`. All names, without any.
@@ -257,13 +257,13 @@ impl TryFrom<Grant> for zones::Grant {
 #[serde(deny_unknown_fields)]
 #[schema(as = SetDnsKey)]
 pub struct SetKey {
-    /// How it signs.
+    /// The key's HMAC algorithm.
     #[serde(default)]
     pub algorithm: Hmac,
     /// The name of the secret that has its own secret, in Base64 or as a key file; without one, the cluster makes one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-    /// What it may do.
+    /// What the key may do.
     pub grants: Vec<Grant>,
 }
 
@@ -291,14 +291,14 @@ impl SetKey {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = DnsKey)]
 pub struct Key {
-    /// Its name.
+    /// The key's name.
     pub name: String,
-    /// How it signs.
+    /// The key's HMAC algorithm.
     pub algorithm: Hmac,
     /// The name of the secret that has its own, if the cluster did not make it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-    /// What it may do.
+    /// What the key may do.
     pub grants: Vec<Grant>,
     /// The revision at which it came into being.
     pub created: u64,
@@ -325,9 +325,9 @@ impl From<(Name, zones::Key)> for Key {
 pub struct KeySecret {
     /// The name of the key.
     pub name: String,
-    /// How it signs.
+    /// The key's HMAC algorithm.
     pub algorithm: Hmac,
-    /// Its secret, in Base64.
+    /// The key's secret, in Base64.
     pub secret: String,
 }
 

@@ -6,23 +6,23 @@ use super::wire::{Spec, name};
 use crate::manifest::{EXPORT_BYTES_MAX, Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
 use crate::wire::Invalid;
-use onward_statemachine::dns::zones::{self, Name, Place, Set, kind, serial_of, with_serial_of};
+use onward_statemachine::dns::zones::{self, Name, RrsetKey, Set, kind, serial_of, with_serial_of};
 use onward_statemachine::{Command, Fault, Revision, View};
 
 impl Kind for Spec {
     /// The name of the zone, its start of authority, and its other records.
-    type Wanted = (Name, Set, Vec<(Place, Set)>);
+    type Desired = (Name, Set, Vec<(RrsetKey, Set)>);
     const OF: access::Kind = access::Kind::Zone;
 
     fn name(&self) -> Result<String, Invalid> {
         Ok(name(&self.name)?.to_string())
     }
-    fn wanted(self) -> Result<Self::Wanted, Invalid> {
+    fn wanted(self) -> Result<Self::Desired, Invalid> {
         let zone = name(&self.name)?;
         let (soa, sets) = master::whole(&zone, &self.text).map_err(|why| Invalid::new("text", why))?;
         Ok((zone, soa, sets))
     }
-    fn present((zone, ..): &Self::Wanted, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
+    fn present((zone, ..): &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
         let Some(found) = zones::get(view, zone)? else {
             return Ok(None);
         };
@@ -32,7 +32,7 @@ impl Kind for Spec {
         };
         Ok(Some((spec, found.modified)))
     }
-    fn shown((zone, soa, sets): &Self::Wanted, present: Option<&Self>) -> Self {
+    fn shown((zone, soa, sets): &Self::Desired, present: Option<&Self>) -> Self {
         // The serial is the cluster's, unless the file has a later one.
         let theirs = present.and_then(|present| master::parse(zone, &present.text).ok()?.soa);
         let soa = match theirs.map(|theirs| serial_of(&theirs)) {
@@ -47,8 +47,8 @@ impl Kind for Spec {
         let name = zone.to_string();
         Spec { name, text }
     }
-    fn commands(changes: Vec<(Self::Wanted, Revision)>) -> Vec<Command> {
-        let replace = |((zone, soa, sets), modified): (Self::Wanted, Revision)| {
+    fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
+        let replace = |((zone, soa, sets), modified): (Self::Desired, Revision)| {
             Command::Zones(zones::Command::Replace {
                 zone,
                 soa,

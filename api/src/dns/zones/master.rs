@@ -12,7 +12,7 @@ use domain::base::zonefile_fmt::{DisplayKind, ZonefileFmt};
 use domain::dep::octseq::Parser;
 use domain::rdata::AllRecordData;
 use domain::zonefile::inplace::{Entry as Scanned, ScannedRecord, Zonefile};
-use onward_statemachine::dns::zones::{Data, Name, Place, Set, kind};
+use onward_statemachine::dns::zones::{Data, Name, RrsetKey, Set, kind};
 use std::fmt::Write;
 use std::str::FromStr;
 
@@ -26,7 +26,7 @@ const TTL: u32 = 3600;
 pub(super) struct Parsed {
     pub(super) soa: Option<Set>,
     /// Without the start of authority.
-    pub(super) sets: Vec<(Place, Set)>,
+    pub(super) sets: Vec<(RrsetKey, Set)>,
 }
 
 /// Something that is wrong in a line of a file.
@@ -71,7 +71,7 @@ pub(super) fn parse(zone: &Name, text: &str) -> Result<Parsed, Wrong> {
 /// How many records the scanner is given at once: a large file needs no second copy.
 const RECORDS_AT_ONCE: usize = 10_000;
 
-type Record = (Place, u32, Vec<u8>);
+type Record = (RrsetKey, u32, Vec<u8>);
 
 /// A file that is being read.
 struct Reading<'a> {
@@ -84,7 +84,7 @@ struct Reading<'a> {
 impl Reading<'_> {
     /// Reads the records that were written down in plain form.
     fn scan(&mut self) -> Result<(), Wrong> {
-        let Taken { origin, text, lines } = self.plain.take();
+        let ZonePart { origin, text, lines } = self.plain.take();
         let origin = Domain::from_str(&origin).map_err(|error| Wrong {
             line: lines.first().copied().unwrap_or_default(),
             why: error.to_string(),
@@ -125,9 +125,9 @@ impl Reading<'_> {
 }
 
 /// Records by name and type. Those of one have one TTL (RFC 2181, 5.2).
-fn sets(mut records: Vec<Record>) -> Vec<(Place, Set)> {
+fn sets(mut records: Vec<Record>) -> Vec<(RrsetKey, Set)> {
     records.sort_by(|(one, ..), (other, ..)| one.cmp(other));
-    let mut sets: Vec<(Place, Set)> = Vec::new();
+    let mut sets: Vec<(RrsetKey, Set)> = Vec::new();
     let mut rest = records.into_iter().peekable();
     while let Some((place, mut ttl, data)) = rest.next() {
         let mut all = vec![data];
@@ -142,7 +142,7 @@ fn sets(mut records: Vec<Record>) -> Vec<(Place, Set)> {
 }
 
 /// Reads a whole zone: its start of authority, and the other records.
-pub(super) fn whole(zone: &Name, text: &str) -> Result<(Set, Vec<(Place, Set)>), String> {
+pub(super) fn whole(zone: &Name, text: &str) -> Result<(Set, Vec<(RrsetKey, Set)>), String> {
     let mut parsed = parse(zone, text).map_err(|error| error.to_string())?;
     let soa = parsed.soa.take();
     let soa = soa
@@ -162,7 +162,7 @@ fn reason(error: &str) -> String {
     why.to_owned()
 }
 
-fn read(record: &ScannedRecord) -> Result<(Place, u32, Vec<u8>), String> {
+fn read(record: &ScannedRecord) -> Result<(RrsetKey, u32, Vec<u8>), String> {
     let labels = record.owner().iter_labels().map(|label| label.as_slice());
     let name = Name::from_labels(labels.filter(|label| !label.is_empty()));
     let name = name.ok_or("the name is too long")?;
@@ -193,7 +193,7 @@ struct Plain {
 }
 
 /// A part that is complete.
-struct Taken {
+struct ZonePart {
     origin: String,
     text: String,
     lines: Vec<usize>,
@@ -210,8 +210,8 @@ impl Plain {
     }
 
     /// Hands out what there is, and begins anew.
-    fn take(&mut self) -> Taken {
-        Taken {
+    fn take(&mut self) -> ZonePart {
+        ZonePart {
             origin: std::mem::replace(&mut self.begun, self.origin.clone()),
             text: std::mem::take(&mut self.text),
             lines: std::mem::take(&mut self.records),
@@ -435,7 +435,7 @@ pub(super) fn data_text(kind: u16, data: &[u8]) -> String {
 }
 
 /// Records as lines of a master file, with absolute names.
-pub(super) fn lines((name, kind): &Place, set: &Set, out: &mut String) {
+pub(super) fn lines((name, kind): &RrsetKey, set: &Set, out: &mut String) {
     let name = name.to_string();
     let kind_name = type_name(*kind);
     for data in set.data.iter() {

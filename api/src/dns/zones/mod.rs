@@ -13,7 +13,7 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::history::{Happened, Life, Told, named, shown, whole};
+use crate::history::{AffectedObjects, HistoryObject, Life, named, shown, whole};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::dns::zones::{self, Event as Happening, Name};
@@ -53,8 +53,8 @@ codes!(zones::Refusal {
     SetCondition => 409 "zone_records_condition",
 });
 
-impl Happened for Happening {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for Happening {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.extend(self.zone().map(|zone| Subject::Zone(Zone(zone.clone()))));
     }
 }
@@ -63,7 +63,7 @@ impl Happened for Happening {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Zone(Name);
 
-impl Told for Zone {
+impl HistoryObject for Zone {
     const FORM: &'static str = "zone/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -72,13 +72,13 @@ impl Told for Zone {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "zone/{}", self.0)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::Zone, self.0.to_string().into_bytes().into())
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         matches!(event, Logged::Zones(event) if event.zone() == Some(&self.0))
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(zones::get(view, &self.0)?.map(|zone| whole(zone.created, zone.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

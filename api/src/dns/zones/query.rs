@@ -9,7 +9,7 @@ use crate::server::app::App;
 use crate::server::problem::NOT_READY;
 use crate::server::request::{Fresh, Json};
 use crate::wire::{Invalid, time};
-use onward_node::SeenQuery;
+use onward_node::RecentQuery;
 use onward_statemachine::Millis;
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -26,7 +26,7 @@ endpoints! {
 }
 
 async fn recent(app: App) -> Answer {
-    let query = |seen: SeenQuery| Query {
+    let query = |seen: RecentQuery| Query {
         at: time(Millis(seen.second * 1000)),
         client: seen.client.map(|client| client.to_string()),
         transport: seen.transport.to_owned(),

@@ -12,7 +12,7 @@ use crate::server::params::{List, Read};
 use crate::server::problem::{Coded, Problem, ZONE_RESERVED};
 use crate::server::request::{Conditional, Json, LargeJson, Params, Path, TextOr};
 use crate::wire::Invalid;
-use onward_statemachine::dns::zones::{self, Command, Content, Name, Node, Place, Set, kind};
+use onward_statemachine::dns::zones::{self, Command, Content, Name, Node, RrsetKey, Set, kind};
 use onward_statemachine::{Command as AnyCommand, Fault, Page, View, every};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -76,7 +76,7 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
         .answer()
 }
 
-impl cursor::Place for Name {
+impl cursor::CursorKey for Name {
     fn name(&self) -> Cow<'_, [u8]> {
         self.to_string().into_bytes().into()
     }
@@ -126,9 +126,9 @@ async fn list_records(
 fn sets(
     view: &dyn View,
     content: &Content,
-    after: Option<Place>,
+    after: Option<RrsetKey>,
     limit: usize,
-) -> Result<Page<(Place, Set), Place>, Fault> {
+) -> Result<Page<(RrsetKey, Set), RrsetKey>, Fault> {
     let mut items = Vec::new();
     let each = |(name, sets): (Name, zones::Sets)| {
         sets.into_iter()
@@ -202,7 +202,7 @@ async fn diff(
     let zone = name(&zone)?;
     let wanted = master::parse(&zone, &text).map_err(|error| Invalid::new("text", error.to_string()))?;
     let mut lines = String::new();
-    let apex: Place = (zone.clone(), kind::SOA);
+    let apex: RrsetKey = (zone.clone(), kind::SOA);
     for (place, set) in wanted
         .soa
         .iter()

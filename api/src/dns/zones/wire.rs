@@ -5,7 +5,7 @@ pub use super::keys_wire::{
 };
 use super::master;
 use crate::wire::{Invalid, Time};
-use onward_statemachine::dns::zones::{self, Name, Place, Set};
+use onward_statemachine::dns::zones::{self, Name, RrsetKey, Set};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -18,11 +18,11 @@ pub struct Zone {
     pub serial: u32,
     /// The data of its start of authority.
     pub soa: String,
-    /// Its TTL, in seconds.
+    /// The SOA record's TTL, in seconds.
     pub soa_ttl: u32,
     /// How many records it has besides.
     pub records: u64,
-    /// How it is signed, if it is.
+    /// How the zone is signed, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signing: Option<Signing>,
     /// The revision at which it came into being.
@@ -99,8 +99,8 @@ fn ttl() -> u32 {
     3600
 }
 
-impl From<(Place, Set)> for Records {
-    fn from(((name, kind), set): (Place, Set)) -> Self {
+impl From<(RrsetKey, Set)> for Records {
+    fn from(((name, kind), set): (RrsetKey, Set)) -> Self {
         Records {
             name: format!("{}.", name.to_string().trim_end_matches('.')),
             kind: master::type_name(kind),
@@ -115,7 +115,7 @@ impl From<(Place, Set)> for Records {
 }
 
 impl Records {
-    pub(super) fn parsed(&self, zone: &Name) -> Result<(Place, Set), Invalid> {
+    pub(super) fn parsed(&self, zone: &Name) -> Result<(RrsetKey, Set), Invalid> {
         let Records {
             name,
             kind,
@@ -196,7 +196,7 @@ impl TryFrom<Change> for zones::Command {
     }
 }
 
-/// Has a zone with these records and no others.
+/// Creates or replaces a zone from a master file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = ReplaceZone)]
@@ -230,7 +230,7 @@ pub enum Event {
     Changed {
         /// The name of the zone.
         zone: String,
-        /// Its serial since then.
+        /// The zone's serial since then.
         serial: u32,
         /// The records that are new or others.
         records: Vec<Records>,
@@ -246,9 +246,9 @@ pub enum Event {
     Signed {
         /// The name of the zone.
         zone: String,
-        /// Its serial since then.
+        /// The zone's serial since then.
         serial: u32,
-        /// How it is signed since then, if it is.
+        /// How the zone is signed since then, if it is.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         signing: Option<Signing>,
     },
@@ -290,7 +290,7 @@ pub enum Event {
     Loaded {
         /// The name of the zone.
         zone: String,
-        /// Its serial since then.
+        /// The zone's serial since then.
         serial: u32,
     },
     /// Records that no zone has any more are gone.

@@ -5,7 +5,7 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::history::{Happened, Life, Told, named, shown, whole};
+use crate::history::{AffectedObjects, HistoryObject, Life, named, shown, whole};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::machines::assets::{self, Event as Happening};
@@ -33,8 +33,8 @@ codes!(assets::Refusal {
     InUse => 409 "asset_in_use",
 });
 
-impl Happened for Happening {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for Happening {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.insert(Subject::Asset(Name(self.name().to_owned())));
     }
 }
@@ -43,7 +43,7 @@ impl Happened for Happening {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Name(String);
 
-impl Told for Name {
+impl HistoryObject for Name {
     const FORM: &'static str = "asset/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -52,13 +52,13 @@ impl Told for Name {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "asset/{}", self.0)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::File, files(&self.0).into_bytes().into())
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         matches!(event, Logged::Assets(event) if event.name() == self.0)
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(assets::get(view, &self.0)?.map(|asset| whole(asset.created, asset.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

@@ -6,7 +6,7 @@ use crate::endpoint::endpoints;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
-use crate::server::cursor::{List as Cursors, Place, visible};
+use crate::server::cursor::{CursorKey, List as Cursors, visible};
 use crate::server::params::{List, Read};
 use crate::server::problem::Coded;
 use crate::server::request::{Call, Fresh, Json, Params, Path};
@@ -65,7 +65,7 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
 }
 
 /// Assets are seen by those who may read their files.
-impl Place for Name {
+impl CursorKey for Name {
     fn name(&self) -> Cow<'_, [u8]> {
         files_of(&self.0).into_bytes().into()
     }

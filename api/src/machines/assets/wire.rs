@@ -43,9 +43,9 @@ pub struct Trial {
 pub struct Version {
     /// The name of the version.
     pub version: String,
-    /// Its files, each below `boot/ASSET/VERSION/`.
+    /// The version's files, each below `boot/ASSET/VERSION/`.
     pub files: Vec<Part>,
-    /// When it was put.
+    /// When the version was put.
     pub at: Time,
 }
 
@@ -53,7 +53,7 @@ pub struct Version {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = AssetFile)]
 pub struct Part {
-    /// Its name in the version.
+    /// The file's name in the version.
     pub name: String,
     /// The SHA-256 of its content.
     pub digest: String,
@@ -109,7 +109,7 @@ pub struct Files {
     pub files: Vec<String>,
 }
 
-/// Lets machines have a version.
+/// Releases a version of an asset to machines.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = ReleaseAsset)]
@@ -205,7 +205,7 @@ pub enum Event {
         name: String,
         /// The version.
         version: String,
-        /// Its files.
+        /// The version's files.
         files: Vec<Part>,
     },
     /// All machines get a version.

@@ -5,7 +5,7 @@ pub mod wire;
 use crate::areas::Subject;
 use crate::client::{Client, Done};
 use crate::endpoint::endpoints;
-use crate::history::Happened;
+use crate::history::AffectedObjects;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::problem::codes;
@@ -31,8 +31,8 @@ pub(crate) fn reply(reply: &boots::Reply) -> Value {
     }
 }
 
-impl Happened for boots::Event {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for boots::Event {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.insert(Subject::Machine(self.serial().clone()));
     }
 }

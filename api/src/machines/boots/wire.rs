@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use utoipa::ToSchema;
 
-/// Lets a machine fetch its documents with secrets, each once.
+/// Announces a boot, for which a machine may fetch each document with secrets once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = AnnounceBoot)]
@@ -69,23 +69,23 @@ pub enum Event {
         /// The serial of the machine.
         serial: String,
     },
-    /// It was given a document with secrets.
+    /// The machine was given a document with secrets.
     Given {
         /// The serial of the machine.
         serial: String,
         /// `ipxe`, `ignition`, `user-data`, `meta-data` or `network-config`.
         document: String,
-        /// Its address.
+        /// The machine's address.
         #[schema(value_type = String)]
         to: IpAddr,
     },
-    /// Somebody was denied one.
+    /// A request for a document with secrets was denied.
     Denied {
         /// The serial of the machine.
         serial: String,
         /// `ipxe`, `ignition`, `user-data`, `meta-data` or `network-config`.
         document: String,
-        /// Who asked.
+        /// The address that the request came from.
         #[schema(value_type = String)]
         to: IpAddr,
         /// Why, for people.
@@ -100,7 +100,7 @@ pub enum Event {
         /// The text of the template; without it, the machine gets what it always gets.
         body: Option<String>,
     },
-    /// It was given that.
+    /// The machine fetched its one-time document.
     OnceGiven {
         /// The serial of the machine.
         serial: String,

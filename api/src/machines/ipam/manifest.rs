@@ -8,26 +8,26 @@ use onward_statemachine::machines::ipam;
 use onward_statemachine::{Command, Fault, Revision, View};
 
 impl Kind for AddressPlan {
-    type Wanted = ipam::AddressPlan;
+    type Desired = ipam::AddressPlan;
     const OF: access::Kind = access::Kind::AddressPlan;
 
-    fn place(&self) -> Result<(access::Kind, Vec<u8>), Invalid> {
+    fn access_key(&self) -> Result<(access::Kind, Vec<u8>), Invalid> {
         Ok((Self::OF, Vec::new()))
     }
 
     fn name(&self) -> Result<String, Invalid> {
         Ok(String::new())
     }
-    fn wanted(self) -> Result<Self::Wanted, Invalid> {
+    fn wanted(self) -> Result<Self::Desired, Invalid> {
         self.try_into()
     }
-    fn present(_wanted: &Self::Wanted, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
+    fn present(_wanted: &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
         Ok(ipam::plan(view)?.map(|stored| (stored.plan.into(), stored.modified)))
     }
-    fn shown(wanted: &Self::Wanted, _present: Option<&Self>) -> Self {
+    fn shown(wanted: &Self::Desired, _present: Option<&Self>) -> Self {
         wanted.clone().into()
     }
-    fn commands(changes: Vec<(Self::Wanted, Revision)>) -> Vec<Command> {
+    fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
         let set = |(plan, modified)| {
             let expect = Some(modified);
             Command::Ipam(ipam::Command::SetPlan { plan, expect })

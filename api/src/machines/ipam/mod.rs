@@ -6,7 +6,7 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::history::{Happened, Life, Told, shown, whole};
+use crate::history::{AffectedObjects, HistoryObject, Life, shown, whole};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::machines::ipam;
@@ -26,8 +26,8 @@ codes!(ipam::Refusal {
     Unsuited => 409 "address_plan_unsuited",
 });
 
-impl Happened for ipam::Event {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for ipam::Event {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.insert(Subject::AddressPlan(ThePlan));
     }
 }
@@ -36,7 +36,7 @@ impl Happened for ipam::Event {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ThePlan;
 
-impl Told for ThePlan {
+impl HistoryObject for ThePlan {
     const FORM: &'static str = "address_plan";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -45,13 +45,13 @@ impl Told for ThePlan {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("address_plan")
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::AddressPlan, Cow::Borrowed(b""))
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         matches!(event, Logged::Ipam(_))
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(ipam::plan(view)?.map(|plan| whole(plan.created, plan.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

@@ -5,7 +5,7 @@ pub mod wire;
 use crate::areas::Subject;
 use crate::client::{Client, List as Listed, Paging};
 use crate::endpoint::endpoints;
-use crate::history::Happened;
+use crate::history::AffectedObjects;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
@@ -26,8 +26,8 @@ codes!(leases::Refusal {
     Full => 409 "lease_full",
 });
 
-impl Happened for leases::Event {
-    fn touched(&self, _: &mut BTreeSet<Subject>) {}
+impl AffectedObjects for leases::Event {
+    fn affected_objects(&self, _: &mut BTreeSet<Subject>) {}
 }
 
 endpoints! {

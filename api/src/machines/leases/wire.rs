@@ -54,13 +54,13 @@ pub enum Event {
         /// Until when the lease holds.
         until: Time,
     },
-    /// Its client needs the address no more.
+    /// The lease's client needs the address no more.
     Released {
         /// The address.
         #[schema(value_type = String)]
         address: IpAddr,
     },
-    /// Somebody uses the address without a lease, so that nobody is given it for a while.
+    /// A client found the address in use, so it is quarantined for a while.
     Declined {
         /// The address.
         #[schema(value_type = String)]

@@ -3,7 +3,7 @@
 use super::wire::{Change, Changes, Difference};
 use crate::endpoint::endpoints;
 use crate::manifest::{Manifest, draft, shown};
-use crate::server::access::Kind as Of;
+use crate::server::access::Kind as BuildId;
 use crate::server::answer::Answer;
 use crate::server::app::{App, BootDocument};
 use crate::server::params::Read;
@@ -49,7 +49,7 @@ async fn diff(app: App, Params(read): Params<Read>, LargeJson(change): LargeJson
             let mut machines = registry::list(view, &selector, None, MACHINES_MAX)?;
             machines
                 .items
-                .retain(|machine| view.may_read(Of::Machine, machine.serial.0.as_bytes()));
+                .retain(|machine| view.may_read(BuildId::Machine, machine.serial.0.as_bytes()));
             let changes = Changes {
                 changes: compare((view, &then), &machines.items, document)?,
                 machines: machines.items.len(),

@@ -22,13 +22,13 @@ impl From<(Template, Option<String>)> for Spec {
 
 impl Kind for Spec {
     /// The declaration as the log spells it, and what was parsed of it.
-    type Wanted = (Spec, (netboot::Kind, Selector));
+    type Desired = (Spec, (netboot::Kind, Selector));
     const OF: access::Kind = access::Kind::BootTemplate;
 
     fn name(&self) -> Result<String, Invalid> {
         Ok(self.name.clone())
     }
-    fn wanted(self) -> Result<Self::Wanted, Invalid> {
+    fn wanted(self) -> Result<Self::Desired, Invalid> {
         let parsed = self.parsed()?;
         let spec = Spec {
             makes: parsed.0.to_string(),
@@ -37,7 +37,7 @@ impl Kind for Spec {
         };
         Ok((spec, parsed))
     }
-    fn present((spec, _): &Self::Wanted, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
+    fn present((spec, _): &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
         let body = netboot::body(view, &spec.name)?;
         let row = netboot::get(view, &spec.name)?;
         Ok(row.map(|row| {
@@ -45,11 +45,11 @@ impl Kind for Spec {
             (Spec::from((row, body)), modified)
         }))
     }
-    fn shown((spec, _): &Self::Wanted, _present: Option<&Self>) -> Self {
+    fn shown((spec, _): &Self::Desired, _present: Option<&Self>) -> Self {
         spec.clone()
     }
-    fn commands(changes: Vec<(Self::Wanted, Revision)>) -> Vec<Command> {
-        let set = |((spec, parsed), modified): (Self::Wanted, Revision)| spec.set(parsed, Some(modified));
+    fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
+        let set = |((spec, parsed), modified): (Self::Desired, Revision)| spec.set(parsed, Some(modified));
         changes.into_iter().map(set).map(Command::Netboot).collect()
     }
     fn all(view: &dyn View, _prefix: &[u8]) -> Result<Result<Vec<Self>, TooMuch>, Fault> {

@@ -7,7 +7,7 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::history::{Happened, Life, Told, named, shown, whole};
+use crate::history::{AffectedObjects, HistoryObject, Life, named, shown, whole};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::machines::netboot;
@@ -42,8 +42,8 @@ fn name(event: &netboot::Event) -> &str {
     }
 }
 
-impl Happened for netboot::Event {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for netboot::Event {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.insert(Subject::BootTemplate(Name(name(self).to_owned())));
     }
 }
@@ -52,7 +52,7 @@ impl Happened for netboot::Event {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Name(String);
 
-impl Told for Name {
+impl HistoryObject for Name {
     const FORM: &'static str = "boot_template/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -61,13 +61,13 @@ impl Told for Name {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "boot_template/{}", self.0)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::BootTemplate, self.0.as_bytes().into())
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         matches!(event, Logged::Netboot(event) if name(event) == self.0)
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(netboot::get(view, &self.0)?.map(|template| whole(template.created, template.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

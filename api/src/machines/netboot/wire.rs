@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 pub struct Spec {
     /// The template's name: a DNS label, at most 63 characters.
     pub name: String,
-    /// What it makes: `ipxe`, `ignition`, `user-data`, `meta-data` or `network-config`.
+    /// What the template makes: `ipxe`, `ignition`, `user-data`, `meta-data` or `network-config`.
     pub makes: String,
     /// For which machines, as `role=worker,rack in (1, 2)`; all of them where it is empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -70,7 +70,7 @@ pub struct Template {
     pub priority: i32,
     /// The size of the body, in bytes.
     pub body_bytes: u64,
-    /// Its body; lists leave it out.
+    /// The template's body; lists leave it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<String>,
     /// How often it was changed, from 1.

@@ -5,7 +5,7 @@ pub mod wire;
 use crate::areas::Subject;
 use crate::client::{Answer as Answered, Client, Done};
 use crate::endpoint::endpoints;
-use crate::history::Happened;
+use crate::history::AffectedObjects;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::params::Read;
@@ -25,8 +25,8 @@ codes!(power::Refusal {
     Nothing => 400 "power_nothing",
 });
 
-impl Happened for power::Event {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for power::Event {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.insert(Subject::Machine(self.serial().clone()));
     }
 }

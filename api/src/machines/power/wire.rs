@@ -68,13 +68,13 @@ pub struct Power {
     pub state: String,
     /// Why it failed, or why the last attempt did.
     pub failure: Option<String>,
-    /// When it is tried again, if it waits for that.
+    /// When the order is tried again, if it waits for that.
     pub next_attempt_at: Option<Time>,
     /// Why it was asked for.
     pub reason: String,
-    /// Who asked for it.
+    /// Who asked for the order.
     pub by: String,
-    /// When it was asked for.
+    /// When the order was asked for.
     pub at: Time,
     /// The revision at which it was asked for.
     pub created: u64,
@@ -115,7 +115,7 @@ pub struct Hardware {
     pub on: Option<bool>,
     /// How well it is, in the words of the controller.
     pub health: Option<String>,
-    /// What it is: manufacturer, model, serial and others.
+    /// What the machine is: manufacturer, model, serial and others.
     pub identity: Vec<Fact>,
     /// Versions, by what has them.
     pub firmware: Vec<Fact>,
@@ -127,9 +127,9 @@ pub struct Hardware {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = HardwareFact)]
 pub struct Fact {
-    /// What it is called.
+    /// The name of the property.
     pub name: String,
-    /// What it is.
+    /// The value of the property.
     pub value: String,
 }
 
@@ -137,7 +137,7 @@ pub struct Fact {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = HardwareSensor)]
 pub struct Sensor {
-    /// What it is called.
+    /// What the sensor is called.
     pub name: String,
     /// With its unit.
     pub reading: String,

@@ -5,7 +5,7 @@ pub mod wire;
 use crate::areas::Subject;
 use crate::client::{Client, Done, List as Listed, Paging};
 use crate::endpoint::endpoints;
-use crate::history::Happened;
+use crate::history::AffectedObjects;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
@@ -26,8 +26,8 @@ codes!(progress::Refusal {
     NotFound => 404 "discovered_not_found",
 });
 
-impl Happened for progress::Event {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for progress::Event {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         if let progress::Event::Progressed { serial, .. } = self {
             found.insert(Subject::Machine(serial.clone()));
         }

@@ -41,9 +41,9 @@ pub struct Discovered {
     pub mac: String,
     /// The serial that its firmware gave, if it did.
     pub serial: Option<String>,
-    /// What it did last.
+    /// What the machine did last.
     pub progress: Progress,
-    /// When it was first seen.
+    /// When the machine was first seen.
     pub since: Time,
     /// The revision at which this last changed.
     pub modified: u64,
@@ -66,7 +66,7 @@ impl From<(MacAddress, progress::Discovered)> for Discovered {
 #[serde(deny_unknown_fields)]
 #[schema(as = ForgetDiscovered)]
 pub struct Forget {
-    /// Its hardware address.
+    /// The machine's hardware address.
     pub mac: String,
 }
 
@@ -84,16 +84,16 @@ pub enum Event {
     },
     /// A machine that is not registered did.
     Discovered {
-        /// Its hardware address.
+        /// The machine's hardware address.
         mac: String,
         /// The serial that its firmware gave.
         serial: Option<String>,
         /// The step.
         progress: Progress,
     },
-    /// One that was discovered is registered now, or was forgotten.
+    /// A discovered machine was registered or forgotten.
     Forgotten {
-        /// Its hardware address.
+        /// The machine's hardware address.
         mac: String,
     },
 }

@@ -5,7 +5,7 @@ pub mod wire;
 use crate::areas::Subject;
 use crate::client::{Answer as Answered, Client, Done, Error, List as Listed, Paging};
 use crate::endpoint::endpoints;
-use crate::history::{Happened, shown};
+use crate::history::{AffectedObjects, shown};
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
@@ -36,8 +36,8 @@ pub(crate) fn reply(reboots::Reply::Started(round): &reboots::Reply) -> Value {
     shown(&Started { round: *round })
 }
 
-impl Happened for reboots::Event {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for reboots::Event {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.extend(self.serial().cloned().map(Subject::Machine));
     }
 }

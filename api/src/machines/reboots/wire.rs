@@ -68,7 +68,7 @@ impl TryFrom<Start> for reboots::Command {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = StartedReboots)]
 pub struct Started {
-    /// Its number: `GET /v1/reboots/{round}` tells how it goes.
+    /// The round's number: `GET /v1/reboots/{round}` tells how it goes.
     pub round: u64,
 }
 
@@ -76,7 +76,7 @@ pub struct Started {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = RebootRound)]
 pub struct Round {
-    /// Its number, from 1.
+    /// The round's number, from 1.
     pub round: u64,
     /// `running`, `paused`, `done` or `cancelled`.
     pub state: String,
@@ -92,9 +92,9 @@ pub struct Round {
     pub failed: u32,
     /// Why it was asked for.
     pub reason: String,
-    /// Who asked for it.
+    /// Who asked for the round.
     pub by: String,
-    /// When it was asked for.
+    /// When the round was asked for.
     pub at: Time,
     /// Why machines failed, by serial; in lists it is empty.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -166,7 +166,7 @@ pub enum Event {
         /// Why.
         reason: String,
     },
-    /// It goes on.
+    /// The round was resumed.
     Resumed {
         /// The number of the round.
         round: u64,
@@ -183,7 +183,7 @@ pub enum Event {
         /// The serial of the machine.
         serial: String,
     },
-    /// It is up again, or not.
+    /// The reboot of a machine succeeded or failed.
     Ended {
         /// The number of the round.
         round: u64,

@@ -33,7 +33,7 @@ impl Client {
         self.call(call.json(&Register { machines })).await
     }
 
-    /// Has a machine, and has it so: as a [`Spec`] says.
+    /// Creates or updates a machine.
     pub async fn machine_declare<S>(&self, machine: &S, expect: Option<u64>) -> Done
     where
         S: Clone + Into<Spec>,

@@ -9,27 +9,27 @@ use onward_statemachine::{Command, Fault, Revision, View};
 
 impl Kind for Spec {
     /// Without notes, a machine keeps those that it has.
-    type Wanted = (registry::Spec, Option<Notes>);
+    type Desired = (registry::Spec, Option<Notes>);
     const OF: access::Kind = access::Kind::Machine;
 
     fn name(&self) -> Result<String, Invalid> {
         Ok(self.serial.clone())
     }
-    fn wanted(self) -> Result<Self::Wanted, Invalid> {
+    fn wanted(self) -> Result<Self::Desired, Invalid> {
         self.parts()
     }
-    fn stored((mut spec, notes): Self::Wanted, view: &dyn View) -> Result<Self::Wanted, Fault> {
+    fn stored((mut spec, notes): Self::Desired, view: &dyn View) -> Result<Self::Desired, Fault> {
         if let Some(machine) = registry::by_serial(view, &spec.serial)? {
             spec.serial = machine.serial;
         }
         Ok((spec, notes))
     }
-    fn present((spec, _): &Self::Wanted, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
+    fn present((spec, _): &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
         let notes = registry::notes(view, &spec.serial)?;
         let machine = registry::get(view, &spec.serial)?;
         Ok(machine.map(|machine| ((machine.spec(), notes).into(), machine.modified)))
     }
-    fn shown((spec, notes): &Self::Wanted, present: Option<&Self>) -> Self {
+    fn shown((spec, notes): &Self::Desired, present: Option<&Self>) -> Self {
         let mut shown = Spec::from((spec.clone(), notes.clone().unwrap_or_default()));
         if let Some(present) = present {
             shown.index = shown.index.or(present.index);
@@ -40,7 +40,7 @@ impl Kind for Spec {
         shown
     }
     // New ones many at once, so that a whole site fits into one batch. A machine that came meanwhile is in the way.
-    fn commands(changes: Vec<(Self::Wanted, Revision)>) -> Vec<Command> {
+    fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
         let (new, changed): (Vec<_>, Vec<_>) = changes
             .into_iter()
             .partition(|(_, modified)| *modified == Revision(0));

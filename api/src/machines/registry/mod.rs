@@ -6,7 +6,7 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::history::{Happened, Life, Told, named, shown, whole};
+use crate::history::{AffectedObjects, HistoryObject, Life, named, shown, whole};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::machines::registry::{self, Serial};
@@ -49,13 +49,13 @@ pub(crate) fn reply(registry::Reply::Registered(placements): registry::Reply) ->
     json!({"placements": placements})
 }
 
-impl Happened for registry::Event {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for registry::Event {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.insert(Subject::Machine(self.serial().clone()));
     }
 }
 
-impl Told for Serial {
+impl HistoryObject for Serial {
     const FORM: &'static str = "machine/SERIAL";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -64,17 +64,17 @@ impl Told for Serial {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "machine/{self}")
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::Machine, self.0.as_bytes().into())
     }
     fn stored(self, view: &dyn View) -> Result<Self, Fault> {
         let there = registry::by_serial(view, &self)?;
         Ok(there.map_or(self, |machine| machine.serial))
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         matches!(event, Logged::Registry(event) if event.serial() == self)
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(registry::get(view, self)?.map(|machine| whole(machine.created, machine.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

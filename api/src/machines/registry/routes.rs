@@ -8,12 +8,12 @@ use crate::machines::same_name;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
-use crate::server::cursor::{List as Cursors, Place, visible};
+use crate::server::cursor::{CursorKey, List as Cursors, visible};
 use crate::server::params::{Page, Read, query};
 use crate::server::problem::{NOT_FOUND, QUERY_INVALID};
 use crate::server::request::{Call, Conditional, Fresh, Json, LargeJson, MaybeJson, Params, Path};
 use crate::wire::Invalid;
-use onward_access::Sight;
+use onward_access::AuthorizedView;
 use onward_statemachine::machines::progress;
 use onward_statemachine::machines::registry::{self, Command, Selector, SelectorError, Serial};
 use onward_statemachine::{Command as AnyCommand, Reply};
@@ -95,15 +95,16 @@ async fn list(app: App, Params(which): Params<Which>) -> Answer {
     let address = address.transpose()?;
     let after = MACHINES.text(which.page.cursor.as_deref())?.map(Serial);
     let limit = which.page.limit;
-    let with_notes = |view: &Sight<'_>, mut listing: onward_statemachine::Page<registry::Machine, Serial>| {
-        listing
-            .items
-            .retain(|machine| view.may_read(Kind::Machine, machine.serial.0.as_bytes()));
-        let notes = registry::notes_of(view, &listing.items)?;
-        let steps = listing.items.iter().map(|machine| progress::get(view, machine));
-        let steps = steps.collect::<Result<Vec<_>, _>>()?;
-        Ok((listing, notes, steps))
-    };
+    let with_notes =
+        |view: &AuthorizedView<'_>, mut listing: onward_statemachine::Page<registry::Machine, Serial>| {
+            listing
+                .items
+                .retain(|machine| view.may_read(Kind::Machine, machine.serial.0.as_bytes()));
+            let notes = registry::notes_of(view, &listing.items)?;
+            let steps = listing.items.iter().map(|machine| progress::get(view, machine));
+            let steps = steps.collect::<Result<Vec<_>, _>>()?;
+            Ok((listing, notes, steps))
+        };
     let seen = app
         .read(which.fresh, |view| {
             let one = match (mac, address) {
@@ -136,7 +137,7 @@ async fn list(app: App, Params(which): Params<Which>) -> Answer {
     .answer()
 }
 
-impl Place for Serial {
+impl CursorKey for Serial {
     fn name(&self) -> Cow<'_, [u8]> {
         self.0.as_bytes().into()
     }

@@ -3,7 +3,7 @@
 use super::wire::{Blob, Kept};
 use super::{missing, named};
 use crate::endpoint::endpoints;
-use crate::files::{Asked, receive, store};
+use crate::files::{ContentRequest, receive, store};
 use crate::objects::wire::{oid as oid_of, tid as tid_of};
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
@@ -13,7 +13,7 @@ use crate::server::problem::NOT_FOUND;
 use crate::server::request::{Call, Params, Path, sent_as_it_is};
 use axum::body::Body;
 use http::HeaderMap;
-use onward_node::Announced;
+use onward_node::UploadHeader;
 use onward_statemachine::{Command as AnyCommand, files, objects};
 
 const BLOBS: Cursors = Cursors("blobs of a storage");
@@ -63,7 +63,7 @@ async fn list(
 
 async fn get(
     app: App,
-    asked: Asked,
+    asked: ContentRequest,
     Path((name, oid, tid)): Path<(String, String, String)>,
     Params(read): Params<Read>,
 ) -> Answer {
@@ -89,7 +89,7 @@ async fn put(
     sent_as_it_is(&headers)?;
     let (oid, tid) = (oid_of("oid", &oid)?, tid_of("tid", &tid)?);
     let storage = named(&app, &name).await?;
-    let upload = store(&app)?.receive(Announced::default()).await?;
+    let upload = store(&app)?.receive(UploadHeader::default()).await?;
     let (digest, size) = receive(upload, body).await.map_err(|(problem, _)| problem)?;
     let hold = files::Command::Hold {
         holder: objects::blob_holder(storage, digest),

@@ -4,7 +4,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures::stream;
 use onward_node::Reader;
-use onward_statemachine::objects::{self, Holds, Oid, Storage, Tid};
+use onward_statemachine::objects::{self, Oid, Payload, Storage, Tid};
 use onward_statemachine::{Fault, Order, View};
 use onward_zodb::filestorage::{Data, Record, Transaction, Writer};
 use std::io::{self, Write};
@@ -130,11 +130,11 @@ fn next(view: &dyn View, storage: Storage, after: Option<Tid>, last: Tid) -> Res
     let mut records = Vec::new();
     for oid in objects::written(view, storage, tid)?.unwrap_or_default() {
         let shape = match objects::holds(view, storage, oid, tid)? {
-            Some(Holds::Bytes { same: Some(same), .. } | Holds::Nothing { same: Some(same) }) => {
+            Some(Payload::Bytes { same: Some(same), .. } | Payload::Nothing { same: Some(same) }) => {
                 Shape::Same(same)
             }
-            Some(Holds::Bytes { size, .. }) => Shape::Bytes(size),
-            Some(Holds::Nothing { .. }) | None => Shape::Gone,
+            Some(Payload::Bytes { size, .. }) => Shape::Bytes(size),
+            Some(Payload::Nothing { .. }) | None => Shape::Gone,
         };
         records.push((oid, shape));
     }

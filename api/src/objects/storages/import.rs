@@ -34,7 +34,7 @@ const RECORD_BYTES: usize = 40;
 const RECORDS_MAX: usize = 200_000;
 
 /// What the thread that reads hands on.
-enum Found {
+enum ImportItem {
     /// Whole transactions with their data; with those that came ahead, if there were any.
     Transactions(Vec<Original>, Vec<Piece>),
     /// Data of a transaction that is too large for one command.
@@ -129,16 +129,16 @@ impl Import {
         self.app.propose(call, AnyCommand::Objects(command)).await
     }
 
-    async fn take(&mut self, found: &mut mpsc::Receiver<Found>) -> Result<(), Problem> {
+    async fn take(&mut self, found: &mut mpsc::Receiver<ImportItem>) -> Result<(), Problem> {
         while let Some(found) = found.recv().await {
             match found {
-                Found::Refused(why) => return Err(BODY_INVALID.because(why)),
-                Found::End(damage) => {
+                ImportItem::Refused(why) => return Err(BODY_INVALID.because(why)),
+                ImportItem::End(damage) => {
                     self.done.damage = damage;
                     return Ok(());
                 }
-                Found::Data(pieces) => self.stage(pieces).await?,
-                Found::Transactions(transactions, pieces) => self.add(transactions, pieces).await?,
+                ImportItem::Data(pieces) => self.stage(pieces).await?,
+                ImportItem::Transactions(transactions, pieces) => self.add(transactions, pieces).await?,
             }
         }
         Err(BODY_INVALID.because("the file could not be read"))
@@ -206,12 +206,12 @@ fn is_there(app: &App, storage: Storage, tid: Tid) -> Result<(), Problem> {
     )))
 }
 
-fn read(file: Chunks, found: &mpsc::Sender<Found>) {
+fn read(file: Chunks, found: &mpsc::Sender<ImportItem>) {
     let end = match part_by_part(file, found) {
-        Ok(()) => Found::End(None),
+        Ok(()) => ImportItem::End(None),
         Err(Stop::Gone) => return,
-        Err(Stop::Damaged(why)) => Found::End(Some(why)),
-        Err(Stop::Refused(why)) => Found::Refused(why),
+        Err(Stop::Damaged(why)) => ImportItem::End(Some(why)),
+        Err(Stop::Refused(why)) => ImportItem::Refused(why),
     };
     // Whoever does not wait any more needs no answer.
     let _ = found.blocking_send(end);
@@ -232,13 +232,13 @@ struct Part {
 }
 
 impl Part {
-    fn hand_on(&mut self, found: &mpsc::Sender<Found>) -> Result<(), Stop> {
+    fn hand_on(&mut self, found: &mpsc::Sender<ImportItem>) -> Result<(), Stop> {
         let Part {
             transactions, pieces, ..
         } = std::mem::take(self);
         match transactions.is_empty() {
             true => Ok(()),
-            false => hand(found, Found::Transactions(transactions, pieces)),
+            false => hand(found, ImportItem::Transactions(transactions, pieces)),
         }
     }
 
@@ -261,7 +261,7 @@ impl Part {
     }
 }
 
-fn hand(found: &mpsc::Sender<Found>, what: Found) -> Result<(), Stop> {
+fn hand(found: &mpsc::Sender<ImportItem>, what: ImportItem) -> Result<(), Stop> {
     found.blocking_send(what).map_err(|_| Stop::Gone)
 }
 
@@ -273,7 +273,7 @@ struct Whole {
     is_large: bool,
 }
 
-fn part_by_part(file: Chunks, found: &mpsc::Sender<Found>) -> Result<(), Stop> {
+fn part_by_part(file: Chunks, found: &mpsc::Sender<ImportItem>) -> Result<(), Stop> {
     let mut part = Part::default();
     let read = all(file, found, &mut part);
     match read {
@@ -293,12 +293,15 @@ fn stop(error: &ReadError) -> Stop {
     }
 }
 
-fn all(file: Chunks, found: &mpsc::Sender<Found>, part: &mut Part) -> Result<(), Stop> {
+fn all(file: Chunks, found: &mpsc::Sender<ImportItem>, part: &mut Part) -> Result<(), Stop> {
     let mut reader = Reader::new(file).map_err(|error| stop(&error))?;
     while let Some(transaction) = reader.transaction().map_err(|error| stop(&error))? {
         let whole = whole(&mut reader, transaction, found, part)?;
         if whole.is_large {
-            hand(found, Found::Transactions(vec![whole.original], whole.pieces))?;
+            hand(
+                found,
+                ImportItem::Transactions(vec![whole.original], whole.pieces),
+            )?;
             continue;
         }
         if part.bytes + whole.bytes > COMMAND_BYTES {
@@ -313,7 +316,7 @@ fn all(file: Chunks, found: &mpsc::Sender<Found>, part: &mut Part) -> Result<(),
 fn whole(
     reader: &mut Reader<Chunks>,
     transaction: Transaction,
-    found: &mpsc::Sender<Found>,
+    found: &mpsc::Sender<ImportItem>,
     part: &mut Part,
 ) -> Result<Whole, Stop> {
     let tid = Tid(transaction.tid);
@@ -335,7 +338,7 @@ fn whole(
                 for piece in data.chunks(PART_BYTES) {
                     if bytes + piece.len() > COMMAND_BYTES && !pieces.is_empty() {
                         part.hand_on(found)?;
-                        hand(found, Found::Data(std::mem::take(&mut pieces)))?;
+                        hand(found, ImportItem::Data(std::mem::take(&mut pieces)))?;
                         is_large = true;
                         bytes = 0;
                     }
@@ -358,7 +361,7 @@ fn whole(
     }
     if records.len() * RECORD_BYTES > COMMAND_BYTES && !pieces.is_empty() {
         part.hand_on(found)?;
-        hand(found, Found::Data(std::mem::take(&mut pieces)))?;
+        hand(found, ImportItem::Data(std::mem::take(&mut pieces)))?;
         is_large = true;
     }
     let mut records: Vec<_> = records.into_iter().collect();

@@ -50,7 +50,7 @@ pub struct Storage {
     pub bytes: u64,
     /// The last transaction.
     pub tid: String,
-    /// When it was committed; null where there is none.
+    /// When the last transaction was committed; null where there is none.
     pub last_commit: Option<Time>,
     /// What was replaced up to this transaction is gone, and none up to it can be undone.
     pub packed: String,
@@ -157,10 +157,10 @@ pub struct Program {
     pub storage: String,
     /// From where it is connected.
     pub address: String,
-    /// What it calls itself; empty if it does not.
+    /// What the program calls itself; empty if it does not.
     pub label: String,
-    /// Whether it may only read.
+    /// Whether the program may only read.
     pub read_only: bool,
-    /// When it connected.
+    /// When the program connected.
     pub since: Time,
 }

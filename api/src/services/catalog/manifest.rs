@@ -33,28 +33,28 @@ impl ServiceInstance {
 }
 
 impl Kind for ServiceInstance {
-    type Wanted = (Id, catalog::Spec);
+    type Desired = (Id, catalog::Spec);
     const OF: access::Kind = access::Kind::Service;
 
-    fn place(&self) -> Result<(access::Kind, Vec<u8>), Invalid> {
+    fn access_key(&self) -> Result<(access::Kind, Vec<u8>), Invalid> {
         Ok((Self::OF, self.service.clone().into_bytes()))
     }
 
     fn name(&self) -> Result<String, Invalid> {
         Ok(format!("{}/{}", self.service, self.instance))
     }
-    fn wanted(self) -> Result<Self::Wanted, Invalid> {
+    fn wanted(self) -> Result<Self::Desired, Invalid> {
         Ok((Id::new(self.service, self.instance), self.spec.into()))
     }
-    fn present((id, _): &Self::Wanted, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
+    fn present((id, _): &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
         let row = catalog::get(view, id)?;
         Ok(row.map(|row| (ServiceInstance::new(id.clone(), row.spec), row.modified)))
     }
-    fn shown((id, spec): &Self::Wanted, _present: Option<&Self>) -> Self {
+    fn shown((id, spec): &Self::Desired, _present: Option<&Self>) -> Self {
         ServiceInstance::new(id.clone(), spec.clone())
     }
     // Many at once, so that a whole site fits into one batch.
-    fn commands(changes: Vec<(Self::Wanted, Revision)>) -> Vec<Command> {
+    fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
         let registration = |((id, spec), modified)| Registration {
             id,
             spec,

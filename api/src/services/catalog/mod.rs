@@ -6,7 +6,7 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::history::{Happened, Life, Told, named, shown};
+use crate::history::{AffectedObjects, HistoryObject, Life, named, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use crate::wire::Invalid;
@@ -47,8 +47,8 @@ pub(crate) fn deregister(id: wire::Id) -> Result<Command, Invalid> {
     Ok(Command::Deregister { id, expect })
 }
 
-impl Happened for catalog::Event {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for catalog::Event {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.insert(Subject::ServiceInstance(self.id().clone()));
     }
 }
@@ -57,7 +57,7 @@ impl Happened for catalog::Event {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Name(String);
 
-impl Told for Name {
+impl HistoryObject for Name {
     const FORM: &'static str = "service/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -68,13 +68,13 @@ impl Told for Name {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "service/{}", self.0)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::Service, self.0.as_bytes().into())
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         matches!(event, Logged::Catalog(event) if event.id().service == self.0)
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(catalog::service(view, &self.0)?.map(|service| (service.created, None)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
@@ -83,7 +83,7 @@ impl Told for Name {
     }
 }
 
-impl Told for Id {
+impl HistoryObject for Id {
     const FORM: &'static str = "service/NAME/INSTANCE";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -94,13 +94,13 @@ impl Told for Id {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "service/{}/{}", self.service, self.instance)
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::Service, self.service.as_bytes().into())
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         matches!(event, Logged::Catalog(event) if event.id() == self)
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(catalog::get(view, self)?.map(|instance| (instance.created, None)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

@@ -37,10 +37,10 @@ pub struct Spec {
         deserialize_with = "crate::wire::text::map"
     )]
     pub metadata: BTreeMap<String, String>,
-    /// It becomes critical when it is not renewed for so long, in ms; without it, it passes until it is told otherwise.
+    /// The instance becomes critical when it is not renewed for so long, in ms; without it, it passes until it is told otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
-    /// It is deregistered when it was critical for so long, in ms.
+    /// The instance is deregistered when it was critical for so long, in ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deregister_after_ms: Option<u64>,
 }
@@ -196,7 +196,7 @@ pub struct SetHealth {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetMaintenance {
-    /// Whether it is out of service.
+    /// Whether the instance is out of service.
     pub on: bool,
 }
 
@@ -231,7 +231,7 @@ pub struct SetInstanceMaintenance {
     pub service: String,
     /// The instance's name in the service.
     pub instance: String,
-    /// Whether it is out of service.
+    /// Whether the instance is out of service.
     pub on: bool,
     /// Only if the instance's `modified` is this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -292,9 +292,9 @@ pub struct Instance {
     pub maintenance: bool,
     /// Whether clients are sent to it.
     pub serving: bool,
-    /// When it last said that it lives.
+    /// When the instance last renewed its TTL.
     pub renewed: Time,
-    /// When it becomes critical, or is deregistered, unless it renews.
+    /// When the instance becomes critical, or is deregistered, unless it renews.
     pub deadline: Option<Time>,
     /// The revision at which it was first registered.
     pub created: u64,
@@ -326,11 +326,11 @@ impl From<(catalog::Id, catalog::Instance)> for Instance {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Cause {
-    /// Somebody demanded it.
+    /// A client requested the change.
     Asked,
-    /// It renewed.
+    /// The instance renewed its TTL.
     Renewed,
-    /// It did not renew in time.
+    /// The instance did not renew in time.
     Expired,
 }
 
@@ -349,7 +349,7 @@ impl From<catalog::Cause> for Cause {
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = ServiceEvent)]
 pub enum Event {
-    /// It was registered, or registered as something else than before.
+    /// The instance was registered or updated.
     Registered {
         /// The service's name.
         service: String,
@@ -359,14 +359,14 @@ pub enum Event {
         #[serde(deserialize_with = "known::fields")]
         spec: Spec,
     },
-    /// It said that it lives.
+    /// The instance renewed its TTL.
     Renewed {
         /// The service's name.
         service: String,
         /// The instance's name in the service.
         instance: String,
     },
-    /// It became passing or critical.
+    /// The instance became passing or critical.
     HealthChanged {
         /// The service's name.
         service: String,
@@ -383,10 +383,10 @@ pub enum Event {
         service: String,
         /// The instance's name in the service.
         instance: String,
-        /// Whether it is out of service now.
+        /// Whether the instance is out of service now.
         on: bool,
     },
-    /// It is gone.
+    /// The instance was deregistered.
     Deregistered {
         /// The service's name.
         service: String,

@@ -41,10 +41,10 @@ impl Pair {
 }
 
 impl Kind for Pair {
-    type Wanted = (Key, Vec<u8>);
+    type Desired = (Key, Vec<u8>);
     const OF: access::Kind = access::Kind::Kv;
 
-    fn place(&self) -> Result<(access::Kind, Vec<u8>), Invalid> {
+    fn access_key(&self) -> Result<(access::Kind, Vec<u8>), Invalid> {
         let key = join_bytes("key", self.key.clone(), self.key_base64.clone())?;
         Ok((Self::OF, key))
     }
@@ -53,17 +53,17 @@ impl Kind for Pair {
         let key = join_bytes("key", self.key.clone(), self.key_base64.clone())?;
         Ok(Key(key).to_string())
     }
-    fn wanted(self) -> Result<Self::Wanted, Invalid> {
+    fn wanted(self) -> Result<Self::Desired, Invalid> {
         let key = join_bytes("key", self.key, self.key_base64)?;
         Ok((Key(key), join_bytes("value", self.value, self.value_base64)?))
     }
-    fn present((key, _): &Self::Wanted, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
+    fn present((key, _): &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
         Ok(kv::get(view, key)?.map(|row| (Pair::new(key.clone(), row.value), row.modified)))
     }
-    fn shown((key, value): &Self::Wanted, _present: Option<&Self>) -> Self {
+    fn shown((key, value): &Self::Desired, _present: Option<&Self>) -> Self {
         Pair::new(key.clone(), value.clone())
     }
-    fn commands(changes: Vec<(Self::Wanted, Revision)>) -> Vec<Command> {
+    fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
         let put = |((key, value), modified)| {
             let expect = Some(modified);
             Command::Kv(kv::Command::Put { key, value, expect })

@@ -6,7 +6,7 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::history::{Happened, Life, Told, shown, whole};
+use crate::history::{AffectedObjects, HistoryObject, Life, shown, whole};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::services::kv::{self, Key};
@@ -40,13 +40,13 @@ pub(crate) fn reply(reply: kv::Reply) -> Value {
     }
 }
 
-impl Happened for kv::Event {
-    fn touched(&self, found: &mut BTreeSet<Subject>) {
+impl AffectedObjects for kv::Event {
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.insert(Subject::Kv(self.key().clone()));
     }
 }
 
-impl Told for Key {
+impl HistoryObject for Key {
     const FORM: &'static str = "kv/KEY";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
@@ -55,13 +55,13 @@ impl Told for Key {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "kv/{self}")
     }
-    fn place(&self) -> (Kind, Cow<'_, [u8]>) {
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
         (Kind::Kv, Cow::Borrowed(&self.0))
     }
-    fn met(&self, event: &Logged) -> bool {
+    fn is_affected_by(&self, event: &Logged) -> bool {
         matches!(event, Logged::Kv(event) if event.key() == self)
     }
-    fn life(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
+    fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(kv::get(view, self)?.map(|pair| whole(pair.created, pair.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

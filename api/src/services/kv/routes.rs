@@ -8,7 +8,7 @@ use crate::endpoint::endpoints;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page, raw};
 use crate::server::app::{App, LIST_BYTES_MAX};
-use crate::server::cursor::{List, Place, visible};
+use crate::server::cursor::{CursorKey, List, visible};
 use crate::server::params::{Page, Read, query};
 use crate::server::problem::{NOT_FOUND, Problem};
 use crate::server::request::{BytesOr, Call, Conditional, Fresh, LargeJson, Params, wants_bytes};
@@ -176,7 +176,7 @@ async fn list(app: App, Params(query): Params<Prefix>) -> Answer {
         .answer()
 }
 
-impl Place for Key {
+impl CursorKey for Key {
     fn name(&self) -> Cow<'_, [u8]> {
         self.0.as_slice().into()
     }

@@ -21,7 +21,7 @@ const SHORT: Timeouts = Timeouts {
 };
 
 /// A request as it came.
-struct Asked {
+struct RecordedRequest {
     /// Method and target.
     line: String,
     /// In lower case, a header a line.
@@ -29,7 +29,7 @@ struct Asked {
     body: Vec<u8>,
 }
 
-impl Asked {
+impl RecordedRequest {
     fn is(&self, method: &str, parameter: &str) -> bool {
         let (asked, target) = self.line.split_once(' ').expect("two words");
         asked == method
@@ -62,7 +62,7 @@ enum Reply {
 }
 
 /// Changes what a store answers; it is told how many requests there were before.
-type Quirk = dyn Fn(usize, &Asked) -> Option<Reply> + Send + Sync;
+type Quirk = dyn Fn(usize, &RecordedRequest) -> Option<Reply> + Send + Sync;
 
 /// A store.
 struct Store {
@@ -77,7 +77,7 @@ impl Store {
     /// With these objects, and a bucket of it.
     async fn start(
         keys: &[&str],
-        quirk: impl Fn(usize, &Asked) -> Option<Reply> + Send + Sync + 'static,
+        quirk: impl Fn(usize, &RecordedRequest) -> Option<Reply> + Send + Sync + 'static,
     ) -> (Arc<Store>, Bucket) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let credentials = NamedTempFile::new().expect("a file, which nobody else may read");
@@ -122,7 +122,7 @@ impl Store {
             }
         }
         let (line, headers) = head.split_once("\r\n").expect("a line");
-        let mut asked = Asked {
+        let mut asked = RecordedRequest {
             line: line.trim_end_matches(" HTTP/1.1").to_owned(),
             headers: headers.to_owned(),
             body: Vec::new(),
@@ -158,7 +158,7 @@ impl Store {
     }
 
     /// As the protocol has it.
-    fn answer(&self, asked: &Asked) -> Reply {
+    fn answer(&self, asked: &RecordedRequest) -> Reply {
         let mut keys = self.keys.lock().expect("a lock");
         let target = asked.line.split([' ', '?']).nth(1).expect("a target");
         let key = target
@@ -235,12 +235,12 @@ async fn store(bucket: &Bucket, bytes: usize) -> Result<()> {
 
 #[tokio::test]
 async fn an_answer_that_stalls_is_asked_for_again_and_ends_with_the_time() {
-    let once = |before, _: &Asked| (before == 0).then_some(Reply::Stalled("<ListBucketResult><C"));
+    let once = |before, _: &RecordedRequest| (before == 0).then_some(Reply::Stalled("<ListBucketResult><C"));
     let (server, bucket) = Store::start(&[&key(5)], once).await;
     assert_eq!(bucket.list(CLUSTER, false).await.expect("a list"), [name(5)]);
     assert!(server.count() >= 2);
 
-    let (server, _) = Store::start(&[], |_, _: &Asked| Some(Reply::Stalled(""))).await;
+    let (server, _) = Store::start(&[], |_, _: &RecordedRequest| Some(Reply::Stalled(""))).await;
     let bucket = server.bucket(Timeouts {
         silence: Duration::from_millis(50),
         retry: Duration::from_millis(200),
@@ -256,7 +256,7 @@ async fn an_answer_that_stalls_is_asked_for_again_and_ends_with_the_time() {
 
 #[tokio::test]
 async fn a_store_that_is_away_for_a_while_ends_no_backup() {
-    let away = |before, _: &Asked| (before % 31 != 30).then(|| error(503, "SlowDown")).flatten();
+    let away = |before, _: &RecordedRequest| (before % 31 != 30).then(|| error(503, "SlowDown")).flatten();
     let (server, bucket) = Store::start(&[], away).await;
     store(&bucket, 10).await.expect("stored");
     // Begun, one part, completed: the 31st try of each is answered.
@@ -265,7 +265,7 @@ async fn a_store_that_is_away_for_a_while_ends_no_backup() {
 
 #[tokio::test]
 async fn parts_carry_the_checksum_that_every_store_takes() {
-    let lock = |_, asked: &Asked| {
+    let lock = |_, asked: &RecordedRequest| {
         assert_eq!(asked.header("x-amz-security-token"), Some("for-an-hour"));
         let signed = asked.header("authorization").expect("signed").to_owned();
         assert!(signed.contains("x-amz-security-token"), "{signed}");
@@ -292,11 +292,11 @@ async fn only_what_lies_where_backups_go_is_looked_at() {
     let below = format!("north/{}{}", Name::begin(CLUSTER), "x//y");
     let foreign = "north/onward-00000000-0000-0000-0000-000000000008-1-r1.backup";
     let keys = [&key(5), "north//x", "north/../y", &copy, &below, foreign];
-    let (_, bucket) = Store::start(&keys, |_, _: &Asked| None).await;
+    let (_, bucket) = Store::start(&keys, |_, _: &RecordedRequest| None).await;
     assert_eq!(bucket.list(CLUSTER, true).await.expect("a list"), [name(5)]);
 
     let endless = "<ListBucketResult><NextContinuationToken>t</NextContinuationToken></ListBucketResult>";
-    let (_, bucket) = Store::start(&[], move |_, _: &Asked| {
+    let (_, bucket) = Store::start(&[], move |_, _: &RecordedRequest| {
         Some(Reply::Whole(200, endless.to_owned()))
     })
     .await;
@@ -306,12 +306,13 @@ async fn only_what_lies_where_backups_go_is_looked_at() {
 
 #[tokio::test]
 async fn backups_are_deleted_one_by_one() {
-    let single = |_, asked: &Asked| asked.is("POST", "delete").then(|| error(400, "NotImplemented"))?;
+    let single =
+        |_, asked: &RecordedRequest| asked.is("POST", "delete").then(|| error(400, "NotImplemented"))?;
     let (server, bucket) = Store::start(&[&key(5), &key(6)], single).await;
     bucket.delete(&name(5).to_string()).await.expect("deleted");
     assert_eq!(*server.keys.lock().expect("a lock"), BTreeSet::from([key(6)]));
 
-    let (_, bucket) = Store::start(&[], |_, _: &Asked| error(404, "NoSuchKey")).await;
+    let (_, bucket) = Store::start(&[], |_, _: &RecordedRequest| error(404, "NoSuchKey")).await;
     bucket
         .delete(&name(5).to_string())
         .await
@@ -320,7 +321,7 @@ async fn backups_are_deleted_one_by_one() {
 
 #[tokio::test]
 async fn a_backup_is_stored_although_the_last_answer_was_lost() {
-    let lost = |before, asked: &Asked| {
+    let lost = |before, asked: &RecordedRequest| {
         let completes = asked.is("POST", "uploadId") || asked.is("DELETE", "uploadId");
         if completes && before == 2 {
             return Some(Reply::Lost);
@@ -336,7 +337,7 @@ async fn a_backup_is_stored_although_the_last_answer_was_lost() {
 
 #[tokio::test]
 async fn the_reason_is_said_though_the_upload_cannot_be_taken_back() {
-    let (_, bucket) = Store::start(&[], |_, asked: &Asked| {
+    let (_, bucket) = Store::start(&[], |_, asked: &RecordedRequest| {
         if asked.is("PUT", "partNumber") {
             return error(400, "QuotaExceeded KEYID7 hush");
         }
@@ -351,7 +352,7 @@ async fn the_reason_is_said_though_the_upload_cannot_be_taken_back() {
 
 #[tokio::test]
 async fn errors_name_the_bucket_and_what_to_do_and_no_credentials() {
-    let (server, bucket) = Store::start(&[], |_, _: &Asked| None).await;
+    let (server, bucket) = Store::start(&[], |_, _: &RecordedRequest| None).await;
     let answered = |status: &str, code: &str| object_store::Error::Generic {
         store: "S3",
         source: format!("{status}: <Code>{code}</Code>\n<Key>KEYID7</Key>\n <Sign>hush</Sign>").into(),

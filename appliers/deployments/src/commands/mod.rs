@@ -4,7 +4,7 @@ mod pipe;
 
 pub(crate) use pipe::{Ends, Running, pipe};
 
-use crate::driver::{Exec, InstanceId, Place, Status};
+use crate::driver::{Exec, ExecTarget, InstanceId, Status};
 use crate::rollout::Worker;
 use onward_node::{AppCommand, BoxFuture, Commands, RunningCommand, Within};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub(crate) struct Starter(pub(crate) Arc<Worker>);
 
 impl Starter {
-    async fn place(&self, command: &AppCommand) -> Result<Place, String> {
+    async fn place(&self, command: &AppCommand) -> Result<ExecTarget, String> {
         let app = command.app.clone();
         match command.within {
             Within::Instance {
@@ -28,7 +28,7 @@ impl Starter {
                     created,
                 };
                 match self.0.driver.status(&id) {
-                    Status::Running(_) => Ok(Place::Beside(id)),
+                    Status::Running(_) => Ok(ExecTarget::Beside(id)),
                     Status::Exited { reason } => Err(format!("instance {ordinal} has ended: {reason}")),
                     Status::Absent => Err(format!("instance {ordinal} does not run here")),
                 }
@@ -38,7 +38,7 @@ impl Starter {
                 let (release, program) = found.map_err(|failure| failure.reason)?;
                 let reader = format!("app/{app}/{number}");
                 let env = self.0.unsealed(&release.spec.env, reader).await;
-                Ok(Place::Alone {
+                Ok(ExecTarget::Alone {
                     app,
                     release: number,
                     program,

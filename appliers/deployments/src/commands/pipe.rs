@@ -1,6 +1,6 @@
 //! The two ways between whoever watches a command and the driver that runs it.
 
-use onward_node::{BoxFuture, CommandInput, CommandOutput, Input, Said};
+use onward_node::{BoxFuture, CommandEvent, CommandInput, CommandOutput, Input};
 use tokio::sync::mpsc;
 
 /// What may wait in each direction, in pieces: a slow reader slows the command down.
@@ -15,11 +15,11 @@ pub struct Running {
 /// What the driver has.
 pub(crate) struct Ends {
     pub(crate) input: mpsc::Receiver<Input>,
-    pub(crate) said: mpsc::Sender<Said>,
+    pub(crate) said: mpsc::Sender<CommandEvent>,
 }
 
 pub(crate) struct Sender(mpsc::Sender<Input>);
-pub(crate) struct Receiver(mpsc::Receiver<Said>);
+pub(crate) struct Receiver(mpsc::Receiver<CommandEvent>);
 
 pub(crate) fn pipe() -> (Running, Ends) {
     let (input, takes) = mpsc::channel(WAITING);
@@ -41,7 +41,7 @@ impl CommandInput for Sender {
 }
 
 impl CommandOutput for Receiver {
-    fn next(&mut self) -> BoxFuture<'_, Option<Said>> {
+    fn next(&mut self) -> BoxFuture<'_, Option<CommandEvent>> {
         Box::pin(self.0.recv())
     }
 }

@@ -4,12 +4,12 @@
 //! process: what that left behind is found by its mark when the node starts again.
 
 use super::process::{ProcessDriver, signal};
-use super::{Driver, DriverError, Exec, InstanceId, Place, Program, Status, exit_code, folder, procfs};
+use super::{Driver, DriverError, Exec, ExecTarget, InstanceId, Program, Status, exit_code, folder, procfs};
 use crate::commands::{Ends, Running, pipe};
 use crate::environment;
 use crate::user::User;
 use nix::sys::signal::Signal;
-use onward_node::{Input, Said, Terminal};
+use onward_node::{CommandEvent, Input, Terminal};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::releases;
 use pty_process::{OwnedWritePty, Size};
@@ -87,14 +87,14 @@ impl ProcessDriver {
     pub(super) async fn attach(&self, exec: Exec) -> Result<Running, DriverError> {
         let mark = format!("{}{}", self.scope, Uuid::new_v4());
         let found = match exec.place {
-            Place::Beside(id) => self.beside(&id)?,
-            Place::Alone {
+            ExecTarget::Beside(id) => self.beside(&id)?,
+            ExecTarget::Alone {
                 app,
                 release,
                 program: Program::Tree { tree, .. } | Program::Site { tree, .. },
                 env,
             } => self.alone(&app, release, &tree, env, &exec.user).await?,
-            Place::Alone { .. } => unreachable!("images are for the container driver"),
+            ExecTarget::Alone { .. } => unreachable!("images are for the container driver"),
         };
         let program = exec.words.first().map_or("", String::as_str);
         let path = found.env.get(OsStr::new("PATH")).cloned();
@@ -300,14 +300,14 @@ enum Kind {
 }
 
 /// Hands on what one output says, until it ends.
-async fn read(mut output: Output, kind: Kind, said: mpsc::Sender<Said>) {
+async fn read(mut output: Output, kind: Kind, said: mpsc::Sender<CommandEvent>) {
     let mut buffer = vec![0; 16 << 10];
     // A terminal whose last program has ended answers with an error.
     while let Ok(count @ 1..) = output.read(&mut buffer).await {
         let bytes = buffer[..count].to_vec();
         let part = match kind {
-            Kind::Output => Said::Output(bytes),
-            Kind::Errors => Said::Errors(bytes),
+            Kind::Output => CommandEvent::Output(bytes),
+            Kind::Errors => CommandEvent::Errors(bytes),
         };
         if said.send(part).await.is_err() {
             return;
@@ -366,10 +366,10 @@ async fn watch(
     signal(&marked(&mark), Signal::SIGKILL);
     writes.abort();
     found.clear().await;
-    let _ = said.send(Said::Ended(status.map_or(-1, exit_code))).await;
+    let _ = said.send(CommandEvent::Ended(status.map_or(-1, exit_code))).await;
 }
 
-fn marked(mark: &str) -> Vec<procfs::Marked> {
+fn marked(mark: &str) -> Vec<procfs::MarkedProcess> {
     procfs::marked(&format!("{MARK}={mark}"))
 }
 

@@ -3,7 +3,7 @@
 use super::container::{Contained, ContainerDriver};
 use super::process::ProcessDriver;
 use super::site::SiteDriver;
-use super::{Driver, DriverError, Exec, InstanceId, Order, Place, Program, Status, procfs};
+use super::{Driver, DriverError, Exec, ExecTarget, InstanceId, Order, Program, Status, procfs};
 use crate::commands::Running;
 use onward_node::BoxFuture;
 use std::path::PathBuf;
@@ -101,12 +101,12 @@ impl Driver for Drivers {
 
     fn exec(&self, exec: Exec) -> BoxFuture<'_, Result<Running, DriverError>> {
         let kind = match &exec.place {
-            Place::Beside(id) => self.kind(id),
-            Place::Alone {
+            ExecTarget::Beside(id) => self.kind(id),
+            ExecTarget::Alone {
                 program: Program::Image { .. },
                 ..
             } => Kind::Container,
-            Place::Alone { .. } => Kind::Process,
+            ExecTarget::Alone { .. } => Kind::Process,
         };
         match kind {
             Kind::Container => Box::pin(self.containers.exec(exec)),

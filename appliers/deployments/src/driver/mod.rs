@@ -113,7 +113,7 @@ pub enum Program {
 
 /// A command that somebody watches.
 pub struct Exec {
-    pub(crate) place: Place,
+    pub(crate) place: ExecTarget,
     /// The program, and what it is given.
     pub(crate) words: Vec<String>,
     /// It runs in a terminal of this size, if in any.
@@ -123,7 +123,7 @@ pub struct Exec {
 }
 
 /// Where a command runs.
-pub(crate) enum Place {
+pub(crate) enum ExecTarget {
     /// With what the processes of this instance have.
     Beside(InstanceId),
     /// With what a new instance would have, and nobody else.

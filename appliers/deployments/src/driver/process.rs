@@ -132,7 +132,7 @@ impl ProcessDriver {
     }
 
     /// Every living process of an instance, its supervisor or not.
-    fn processes(&self, id: &InstanceId) -> Vec<procfs::Marked> {
+    fn processes(&self, id: &InstanceId) -> Vec<procfs::MarkedProcess> {
         let mark = format!("{}{id}", self.scope);
         procfs::of_instance(&format!("{MARK}={mark}"), inherited_mark(&mark))
     }
@@ -174,7 +174,7 @@ impl ProcessDriver {
             Some(handle) => {
                 // The node crashed after this handle was written. A marked process or an exit status tells whether the
                 // instance had been started by then.
-                if let Some(supervisor) = self.processes(id).into_iter().find(procfs::Marked::leads) {
+                if let Some(supervisor) = self.processes(id).into_iter().find(procfs::MarkedProcess::leads) {
                     return self.note(id, handle, supervisor.process);
                 }
                 if self.exit(id).is_some() {
@@ -337,7 +337,7 @@ impl Driver for ProcessDriver {
         }
         let unnoted = |handle: &Handle| handle.pid.is_none() && handle.boot == self.boot;
         if unnoted(&handle) {
-            return match self.processes(id).into_iter().find(procfs::Marked::leads) {
+            return match self.processes(id).into_iter().find(procfs::MarkedProcess::leads) {
                 Some(supervisor) => self.described(&handle, supervisor.process),
                 None => Status::Absent,
             };
@@ -489,7 +489,7 @@ pub(crate) fn write_durably(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
 
 /// Sends a signal to every process group that one of these is in. A group is as old as its processes, and none but an
 /// instance's own processes can be in it.
-pub(super) fn signal(processes: &[procfs::Marked], signal: Signal) {
+pub(super) fn signal(processes: &[procfs::MarkedProcess], signal: Signal) {
     let groups: BTreeSet<u32> = processes.iter().map(|process| process.group).collect();
     for group in groups {
         // It may have ended meanwhile.

@@ -47,7 +47,7 @@ impl Bed {
         }
     }
 
-    fn marked(&self) -> Vec<procfs::Marked> {
+    fn marked(&self) -> Vec<procfs::MarkedProcess> {
         procfs::marked(&format!("{MARK}={}/", self.cluster))
     }
 }

@@ -43,14 +43,14 @@ pub(crate) fn boot_id() -> String {
 
 /// A living process whose environment has a variable.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Marked {
+pub(crate) struct MarkedProcess {
     pub(crate) process: Pid,
     pub(crate) group: u32,
     /// What follows the prefix that was looked for.
     pub(crate) value: String,
 }
 
-impl Marked {
+impl MarkedProcess {
     /// Whether it leads its process group.
     pub(crate) fn leads(&self) -> bool {
         self.group == self.process.pid
@@ -59,7 +59,7 @@ impl Marked {
 
 /// The living processes that have an environment variable beginning with `prefix` (`NAME=...`). Those of other users
 /// are not seen.
-pub(crate) fn marked(prefix: &str) -> Vec<Marked> {
+pub(crate) fn marked(prefix: &str) -> Vec<MarkedProcess> {
     pids()
         .filter_map(|pid| {
             let environ = fs::read(Path::new("/proc").join(pid.to_string()).join("environ")).ok()?;
@@ -67,7 +67,7 @@ pub(crate) fn marked(prefix: &str) -> Vec<Marked> {
                 .split(|byte| *byte == 0)
                 .find_map(|entry| entry.strip_prefix(prefix.as_bytes()))?;
             let (group, start_ticks) = stat(pid)?;
-            Some(Marked {
+            Some(MarkedProcess {
                 process: Pid { pid, start_ticks },
                 group,
                 value: String::from_utf8_lossy(value).into_owned(),
@@ -78,7 +78,7 @@ pub(crate) fn marked(prefix: &str) -> Vec<Marked> {
 
 /// The living processes of an instance: those that have `mark` in their environment, and those that inherited `limit` as
 /// the soft limit of their real-time run.
-pub(crate) fn of_instance(mark: &str, limit: u64) -> Vec<Marked> {
+pub(crate) fn of_instance(mark: &str, limit: u64) -> Vec<MarkedProcess> {
     let is_marked = |folder: &Path| {
         let environ = fs::read(folder.join("environ")).unwrap_or_default();
         environ
@@ -100,7 +100,7 @@ pub(crate) fn of_instance(mark: &str, limit: u64) -> Vec<Marked> {
                 return None;
             }
             let (group, start_ticks) = stat(pid)?;
-            Some(Marked {
+            Some(MarkedProcess {
                 process: Pid { pid, start_ticks },
                 group,
                 value: String::new(),
@@ -127,7 +127,7 @@ pub(crate) fn activity_beside(pid: u32) -> Activity {
 
 /// What processes do at this moment: where they listen for TCP connections, and how much CPU time they have used, in
 /// clock ticks.
-pub(crate) fn activity(processes: &[Marked]) -> Activity {
+pub(crate) fn activity(processes: &[MarkedProcess]) -> Activity {
     activity_of(processes.iter().map(|found| found.process), "/proc")
 }
 
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn sees_where_a_process_listens() {
-        let me = Marked {
+        let me = MarkedProcess {
             process: identify(std::process::id()).expect("this process lives"),
             group: 0,
             value: String::new(),

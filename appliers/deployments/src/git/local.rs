@@ -34,7 +34,7 @@ const UNREADABLE: [&str; 4] = [
 ];
 
 /// How git gets at a repository.
-pub(super) struct Way {
+pub(super) struct Remote {
     /// What git is to call it.
     pub(super) address: String,
     /// Options of its command.
@@ -70,8 +70,8 @@ pub(super) struct Reader {
 
 impl Git {
     /// How to get at a repository, wherever it is.
-    pub(super) async fn way_to(&self, repository: &str) -> Result<Way, GitError> {
-        let mut way = Way {
+    pub(super) async fn way_to(&self, repository: &str) -> Result<Remote, GitError> {
+        let mut way = Remote {
             address: repository.to_owned(),
             options: Vec::new(),
             local: None,
@@ -212,7 +212,7 @@ impl Reader {
     }
 }
 
-impl Way {
+impl Remote {
     /// What went wrong on it, with what to do about that.
     pub(super) fn told(&self, error: GitError) -> GitError {
         let (GitError::Failed { what, message }, Some((path, user))) = (&error, &self.local) else {

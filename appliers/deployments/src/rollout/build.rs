@@ -220,16 +220,18 @@ impl Worker {
         source: &Source,
         reference: &str,
         inputs: &Inputs,
-    ) -> Result<Made, Failure> {
+    ) -> Result<Artifact, Failure> {
         if matches!(inputs.recipe, Recipe::Tree | Recipe::Shell(_)) {
-            return Ok(Made::Tree(self.make_tree(app, source, reference, inputs).await?));
+            return Ok(Artifact::Tree(
+                self.make_tree(app, source, reference, inputs).await?,
+            ));
         }
         let (build, log) = (Builds::name(inputs), self.builds.log_file(inputs));
         if let Some(id) = self.images.of_build(&build).await.map_err(BuildError::from)? {
-            return Ok(Made::Image(id));
+            return Ok(Artifact::Image(id));
         }
         if let Some(id) = self.fetch_image(app, inputs, &build).await {
-            return Ok(Made::Image(id));
+            return Ok(Artifact::Image(id));
         }
         let dockerfile = match &inputs.recipe {
             Recipe::Dockerfile { path } => Dockerfile::At(path.clone()),
@@ -237,7 +239,7 @@ impl Worker {
                 Dockerfile::within(image, command.as_deref(), inputs.env.keys())
             }
             Recipe::Pull { image } => {
-                return Ok(Made::Image(
+                return Ok(Artifact::Image(
                     self.images.fetch(image, &inputs.commit, &build, &log).await?,
                 ));
             }
@@ -256,7 +258,7 @@ impl Worker {
         let tree = self.make_tree(app, source, reference, &bare).await?;
         let env = self.unsealed(&inputs.env, format!("build of app/{app}")).await?;
         let made = self.images.make(&tree, &dockerfile, &env, &build, &log);
-        Ok(Made::Image(made.await?))
+        Ok(Artifact::Image(made.await?))
     }
 
     async fn make_tree(
@@ -376,17 +378,17 @@ impl Worker {
     }
 
     /// What runs of what was made.
-    async fn program(&self, spec: &apps::Spec, inputs: &Inputs, made: Made) -> Result<Program, Failure> {
+    async fn program(&self, spec: &apps::Spec, inputs: &Inputs, made: Artifact) -> Result<Program, Failure> {
         let (run, address) = (spec.run.clone(), self.local_address(spec.protocol));
         Ok(match (&spec.site, made) {
-            (Some(site), Made::Tree(tree)) => self.site(site, inputs, tree, &site.folder)?,
-            (Some(site), Made::Image(id)) => {
+            (Some(site), Artifact::Tree(tree)) => self.site(site, inputs, tree, &site.folder)?,
+            (Some(site), Artifact::Image(id)) => {
                 let inputs = site.inputs(inputs);
                 let (tree, folder) = self.make_site_tree(&id, site, &inputs).await?;
                 self.site(site, &inputs, tree, &folder)?
             }
-            (None, Made::Tree(tree)) => Program::Tree { run, tree, address },
-            (None, Made::Image(id)) => Program::Image {
+            (None, Artifact::Tree(tree)) => Program::Tree { run, tree, address },
+            (None, Artifact::Image(id)) => Program::Image {
                 id,
                 run,
                 container: spec.container.clone(),
@@ -445,7 +447,7 @@ impl Worker {
 }
 
 /// What a build has made.
-enum Made {
+enum Artifact {
     Tree(PathBuf),
     /// The id of an image.
     Image(String),

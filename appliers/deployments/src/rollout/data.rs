@@ -1,7 +1,7 @@
 //! What the log hears of the data that apps have on this machine.
 
 use super::act::{ActError, Worker};
-use crate::data::News;
+use crate::data::DataReport;
 use crate::driver::DriverError;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data;
@@ -9,14 +9,14 @@ use onward_statemachine::{Command, system};
 
 impl Worker {
     /// Says whether this node has data of an app.
-    pub(super) async fn report_data(&self, app: &Name, news: News) -> Result<(), ActError> {
+    pub(super) async fn report_data(&self, app: &Name, news: DataReport) -> Result<(), ActError> {
         let store = self.data.id().map_err(DriverError::io(
             "reading the id of the folder for the data of apps",
         ))?;
         let app = app.clone();
         let command = match news {
-            News::Gone => data::Command::Gone { app, store },
-            News::Found => data::Command::Found {
+            DataReport::Gone => data::Command::Gone { app, store },
+            DataReport::Found => data::Command::Found {
                 store,
                 node: self.node,
                 path: self.data.of(&app).to_string_lossy().into_owned(),
@@ -32,7 +32,7 @@ impl Worker {
             .reader
             .read(|view| Ok((system::gate(view)?.feature_level, data::get(view, app)?)));
         match level >= data::FEATURE_LEVEL && known.is_none() && self.data.holds(app).unwrap_or(false) {
-            true => self.report_data(app, News::Found).await,
+            true => self.report_data(app, DataReport::Found).await,
             false => Ok(()),
         }
     }

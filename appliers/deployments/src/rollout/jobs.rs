@@ -6,11 +6,11 @@
 use super::act::{ActError, Failure, Worker};
 use crate::commands::Running;
 use crate::driver::process::{LOG_BYTES_MAX, write_durably};
-use crate::driver::{Exec, Place, Program};
+use crate::driver::{Exec, ExecTarget, Program};
 use crate::logs::{rotate, with_output};
 use chrono_tz::Tz;
 use croner::Cron;
-use onward_node::{CommandOutput, Said};
+use onward_node::{CommandEvent, CommandOutput};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::jobs::{self, Number};
 use onward_statemachine::deployments::{apps, releases};
@@ -201,7 +201,7 @@ impl Worker {
         output: &Path,
     ) -> Result<(), Failure> {
         let exec = Exec {
-            place: Place::Alone {
+            place: ExecTarget::Alone {
                 app: app.clone(),
                 release: number,
                 program,
@@ -271,8 +271,8 @@ async fn keep(mut running: Running, output: &Path) -> i32 {
     let mut written = 0;
     while let Some(said) = running.output.next().await {
         let bytes = match said {
-            Said::Output(bytes) | Said::Errors(bytes) => bytes,
-            Said::Ended(status) => return status,
+            CommandEvent::Output(bytes) | CommandEvent::Errors(bytes) => bytes,
+            CommandEvent::Ended(status) => return status,
         };
         // A full disk ends no job.
         let _ = log.as_mut().map(|log| log.write_all(&bytes));

@@ -1,9 +1,9 @@
 //! What the log desires and what is there.
 
 use super::act::Worker;
-use super::plan::{App, Desired, Known, Observed, Takes};
+use super::plan::{App, Desired, InstanceRecord, Observed, Takes};
 use crate::config::DriverKind;
-use crate::data::News;
+use crate::data::DataReport;
 use crate::driver::{InstanceId, Status};
 use onward_node::applier::Pass;
 use onward_node::{ClusterStatus, Freshness, ReadError};
@@ -77,7 +77,7 @@ impl Observer {
     }
 
     /// What the log does not know of the data on this machine.
-    fn news(&mut self, worker: &Worker) -> BTreeMap<Name, News> {
+    fn news(&mut self, worker: &Worker) -> BTreeMap<Name, DataReport> {
         let known = worker.reader.read(system::gate).feature_level >= data::FEATURE_LEVEL;
         if !known || self.looked.is_some_and(|at| at.elapsed() < LOOK) {
             return BTreeMap::new();
@@ -105,7 +105,7 @@ impl Observer {
 
     /// Searches the machine. What is found counts only against the latest state: this node may have been away, and not
     /// yet know of instances that it started itself.
-    async fn search(&mut self, worker: &Worker) -> Vec<(InstanceId, Known, Status)> {
+    async fn search(&mut self, worker: &Worker) -> Vec<(InstanceId, InstanceRecord, Status)> {
         if self.searched.is_some_and(|at| at.elapsed() < SEARCH) {
             return Vec::new();
         }
@@ -123,7 +123,7 @@ impl Observer {
                     known.collect::<Result<Vec<_>, _>>()?,
                 ))
             });
-            worker.reader.vouched(revision).await?;
+            worker.reader.confirm_state(revision).await?;
             Ok::<_, ReadError>(known)
         };
         let Ok(Ok(known)) = tokio::time::timeout(CONFIRM, confirming).await else {
@@ -140,13 +140,13 @@ impl Observer {
     }
 }
 
-fn known(view: &dyn View, node: NodeId, id: &InstanceId) -> Result<Known, Fault> {
+fn known(view: &dyn View, node: NodeId, id: &InstanceId) -> Result<InstanceRecord, Fault> {
     let row = instances::instance(view, &id.app, id.release, id.ordinal)?;
     Ok(
         match row.filter(|row| row.created == id.created && row.node == node) {
-            Some(row) if row.state.is_end() => Known::Ended,
-            Some(_) => Known::Live,
-            None => Known::Unknown,
+            Some(row) if row.state.is_end() => InstanceRecord::Ended,
+            Some(_) => InstanceRecord::Live,
+            None => InstanceRecord::Unknown,
         },
     )
 }

@@ -4,16 +4,15 @@
 //! that is no longer planned is no longer wanted.
 
 use super::jobs::Scheduled;
-use crate::data::News;
+use crate::data::DataReport;
 use crate::driver::{InstanceId, Status};
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::builds;
 use onward_statemachine::deployments::data::Data;
 use onward_statemachine::deployments::instances::{
     Instance, Kind, Ordinal, Rollout, RolloutNumber, Serving, State, Step,
 };
-use onward_statemachine::deployments::jobs;
-use onward_statemachine::deployments::nodes::{Offer, Place};
+use onward_statemachine::deployments::nodes::{NodeProfile, Offer};
+use onward_statemachine::deployments::{builds, jobs};
 use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::{Millis, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,7 +74,7 @@ pub(crate) struct Desired {
     /// Nodes that are to run none.
     pub(crate) drained: BTreeSet<NodeId>,
     /// What is known of nodes.
-    pub(crate) places: BTreeMap<NodeId, Place>,
+    pub(crate) places: BTreeMap<NodeId, NodeProfile>,
 }
 
 impl Desired {
@@ -116,7 +115,7 @@ impl Desired {
 
 /// What the log has of an instance that this node found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Known {
+pub(crate) enum InstanceRecord {
     /// It is to run, or to be stopped in its own time.
     Live,
     /// It has ended, and is remembered.
@@ -141,9 +140,9 @@ pub(crate) struct Observed {
     /// What this node offers, where the log takes note of that.
     pub(crate) offer: Option<Offer>,
     /// What this node has to tell of the data of apps.
-    pub(crate) news: BTreeMap<Name, News>,
+    pub(crate) news: BTreeMap<Name, DataReport>,
     /// What was found on this node, against a state that is confirmed to be the latest.
-    pub(crate) found: Vec<(InstanceId, Known, Status)>,
+    pub(crate) found: Vec<(InstanceId, InstanceRecord, Status)>,
 }
 
 impl Observed {
@@ -187,7 +186,7 @@ pub(crate) enum Action {
     /// Report what this node offers.
     ReportOffer { offer: Offer },
     /// Report whether this node has data of an app.
-    ReportData { app: Name, news: News },
+    ReportData { app: Name, news: DataReport },
     /// Forget a deleted app of which nothing runs.
     Forget { app: Name },
     /// Do the step that a rollout is at.
@@ -275,15 +274,15 @@ pub(crate) fn plan(desired: &Desired, observed: &Observed) -> Plan {
     for (id, known, status) in &observed.found {
         let running = matches!(status, Status::Running(_));
         match known {
-            Known::Unknown => plan.actions.push(Action::Remove {
+            InstanceRecord::Unknown => plan.actions.push(Action::Remove {
                 id: id.clone(),
                 forget: true,
             }),
-            Known::Ended if running => plan.actions.push(Action::Remove {
+            InstanceRecord::Ended if running => plan.actions.push(Action::Remove {
                 id: id.clone(),
                 forget: false,
             }),
-            Known::Ended | Known::Live => {}
+            InstanceRecord::Ended | InstanceRecord::Live => {}
         }
     }
     plan

@@ -348,11 +348,11 @@ fn what_the_log_does_not_have_is_ended() {
         forget,
     };
     let found = vec![
-        (id(1), Known::Live, running()),
-        (id(2), Known::Ended, running()),
-        (id(3), Known::Ended, exited()),
-        (id(4), Known::Unknown, running()),
-        (id(5), Known::Unknown, exited()),
+        (id(1), InstanceRecord::Live, running()),
+        (id(2), InstanceRecord::Ended, running()),
+        (id(3), InstanceRecord::Ended, exited()),
+        (id(4), InstanceRecord::Unknown, running()),
+        (id(5), InstanceRecord::Unknown, exited()),
     ];
     let observed = Observed { found, ..follower() };
     assert_eq!(
@@ -509,7 +509,7 @@ fn apps_run_on_nodes_that_suit_them() {
         processes: true,
         memory_mib: 1_000,
     };
-    let place = |label: &str, containers| Place {
+    let place = |label: &str, containers| NodeProfile {
         labels: [("zone".to_owned(), label.to_owned())].into(),
         offer: Some(offer(containers)),
         modified: Revision(1),

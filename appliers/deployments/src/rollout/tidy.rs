@@ -2,7 +2,7 @@
 //! log needs are removed.
 
 use super::act::Worker;
-use crate::build::Needed;
+use crate::build::NeededBuilds;
 use onward_node::Freshness;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::deployments::{apps, builds, instances, releases};
@@ -77,8 +77,8 @@ impl Applier for Cleanup {
 }
 
 /// The builds behind releases, which an app runs or may go back to, and behind rollouts that are not finished.
-pub(crate) fn needed(view: &dyn View) -> Result<Needed, Fault> {
-    let mut needed = Needed::default();
+pub(crate) fn needed(view: &dyn View) -> Result<NeededBuilds, Fault> {
+    let mut needed = NeededBuilds::default();
     for (app, _) in apps::list(view, None, usize::MAX)?.items {
         for (_, release) in releases::list(view, &app, None, usize::MAX)?.items {
             let inputs = release.inputs();

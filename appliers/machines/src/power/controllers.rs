@@ -98,14 +98,14 @@ impl Controllers {
         device: Option<Device>,
     ) -> Result<Option<bool>, PowerError> {
         match self.of(machine).await? {
-            (controller, Speaks::Ipmi) => ipmi::carry_out(&controller, action, device).await,
-            (controller, Speaks::Redfish) => {
+            (controller, Protocol::Ipmi) => ipmi::carry_out(&controller, action, device).await,
+            (controller, Protocol::Redfish) => {
                 redfish::carry_out(&self.http, &controller, action, device).await
             }
         }
     }
 
-    async fn of(&self, machine: &Machine) -> Result<(Controller, Speaks), PowerError> {
+    async fn of(&self, machine: &Machine) -> Result<(Controller, Protocol), PowerError> {
         let bmc = machine.bmc.as_ref();
         let address = bmc.and_then(|bmc| bmc.address);
         let (Some(bmc), Some(address)) = (bmc, address) else {
@@ -119,8 +119,8 @@ impl Controllers {
             slots: Arc::clone(&self.slots),
         };
         let speaks = match bmc.kind.to_ascii_lowercase().starts_with("ipmi") {
-            true => Speaks::Ipmi,
-            false => Speaks::Redfish,
+            true => Protocol::Ipmi,
+            false => Protocol::Redfish,
         };
         Ok((controller, speaks))
     }
@@ -130,14 +130,14 @@ impl Controllers {
         let machine =
             machine.ok_or_else(|| PowerError::Refused(format!("there is no machine `{serial}`")))?;
         match self.of(&machine).await? {
-            (controller, Speaks::Ipmi) => ipmi::look(&controller).await,
-            (controller, Speaks::Redfish) => redfish::look(&self.http, &controller).await,
+            (controller, Protocol::Ipmi) => ipmi::look(&controller).await,
+            (controller, Protocol::Redfish) => redfish::look(&self.http, &controller).await,
         }
     }
 }
 
 /// What a controller understands.
-enum Speaks {
+enum Protocol {
     Ipmi,
     Redfish,
 }

@@ -16,16 +16,16 @@ commands! {
             "boot template render S1001 ipxe",
         ])]
         Template(template::Command) => template::run,
-        /// Let machines fetch the boot documents that have secrets in them, each once, within an hour
+        /// Announce a boot: for an hour, the machines may fetch each document with secrets once
         #[command(after_help = examples!["boot announce S1001", "boot announce S1001 S1002"])]
         Announce(Announce) => announce,
-        /// Show what another text of a template would change in the documents of machines
+        /// Show how a changed template would change the boot documents of machines
         #[command(after_help = examples![
             "boot diff worker-ipxe -f worker.ipxe",
             "boot diff worker-ipxe -f worker.ipxe -l zone=east",
         ])]
         Diff(diff::Diff) => diff::diff,
-        /// Have a machine get another document, the next time that it asks for it
+        /// Override a boot document of a machine for its next request
         #[command(after_help = examples![
             "boot once S1001 ipxe -f memtest.ipxe",
             "boot once S1001 ipxe --cancel",

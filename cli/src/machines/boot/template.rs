@@ -26,13 +26,13 @@ commands! {
         /// Delete a boot template
         #[command(visible_alias = "rm", after_help = examples!["boot template delete worker-ipxe --yes"])]
         Delete(Delete) => delete,
-        /// List what a boot template was before
+        /// List the earlier versions of a boot template
         #[command(after_help = examples!["boot template versions worker-ipxe"])]
         Versions(Versions) => versions,
         /// Bring an earlier version of a boot template back
         #[command(after_help = examples!["boot template restore worker-ipxe 3"])]
         Restore(Restore) => restore,
-        /// Print what a machine gets when it boots
+        /// Print a boot document of a machine
         #[command(after_help = examples!["boot template render S1001 ipxe", "boot template render S1001 ignition"])]
         Render(Render) => render,
     }

@@ -143,7 +143,7 @@ pub(crate) fn parse(name: &str, bytes: &[u8], defaults: &Defaults) -> Result<Inv
 
     let mut machines = Vec::with_capacity(table.rows.len());
     let mut errors = Vec::new();
-    let mut seen = Seen::default();
+    let mut seen = UniqueValues::default();
     for row in &table.rows {
         match columns
             .machine(row, defaults)
@@ -232,7 +232,7 @@ impl Columns {
         Ok(columns)
     }
 
-    /// What is no error and yet may be none of what was meant.
+    /// Warnings: the file is valid, but probably not what its author meant.
     fn warnings(&self, name: &str, table: &Table, machines: &[Machine]) -> Vec<String> {
         let mut warnings = Vec::new();
         let filled = |place: usize| {
@@ -440,13 +440,13 @@ pub(crate) fn names_machine(detail: &str, serial: &str) -> bool {
 
 /// What may be there once only, and on which line it is.
 #[derive(Default)]
-struct Seen {
+struct UniqueValues {
     serials: BTreeMap<String, u64>,
     slots: BTreeMap<(u32, u32), u64>,
     macs: BTreeMap<String, u64>,
 }
 
-impl Seen {
+impl UniqueValues {
     fn check(&mut self, machine: Machine) -> std::result::Result<Machine, String> {
         let Machine {
             line, serial, rack, ..

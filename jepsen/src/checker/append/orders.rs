@@ -186,18 +186,18 @@ impl<'a> Orders<'a> {
     /// What a transaction reads after its own reads and appends follows from them.
     fn internal(&self, txn: &Txn, findings: &mut Findings) {
         /// What is known of a list within a transaction: all of it, or how it ends.
-        struct Known {
+        struct ListState {
             whole: bool,
             values: Vec<u64>,
         }
         if txn.outcome != Outcome::Ok {
             return;
         }
-        let mut known: HashMap<&str, Known> = HashMap::new();
+        let mut known: HashMap<&str, ListState> = HashMap::new();
         for op in &txn.ops {
             match op {
                 super::Mop::Append { key, value } => {
-                    let list = known.entry(key).or_insert(Known {
+                    let list = known.entry(key).or_insert(ListState {
                         whole: false,
                         values: Vec::new(),
                     });
@@ -207,7 +207,7 @@ impl<'a> Orders<'a> {
                     key,
                     values: Some(values),
                 } => {
-                    let now = Known {
+                    let now = ListState {
                         whole: true,
                         values: values.clone(),
                     };

@@ -3,7 +3,7 @@
 use super::journals::Journals;
 use super::model::{Verdict, World};
 use super::writes::includes;
-use super::{Claim, Demand, Query, Said};
+use super::{Claim, Demand, Query, Statement};
 use crate::checker::{Findings, Violation};
 use crate::final_state::Entry;
 use serde_json::Value;
@@ -50,7 +50,7 @@ fn questions(claims: &[Claim]) -> Vec<(u64, u64, Question<'_>)> {
     let mut questions = Vec::new();
     for claim in claims {
         match &claim.said {
-            Said::Wrote {
+            Statement::Wrote {
                 revision,
                 answer: Some(demand),
                 ..
@@ -59,7 +59,7 @@ fn questions(claims: &[Claim]) -> Vec<(u64, u64, Question<'_>)> {
                 let question = Question::Write(demand, *revision);
                 questions.push((revision.saturating_sub(1), claim.call, question));
             }
-            Said::Read {
+            Statement::Read {
                 revision, answers, ..
             } => {
                 let each = answers

@@ -11,11 +11,11 @@ pub struct Claim {
     pub call: u64,
     pub invoked_ns: TimeNs,
     pub completed_ns: TimeNs,
-    pub said: Said,
+    pub said: Statement,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum Said {
+pub enum Statement {
     /// This command was done.
     Wrote {
         command: Uuid,

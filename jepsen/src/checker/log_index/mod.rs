@@ -31,7 +31,7 @@ mod order;
 mod tests;
 mod writes;
 
-pub use claim::{Claim, Demand, Keys, Level, Query, Said};
+pub use claim::{Claim, Demand, Keys, Level, Query, Statement};
 
 use super::Findings;
 use crate::final_state::Entry;
@@ -41,7 +41,7 @@ use journals::Journals;
 pub fn check(claims: &[Claim], journals: &[(u64, &[Entry])]) -> Findings {
     let judged = claims
         .iter()
-        .filter(|claim| matches!(claim.said, Said::Wrote { .. } | Said::Read { .. }))
+        .filter(|claim| matches!(claim.said, Statement::Wrote { .. } | Statement::Read { .. }))
         .count();
     let journals = Journals::new(journals);
     let looked_at = format!(

@@ -1,6 +1,6 @@
 //! Revisions and real time: whoever begins after another was done is at a higher revision, or sees the other's.
 
-use super::{Claim, Level, Said};
+use super::{Claim, Level, Statement};
 use crate::checker::{Findings, Violation};
 use crate::history::TimeNs;
 use std::collections::HashMap;
@@ -12,11 +12,11 @@ pub(super) fn check(claims: &[Claim], findings: &mut Findings) {
     let mut begins = Vec::new();
     for claim in claims {
         let (began, revision) = match &claim.said {
-            Said::Wrote {
+            Statement::Wrote {
                 command, revision, ..
             } => (asked[command], *revision),
-            Said::Read { revision, .. } => (claim.invoked_ns, *revision),
-            Said::Unknown { .. } | Said::Failed { .. } => continue,
+            Statement::Read { revision, .. } => (claim.invoked_ns, *revision),
+            Statement::Unknown { .. } | Statement::Failed { .. } => continue,
         };
         ends.push((claim.completed_ns, revision, claim.call));
         begins.push((began, revision, claim));
@@ -37,18 +37,18 @@ pub(super) fn check(claims: &[Claim], findings: &mut Findings) {
 fn judge(claim: &Claim, revision: u64, (newest, by): (u64, u64)) -> Option<Violation> {
     let call = claim.call;
     let (kind, summary) = match &claim.said {
-        Said::Wrote { .. } if revision <= newest => (
+        Statement::Wrote { .. } if revision <= newest => (
             "real-time",
             format!("call {call} wrote revision {revision}, and began after call {by} was told {newest}"),
         ),
-        Said::Read {
+        Statement::Read {
             level: Level::Linearizable,
             ..
         } if revision < newest => (
             "stale-read",
             format!("call {call} read revision {revision}, and began after call {by} was told {newest}"),
         ),
-        Said::Read {
+        Statement::Read {
             level: Level::AtLeast(wanted),
             ..
         } if revision < *wanted => {

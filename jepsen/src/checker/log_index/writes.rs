@@ -1,7 +1,7 @@
 //! What became of each command: done once where it was told, or not at all.
 
 use super::journals::Journals;
-use super::{Claim, Said};
+use super::{Claim, Statement};
 use crate::checker::{Findings, Violation};
 use crate::final_state::Entry;
 use serde_json::Value;
@@ -11,7 +11,7 @@ use uuid::Uuid;
 pub(super) fn check(claims: &[Claim], journals: &Journals<'_>, findings: &mut Findings) {
     let mut told: HashMap<Uuid, (u64, u64)> = HashMap::new();
     for claim in claims {
-        if let Said::Wrote {
+        if let Statement::Wrote {
             command,
             revision,
             events,
@@ -30,10 +30,10 @@ pub(super) fn check(claims: &[Claim], journals: &Journals<'_>, findings: &mut Fi
             wrote(claim, *command, *revision, events, journals, findings);
         }
     }
-    let open = |claim: &&Claim| matches!(claim.said, Said::Unknown { .. });
+    let open = |claim: &&Claim| matches!(claim.said, Statement::Unknown { .. });
     let open: Vec<Uuid> = claims.iter().filter(open).filter_map(Claim::command).collect();
     for claim in claims {
-        if let Said::Failed { command } = &claim.said
+        if let Statement::Failed { command } = &claim.said
             && !told.contains_key(command)
             && !open.contains(command)
             && let Some(revisions) = journals.commands.get(command)
@@ -52,10 +52,10 @@ impl Claim {
     /// The command that it sent, if it wrote.
     pub(super) fn command(&self) -> Option<Uuid> {
         match self.said {
-            Said::Wrote { command, .. } | Said::Unknown { command } | Said::Failed { command } => {
-                Some(command)
-            }
-            Said::Read { .. } => None,
+            Statement::Wrote { command, .. }
+            | Statement::Unknown { command }
+            | Statement::Failed { command } => Some(command),
+            Statement::Read { .. } => None,
         }
     }
 }

@@ -198,7 +198,7 @@ impl<S> Node<S> {
 }
 
 /// For a state with the answered operations in it: the least sets of others that were tried with it.
-type Tried<S> = HashMap<(S, Bits), Vec<Bits>>;
+type VisitedSets<S> = HashMap<(S, Bits), Vec<Bits>>;
 
 struct Search<'a, M: Model, K> {
     model: &'a M,
@@ -206,7 +206,7 @@ struct Search<'a, M: Model, K> {
     timeline: Timeline,
     answered: Bits,
     nodes: Vec<Node<M::State>>,
-    tried: Tried<M::State>,
+    tried: VisitedSets<M::State>,
     /// How many states were looked at, and how many may be.
     looked_at: usize,
     budget: usize,

@@ -27,7 +27,7 @@ const PROBES: usize = 24;
 const PROBE_PAUSE_MAX: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Clone)]
-pub(super) enum Asked {
+pub(super) enum ClientRequest {
     Command {
         id: CommandId,
         command: Command,
@@ -59,13 +59,13 @@ pub(super) struct Op {
     pub(super) node: u64,
     pub(super) invoked_ns: u64,
     pub(super) ended_ns: u64,
-    pub(super) asked: Asked,
+    pub(super) asked: ClientRequest,
     pub(super) fate: Fate,
 }
 
 /// What clients asked and were told.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Told {
+pub(super) struct ClientHistory {
     /// In order of their ends.
     pub(super) ops: Vec<Op>,
     /// The transactions over lists that are among them.
@@ -76,7 +76,7 @@ pub(super) struct Told {
 
 #[derive(Default)]
 pub(super) struct Ledger {
-    told: Mutex<Told>,
+    told: Mutex<ClientHistory>,
     processes: Mutex<u64>,
     stop: AtomicBool,
     /// Clients ask for nothing new.
@@ -104,7 +104,7 @@ impl Ledger {
         *lock(&self.end)
     }
 
-    pub(super) fn take(&self) -> Told {
+    pub(super) fn take(&self) -> ClientHistory {
         std::mem::take(&mut lock(&self.told))
     }
 
@@ -299,7 +299,7 @@ impl Client {
             node: first.machine.id(),
             invoked_ns: self.site.now_ns(),
             ended_ns: 0,
-            asked: Asked::Command {
+            asked: ClientRequest::Command {
                 id,
                 command: command.clone(),
             },
@@ -353,7 +353,7 @@ impl Client {
             None => Err(("the node ended".to_owned(), true)),
             Some(Ok(outcome)) => Ok(outcome),
             Some(Err(error)) => {
-                if let ProposeError::Poisonous(_) = &error {
+                if let ProposeError::Rejected(_) = &error {
                     self.site.complain(format!("{error}: {:?}", proposal.command));
                 }
                 let maybe_done = matches!(error, ProposeError::Unknown(_));
@@ -393,7 +393,7 @@ impl Client {
             node: seat.machine.id(),
             invoked_ns: self.site.now_ns(),
             ended_ns: 0,
-            asked: Asked::Read {
+            asked: ClientRequest::Read {
                 keys: keys.clone(),
                 freshness,
             },
@@ -408,7 +408,7 @@ impl Client {
                 ports.reader.barrier(freshness).await?;
                 let (revision, pairs) = ports.reader.read(look);
                 if freshness == Freshness::Linearizable {
-                    ports.reader.vouched(revision).await?;
+                    ports.reader.confirm_state(revision).await?;
                 }
                 Ok::<_, ReadError>((revision, pairs))
             };

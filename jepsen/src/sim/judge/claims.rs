@@ -4,9 +4,9 @@
 //! Claimed are the effects of what asks for keys, services, machines and objects. Whatever else was asked must be in the
 //! journals, at its revision; that its effects are right is for the checker's models of the domains, and for [`super::model`].
 
-use super::super::client::{Asked, Fate, Op};
+use super::super::client::{ClientRequest, Fate, Op};
 use super::Final;
-use crate::checker::log_index::{self, Claim, Demand, Keys, Level, Query, Said};
+use crate::checker::log_index::{self, Claim, Demand, Keys, Level, Query, Statement};
 use crate::checker::watch::{self, Watch};
 use crate::final_state::Entry;
 use crate::verdict::Verdict;
@@ -64,25 +64,25 @@ fn streamed(record: &(Revision, Record)) -> Value {
 
 fn claim(call: u64, op: &Op) -> Option<Claim> {
     let said = match (&op.asked, &op.fate) {
-        (Asked::Command { id, command }, fate) => {
+        (ClientRequest::Command { id, command }, fate) => {
             let id = id.0;
             match fate {
                 Fate::Answered(Outcome::Accepted { revision, reply }) => {
                     let (events, answer) = done(command, reply);
-                    Said::Wrote {
+                    Statement::Wrote {
                         command: id,
                         revision: revision.0,
                         events,
                         answer,
                     }
                 }
-                Fate::Unknown(_) => Said::Unknown { command: id },
+                Fate::Unknown(_) => Statement::Unknown { command: id },
                 Fate::Answered(Outcome::Refused { .. }) | Fate::Nothing(_) | Fate::Read(..) => {
-                    Said::Failed { command: id }
+                    Statement::Failed { command: id }
                 }
             }
         }
-        (Asked::Read { keys, freshness }, Fate::Read(revision, pairs)) => Said::Read {
+        (ClientRequest::Read { keys, freshness }, Fate::Read(revision, pairs)) => Statement::Read {
             level: match freshness {
                 Freshness::Linearizable => Level::Linearizable,
                 Freshness::AtLeast(revision) => Level::AtLeast(revision.0),
@@ -91,7 +91,7 @@ fn claim(call: u64, op: &Op) -> Option<Claim> {
             revision: revision.0,
             answers: keys.iter().zip(pairs).filter_map(answered).collect(),
         },
-        (Asked::Read { .. }, _) => return None,
+        (ClientRequest::Read { .. }, _) => return None,
     };
     Some(Claim {
         call,

@@ -1,6 +1,6 @@
 //! The keys that clients share, each by itself: whether they are linearizable, by what clients were told alone.
 
-use super::super::client::{Asked, Fate, Op, is_shared};
+use super::super::client::{ClientRequest, Fate, Op, is_shared};
 use super::strong;
 use crate::checker::wgl;
 use crate::checker::wgl::register::{self, Input, Sighting, Stamped, Versioned};
@@ -40,7 +40,7 @@ pub(super) fn judge(ops: &[Op]) -> Verdict {
 
 /// What a read found, however old: somebody had written it.
 fn found(op: &Op) -> Vec<Sighting<kv::Key, Vec<u8>>> {
-    let (Asked::Read { keys, .. }, Fate::Read(_, pairs)) = (&op.asked, &op.fate) else {
+    let (ClientRequest::Read { keys, .. }, Fate::Read(_, pairs)) = (&op.asked, &op.fate) else {
         return Vec::new();
     };
     let found = keys.iter().zip(pairs).filter_map(|(key, pair)| {
@@ -60,7 +60,7 @@ type OnKey = (kv::Key, Input<Vec<u8>>, Option<Stamped<Vec<u8>>>);
 /// What an operation comes to on single keys. Of several keys at once each is looked at by itself.
 fn on_keys(op: &Op) -> Vec<OnKey> {
     match (&op.asked, &op.fate) {
-        (Asked::Read { keys, .. }, Fate::Read(at, pairs)) if strong(op) => {
+        (ClientRequest::Read { keys, .. }, Fate::Read(at, pairs)) if strong(op) => {
             let found = keys.iter().zip(pairs).filter(|(key, _)| is_shared(key));
             let found = found.map(|(key, pair)| {
                 let found = pair.as_ref().map(|pair| (pair.modified.0, pair.value.clone()));
@@ -68,8 +68,8 @@ fn on_keys(op: &Op) -> Vec<OnKey> {
             });
             found.collect()
         }
-        (Asked::Read { .. }, _) => Vec::new(),
-        (Asked::Command { command, .. }, fate) => {
+        (ClientRequest::Read { .. }, _) => Vec::new(),
+        (ClientRequest::Command { command, .. }, fate) => {
             let answer = match fate {
                 Fate::Answered(Outcome::Accepted { revision, .. }) => Some((revision.0, true)),
                 Fate::Answered(Outcome::Refused { revision, .. }) => Some((revision.0, false)),

@@ -19,7 +19,7 @@ mod model;
 #[cfg(test)]
 mod tests;
 
-use super::client::{Asked, Fate, Op, Told};
+use super::client::{ClientHistory, ClientRequest, Fate, Op};
 use super::site::Archive;
 use crate::checker::append;
 use crate::verdict::{Finding, Kind, Verdict};
@@ -114,7 +114,7 @@ fn verdict(check: &str, summary: String, details: Vec<String>) -> Verdict {
 }
 
 /// Judges what clients were told by what the nodes have.
-pub(super) fn judge(told: &Told, finals: &[Final]) -> Vec<Verdict> {
+pub(super) fn judge(told: &ClientHistory, finals: &[Final]) -> Vec<Verdict> {
     let ops = &told.ops;
     let mut verdicts = vec![replicas(finals)];
     let Some(truth) = finals.first() else {
@@ -175,7 +175,7 @@ fn fates(ops: &[Op], journal: &[(Revision, Record)]) -> Verdict {
     }
     let mut asked = BTreeMap::new();
     for op in ops {
-        let Asked::Command { id, command } = &op.asked else {
+        let ClientRequest::Command { id, command } = &op.asked else {
             continue;
         };
         asked.insert(*id, ());
@@ -230,7 +230,7 @@ fn real_time(ops: &[Op]) -> Verdict {
     }
     for op in ops {
         let Some(own) = revision(op) else { continue };
-        if let Asked::Read {
+        if let ClientRequest::Read {
             freshness: Freshness::AtLeast(wanted),
             ..
         } = &op.asked
@@ -245,7 +245,7 @@ fn real_time(ops: &[Op]) -> Verdict {
         let Some((before, other)) = earlier.checked_sub(1).and_then(|place| newest.get(place)) else {
             continue;
         };
-        let writes = matches!(op.asked, Asked::Command { .. });
+        let writes = matches!(op.asked, ClientRequest::Command { .. });
         if own < *before || (writes && own == *before) {
             wrong.push(format!(
                 "at {own}, though {before} was over before: {:?} after {:?}",
@@ -260,7 +260,7 @@ fn real_time(ops: &[Op]) -> Verdict {
 fn strong(op: &Op) -> bool {
     !matches!(
         op.asked,
-        Asked::Read {
+        ClientRequest::Read {
             freshness: Freshness::AtLeast(_) | Freshness::Local,
             ..
         }

@@ -1,6 +1,6 @@
 //! One node that does everything again, in the order of the journal: every answer is to be the same once more.
 
-use super::super::client::{Asked, Fate, Op};
+use super::super::client::{ClientRequest, Fate, Op};
 use super::{Final, domain_rows, verdict};
 use crate::verdict::Verdict;
 use onward_statemachine::journal::Record;
@@ -24,14 +24,14 @@ pub(super) fn judge(ops: &[Op], truth: &Final) -> Verdict {
     let mut reads: Vec<(Revision, &kv::Key, Option<&kv::Pair>)> = Vec::new();
     for op in ops {
         match (&op.asked, &op.fate) {
-            (Asked::Command { id, command }, fate) => {
+            (ClientRequest::Command { id, command }, fate) => {
                 let answer = match fate {
                     Fate::Answered(outcome) => Some(outcome),
                     _ => None,
                 };
                 commands.insert(*id, (command, answer));
             }
-            (Asked::Read { keys, .. }, Fate::Read(revision, pairs)) => {
+            (ClientRequest::Read { keys, .. }, Fate::Read(revision, pairs)) => {
                 let each = keys.iter().zip(pairs);
                 reads.extend(each.map(|(key, pair)| (*revision, key, pair.as_ref())));
             }

@@ -9,7 +9,7 @@ use onward_statemachine::services::kv;
 use onward_statemachine::{Command, Event, Reply};
 
 /// A run whose clients did some of everything.
-fn good() -> (Told, Vec<Final>) {
+fn good() -> (ClientHistory, Vec<Final>) {
     let plans = (1..).map(Plan::of).filter(|plan| {
         let clients = plan.clients > 3 && plan.think_max.as_millis() < 100 && plan.keys < 4;
         let asked = (20..50).contains(&plan.reads) && (20..50).contains(&plan.any_area);
@@ -28,17 +28,21 @@ fn good() -> (Told, Vec<Final>) {
 }
 
 /// The checks that find something wrong.
-fn failing(told: &Told, finals: &[Final]) -> Vec<String> {
+fn failing(told: &ClientHistory, finals: &[Final]) -> Vec<String> {
     let verdicts = judge(told, finals).into_iter();
     let wrong = verdicts.filter(|verdict| verdict.finding == Finding::Fail);
     wrong.map(|verdict| verdict.check).collect()
 }
 
 /// A way to break a run, and the checks that must see it.
-type Way = (&'static str, fn(&mut Told, &mut [Final]), &'static [&'static str]);
+type Corruption = (
+    &'static str,
+    fn(&mut ClientHistory, &mut [Final]),
+    &'static [&'static str],
+);
 
 /// Breaks what a good run told in each of these ways.
-fn all_seen(ways: &[Way]) {
+fn all_seen(ways: &[Corruption]) {
     let (told, finals) = good();
     for (what, breaks, checks) in ways {
         let (mut told, mut finals) = (told.clone(), finals.clone());
@@ -54,10 +58,10 @@ fn all_seen(ways: &[Way]) {
 }
 
 /// A put that was acknowledged, by its place in the journals.
-fn acknowledged(told: &Told, finals: &[Final]) -> (CommandId, usize) {
+fn acknowledged(told: &ClientHistory, finals: &[Final]) -> (CommandId, usize) {
     let mut accepted = told.ops.iter().filter_map(|op| match (&op.asked, &op.fate) {
         (
-            Asked::Command {
+            ClientRequest::Command {
                 id,
                 command: Command::Kv(kv::Command::Put { .. }),
             },
@@ -74,16 +78,16 @@ fn acknowledged(told: &Told, finals: &[Final]) -> (CommandId, usize) {
 }
 
 /// A read of a key that found what was overwritten before it began, in place of what it found.
-fn stale_read(told: &mut Told, _: &mut [Final]) {
+fn stale_read(told: &mut ClientHistory, _: &mut [Final]) {
     let (earlier, later) = overwritten(told).expect("a good run has some");
     told.ops[later].fate = told.ops[earlier].fate.clone();
 }
 
 /// Two reads of one key, one after the other, of which the second found something newer.
-fn overwritten(told: &Told) -> Option<(usize, usize)> {
+fn overwritten(told: &ClientHistory) -> Option<(usize, usize)> {
     let reads: Vec<(usize, &Op, &kv::Pair)> = told.ops.iter().enumerate().filter_map(single).collect();
     let of_one_key = |one: &Op, other: &Op| match (&one.asked, &other.asked) {
-        (Asked::Read { keys: one, .. }, Asked::Read { keys: other, .. }) => one == other,
+        (ClientRequest::Read { keys: one, .. }, ClientRequest::Read { keys: other, .. }) => one == other,
         _ => false,
     };
     let pairs = reads
@@ -97,7 +101,7 @@ fn overwritten(told: &Told) -> Option<(usize, usize)> {
 
 fn single((place, op): (usize, &Op)) -> Option<(usize, &Op, &kv::Pair)> {
     match (&op.asked, &op.fate) {
-        (Asked::Read { keys, .. }, Fate::Read(_, pairs))
+        (ClientRequest::Read { keys, .. }, Fate::Read(_, pairs))
             if strong(op) && keys.len() == 1 && client::is_shared(&keys[0]) =>
         {
             Some((place, op, pairs[0].as_ref()?))
@@ -149,8 +153,10 @@ fn what_clients_were_told_is_held_against_the_journals() {
             |told, finals| {
                 let (wanted, _) = acknowledged(told, finals);
                 for op in &mut told.ops {
-                    if let (Asked::Command { id, .. }, Fate::Answered(Outcome::Accepted { revision, .. })) =
-                        (&op.asked, &mut op.fate)
+                    if let (
+                        ClientRequest::Command { id, .. },
+                        Fate::Answered(Outcome::Accepted { revision, .. }),
+                    ) = (&op.asked, &mut op.fate)
                         && *id == wanted
                     {
                         revision.0 -= 1;
@@ -209,7 +215,7 @@ fn lists_are_held_to_one_order() {
 }
 
 /// What transactions that took place read.
-fn reads(told: &mut Told) -> impl Iterator<Item = &mut Vec<u64>> {
+fn reads(told: &mut ClientHistory) -> impl Iterator<Item = &mut Vec<u64>> {
     let done = told
         .txns
         .iter_mut()
@@ -249,7 +255,7 @@ fn streams_are_held_against_the_journal() {
     ]);
 }
 
-fn sent(told: &mut Told) -> &mut Vec<(u64, String)> {
+fn sent(told: &mut ClientHistory) -> &mut Vec<(u64, String)> {
     let legs = told.watches.iter_mut().flat_map(|watch| &mut watch.legs);
     let longest = legs.max_by_key(|leg| leg.seen.len());
     &mut longest.expect("somebody followed the journal").seen

@@ -1,6 +1,6 @@
 //! What rollouts must keep to, by the journal, by what clients were told, and by the ledger of starts.
 
-use super::{Asked, app};
+use super::{Arguments, app};
 use crate::checker::ledger::{self, Effect};
 use crate::history::{Call, Outcome};
 use crate::verdict::Verdict;
@@ -187,7 +187,7 @@ pub(super) fn judge(evidence: &Evidence<'_>, ledger: &str) -> anyhow::Result<Vec
 
 /// Holds an answer against the journal.
 fn hold_against(walk: &Walk, call: &Call, wrong: &mut Complaints) -> anyhow::Result<()> {
-    let asked: Asked = call.demand()?;
+    let asked: Arguments = call.demand()?;
     let app = app(asked.key);
     let (Outcome::Ok, Some(revision)) = (call.outcome(), call.revision()) else {
         return Ok(());

@@ -40,14 +40,14 @@ pub(super) struct Deploy {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Asked {
+struct Arguments {
     /// The app's number.
     key: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     version: Option<u64>,
 }
 
-impl Asked {
+impl Arguments {
     fn path(&self) -> String {
         format!("/v1/apps/{}", app(self.key))
     }
@@ -166,7 +166,7 @@ struct Deploying {
 
 impl Script for Deploying {
     fn next(&mut self) -> Demand {
-        let mut asked = Asked {
+        let mut asked = Arguments {
             key: self.rng.random_range(0..APPS),
             version: None,
         };
@@ -188,7 +188,7 @@ impl Script for Deploying {
         command: Uuid,
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
-            let asked: Asked = asked(demand);
+            let asked: Arguments = asked(demand);
             let path = asked.path();
             if demand.f == "read" {
                 let answer = client.get(&path, Level::Linearizable).send().await;

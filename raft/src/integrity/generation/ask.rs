@@ -1,8 +1,8 @@
 //! At a start, asking the other members which generation of this directory they know; later, telling them each new
 //! one.
 
-use super::judge::{Heard, Judgement};
-use super::{DirectoryCheck, NOTE, Told, Voters};
+use super::judge::{Evidence, Judgement};
+use super::{DirectoryCheck, GenerationUpdate, NOTE, Voters};
 use crate::membership::bootstrap::peer_node;
 use crate::node::core::NodeCore;
 use crate::peer::channel::CallError;
@@ -102,7 +102,7 @@ impl NodeCore {
             let answers = join_all(asked).await;
             known.extend(answers.into_iter().flatten());
             let voters: BTreeSet<u64> = newest.nodes.into_keys().collect();
-            let heard = Heard {
+            let heard = Evidence {
                 me: self.id(),
                 own,
                 voters: &voters,
@@ -192,7 +192,7 @@ impl NodeCore {
 
     /// Asks a member for the highest generation of this directory that it knows, and may tell it a new one. `None` if
     /// it does not answer.
-    async fn ask_generation(&self, id: u64, node: &PeerNode, told: Option<&Told>) -> Option<u64> {
+    async fn ask_generation(&self, id: u64, node: &PeerNode, told: Option<&GenerationUpdate>) -> Option<u64> {
         let channel = self.peers.channel(id, node, Lane::Control);
         let told = codec::encode(&told);
         match channel.call(kind::GENERATION, &told, ANSWER_DEADLINE).await {
@@ -207,7 +207,7 @@ impl NodeCore {
     /// and that one.
     async fn tell_generation(&self, members: &[(u64, PeerNode)]) -> Option<(u64, u64)> {
         let own = self.generations.raise(0).await;
-        let told = Told {
+        let told = GenerationUpdate {
             generation: own,
             voters: self.known_voters(),
         };
@@ -253,8 +253,8 @@ impl NodeCore {
 
     /// Answers a member that asks which generation of its directory this node knows, and keeps the new one if it tells
     /// one.
-    pub(crate) async fn hear_generation(&self, member: u64, told: Option<Told>) -> u64 {
-        let Some(Told { generation, voters }) = told else {
+    pub(crate) async fn hear_generation(&self, member: u64, told: Option<GenerationUpdate>) -> u64 {
+        let Some(GenerationUpdate { generation, voters }) = told else {
             return self.generations.of(member);
         };
         let newest = self.generations.told_voters().clone().or_later(&voters);

@@ -11,7 +11,7 @@ pub(super) fn is_away(confirmed: u64, own: u64) -> bool {
 }
 
 /// What is known about a directory while its node asks the other members.
-pub(super) struct Heard<'a> {
+pub(super) struct Evidence<'a> {
     pub(super) me: u64,
     /// The generation of its directory.
     pub(super) own: u64,
@@ -39,7 +39,7 @@ pub(super) enum Judgement {
     },
 }
 
-impl Heard<'_> {
+impl Evidence<'_> {
     pub(super) fn judge(&self) -> Judgement {
         if let Some((member, generation)) = self.known.iter().find(|(_, known)| **known > self.own) {
             return Judgement::OldCopy {
@@ -79,7 +79,7 @@ mod tests {
     /// Judges the directory of node 1 among `voters`, at generation 50; the others confirmed and know these
     /// generations.
     fn judge(voters: u64, confirmed: &[(u64, u64)], known: &[(u64, u64)]) -> Judgement {
-        let heard = Heard {
+        let heard = Evidence {
             me: 1,
             own: 50,
             voters: &(1..=voters).collect(),

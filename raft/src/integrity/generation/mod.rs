@@ -62,7 +62,7 @@ pub(crate) enum DirectoryCheck {
 
 /// What this node and another member know of each other's directories.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Known {
+struct PeerGenerations {
     /// The highest generation that the other member told.
     theirs: u64,
     /// The last generation of this node that the other member confirmed.
@@ -72,7 +72,7 @@ struct Known {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Numbers {
     own: u64,
-    members: BTreeMap<u64, Known>,
+    members: BTreeMap<u64, PeerGenerations>,
 }
 
 /// The voters of a membership.
@@ -85,7 +85,7 @@ pub(crate) struct Voters {
 
 /// A new generation of a member's directory.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Told {
+pub(crate) struct GenerationUpdate {
     generation: u64,
     /// The newest voters that the member knows. Without them, a node that was down while members were replaced would
     /// wait for those that left, and the new ones would wait for its vote.
@@ -231,7 +231,7 @@ fn decode(bytes: &[u8]) -> Numbers {
     while let (Some(id), Some(theirs), Some(confirmed)) = (numbers.next(), numbers.next(), numbers.next())
         && (theirs, confirmed) != (0, 0)
     {
-        members.insert(id, Known { theirs, confirmed });
+        members.insert(id, PeerGenerations { theirs, confirmed });
     }
     Numbers { own, members }
 }
@@ -259,11 +259,11 @@ mod tests {
 
     #[test]
     fn of_more_members_than_fit_the_newest_are_kept() {
-        let known = Known {
+        let known = PeerGenerations {
             theirs: 3,
             confirmed: 4,
         };
-        let members: BTreeMap<u64, Known> = (1..=500).map(|id| (id, known)).collect();
+        let members: BTreeMap<u64, PeerGenerations> = (1..=500).map(|id| (id, known)).collect();
         let kept = decode(&encode(&Numbers { own: 9, members })).members;
         assert_eq!(kept.len(), MEMBERS_MAX);
         assert_eq!(kept.last_key_value(), Some((&500, &known)));

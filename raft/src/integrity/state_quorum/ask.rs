@@ -37,7 +37,7 @@ impl NodeCore {
             return Ok(());
         }
         // The hash of that revision is no longer in memory.
-        let hash = self.state.hash_at(at).ok_or(ReadError::NotVouched { at })?;
+        let hash = self.state.hash_at(at).ok_or(ReadError::StateUnconfirmed { at })?;
         let state_confirmed = self.state_quorum.ask(self.id(), Mark { at, hash });
         for (id, node) in self.members() {
             if id != self.id() && voters.contains(&id) && self.state_quorum.begin(id) {
@@ -46,7 +46,7 @@ impl NodeCore {
         }
         match tokio::time::timeout(CONFIRM_TIMEOUT, state_confirmed).await {
             Ok(Ok(true)) => Ok(()),
-            Ok(Ok(false) | Err(_)) | Err(_) => Err(ReadError::NotVouched { at }),
+            Ok(Ok(false) | Err(_)) | Err(_) => Err(ReadError::StateUnconfirmed { at }),
         }
     }
 

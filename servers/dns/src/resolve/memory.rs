@@ -1,6 +1,6 @@
 //! Answers of others, for as long as they say, and longer where nobody answers.
 
-use crate::answer::{Found, Rrset};
+use crate::answer::{Resolution, Rrset};
 use crate::proofs::negative_ttl;
 use onward_statemachine::dns::zones::{Name, kind};
 use std::collections::HashMap;
@@ -27,8 +27,8 @@ pub(super) struct Question {
     pub(super) is_unchecked: bool,
 }
 
-struct Kept {
-    found: Found,
+struct CacheEntry {
+    found: Resolution,
     at: Instant,
     ttl: u32,
 }
@@ -36,15 +36,15 @@ struct Kept {
 #[derive(Default)]
 pub(super) struct Memory {
     hasher: RandomState,
-    shards: [Mutex<HashMap<Question, Arc<Kept>>>; SHARDS],
+    shards: [Mutex<HashMap<Question, Arc<CacheEntry>>>; SHARDS],
 }
 
 impl Memory {
-    fn shard(&self, question: &Question) -> &Mutex<HashMap<Question, Arc<Kept>>> {
+    fn shard(&self, question: &Question) -> &Mutex<HashMap<Question, Arc<CacheEntry>>> {
         &self.shards[self.hasher.hash_one(question) as usize % SHARDS]
     }
 
-    fn get(&self, question: &Question) -> Option<Arc<Kept>> {
+    fn get(&self, question: &Question) -> Option<Arc<CacheEntry>> {
         let shard = self
             .shard(question)
             .lock()
@@ -53,24 +53,24 @@ impl Memory {
     }
 
     /// An answer that is valid, with what is left of its TTLs.
-    pub(super) fn fresh(&self, question: &Question) -> Option<Found> {
+    pub(super) fn fresh(&self, question: &Question) -> Option<Resolution> {
         let kept = self.get(question)?;
         let age = kept.at.elapsed().as_secs() as u32;
         (age < kept.ttl).then(|| aged(&kept.found, |ttl| ttl.saturating_sub(age)))
     }
 
     /// An answer that was valid lately.
-    pub(super) fn stale(&self, question: &Question) -> Option<Found> {
+    pub(super) fn stale(&self, question: &Question) -> Option<Resolution> {
         let kept = self.get(question)?;
         let end = Duration::from_secs(kept.ttl.into()) + STALE_FOR;
         (kept.at.elapsed() < end).then(|| aged(&kept.found, |_| STALE_TTL))
     }
 
-    pub(super) fn keep(&self, question: Question, found: &Found) {
+    pub(super) fn keep(&self, question: Question, found: &Resolution) {
         let Some(ttl) = ttl_of(found).filter(|ttl| *ttl > 0) else {
             return;
         };
-        let kept = Arc::new(Kept {
+        let kept = Arc::new(CacheEntry {
             found: found.clone(),
             at: Instant::now(),
             ttl: ttl.min(TTL_MAX),
@@ -89,7 +89,7 @@ impl Memory {
     }
 }
 
-fn aged(found: &Found, ttl: impl Fn(u32) -> u32) -> Found {
+fn aged(found: &Resolution, ttl: impl Fn(u32) -> u32) -> Resolution {
     let mut found = found.clone();
     let sections = [&mut found.answers, &mut found.authorities, &mut found.additionals];
     for set in sections.into_iter().flatten() {
@@ -99,7 +99,7 @@ fn aged(found: &Found, ttl: impl Fn(u32) -> u32) -> Found {
 }
 
 /// How long an answer is valid: as its records are, or as its start of authority says where there is nothing (RFC 2308, 5).
-fn ttl_of(found: &Found) -> Option<u32> {
+fn ttl_of(found: &Resolution) -> Option<u32> {
     let shortest = |sets: &[Rrset]| sets.iter().map(|set| set.set.ttl).min();
     if !found.answers.is_empty() {
         return shortest(&found.answers);

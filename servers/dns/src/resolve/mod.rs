@@ -4,7 +4,7 @@ mod memory;
 mod recursion;
 mod upstream;
 
-use crate::answer::{Form, Found, finish, message};
+use crate::answer::{Form, Resolution, finish, message};
 use crate::config::Config;
 use domain::base::Message;
 use domain::base::iana::OptRcode;
@@ -86,7 +86,7 @@ impl Resolver {
     }
 
     /// What others say of a name, and who.
-    pub(crate) async fn explain(&self, name: &Name, kind: u16) -> (Found, Vec<String>) {
+    pub(crate) async fn explain(&self, name: &Name, kind: u16) -> (Resolution, Vec<String>) {
         let question = Question {
             name: name.clone(),
             kind,
@@ -118,14 +118,14 @@ impl Resolver {
         self.routes.iter().find(|(suffix, _)| name.is_within(suffix))
     }
 
-    async fn find(&self, question: Question) -> Found {
-        let fail = || Found::resolved(OptRcode::SERVFAIL);
+    async fn find(&self, question: Question) -> Resolution {
+        let fail = || Resolution::resolved(OptRcode::SERVFAIL);
         if let Some(found) = self.memory.fresh(&question) {
             return found;
         }
         let route = self.route(&question.name);
         if route.is_none() && self.recursion.is_none() {
-            return Found::resolved(OptRcode::REFUSED);
+            return Resolution::resolved(OptRcode::REFUSED);
         }
         let Ok(_slot) = self.slots.try_acquire() else {
             return self.memory.stale(&question).unwrap_or_else(fail);
@@ -150,7 +150,7 @@ impl Resolver {
 }
 
 /// Asks one after the other, first those that answered the last time.
-async fn ask(servers: &[Upstream], question: &Question) -> Option<Found> {
+async fn ask(servers: &[Upstream], question: &Question) -> Option<Resolution> {
     let mut order: Vec<&Upstream> = servers.iter().collect();
     order.sort_by_key(|server| server.is_down());
     let mut failure = None;

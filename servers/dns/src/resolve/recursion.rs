@@ -2,7 +2,7 @@
 
 use super::memory::Question;
 use super::upstream::found;
-use crate::answer::Found;
+use crate::answer::Resolution;
 use domain::base::Message as Read;
 use domain::base::iana::OptRcode;
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
@@ -52,7 +52,7 @@ impl Recursion {
         Recursor::with_options(&roots, options, TokioRuntimeProvider::default()).map(Recursion)
     }
 
-    pub(super) async fn ask(&self, question: &Question) -> io::Result<Found> {
+    pub(super) async fn ask(&self, question: &Question) -> io::Result<Resolution> {
         let name = Name::from_labels(labels(&question.name)).map_err(io::Error::other)?;
         let query = Query::query(name, RecordType::from(question.kind));
         let answered = self.0.resolve(query, Instant::now(), false).await;

@@ -1,7 +1,7 @@
 //! Another name server, asked over UDP and, for what is large, over TCP.
 
 use super::memory::Question;
-use crate::answer::{Found, Rrset, domain, one};
+use crate::answer::{Resolution, Rrset, domain, one};
 use crate::updates::{data_of, name_of};
 use domain::base::iana::{Class, Rtype};
 use domain::base::message_builder::MessageBuilder;
@@ -50,14 +50,14 @@ impl Upstream {
         self.failed.load(Relaxed) + DOWN_FOR > seconds()
     }
 
-    pub(super) async fn ask(&self, question: &Question) -> io::Result<Found> {
+    pub(super) async fn ask(&self, question: &Question) -> io::Result<Resolution> {
         let answered = self.exchange(question).await;
         self.failed
             .store(if answered.is_ok() { 0 } else { seconds() }, Relaxed);
         answered
     }
 
-    async fn exchange(&self, question: &Question) -> io::Result<Found> {
+    async fn exchange(&self, question: &Question) -> io::Result<Resolution> {
         let query = query(question)?;
         let answer = timeout(PATIENCE, self.over_udp(&query)).await??;
         let answer = match answer.header().tc() {
@@ -133,8 +133,8 @@ fn is_answer(query: &Message<Vec<u8>>, answer: &Message<Vec<u8>>) -> bool {
 }
 
 /// What a message says, without what is between two servers alone.
-pub(super) fn found(answer: &Message<Vec<u8>>) -> io::Result<Found> {
-    let mut found = Found::resolved(answer.opt_rcode());
+pub(super) fn found(answer: &Message<Vec<u8>>) -> io::Result<Resolution> {
+    let mut found = Resolution::resolved(answer.opt_rcode());
     found.is_authentic = answer.header().ad();
     let answer = answer.for_slice();
     found.answers = sets(answer.answer().map_err(io::Error::other)?)?;

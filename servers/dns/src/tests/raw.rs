@@ -96,7 +96,7 @@ impl Reader for Broken {
     fn with_view(&self, _: &mut dyn FnMut(&dyn View) -> Result<(), Fault>) {
         panic!("as a test demands");
     }
-    fn vouched(&self, _: Revision) -> BoxFuture<'_, Result<(), ReadError>> {
+    fn confirm_state(&self, _: Revision) -> BoxFuture<'_, Result<(), ReadError>> {
         unreachable!("DNS answers what is there")
     }
     fn stamp(&self) -> Stamp {

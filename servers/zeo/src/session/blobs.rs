@@ -3,7 +3,7 @@
 use super::{BlobOf, Done, Session};
 use crate::blobs::Outgoing;
 use crate::bytes;
-use crate::raised::Raised;
+use crate::exception::PythonException;
 use ::bytes::Bytes;
 use onward_statemachine::objects::{Blob, Oid, Tid};
 use onward_zodb::Value;
@@ -12,9 +12,9 @@ use tokio::sync::mpsc::error::TrySendError;
 
 impl Session {
     /// Hands on a piece of a blob; the client waits where nobody takes it yet.
-    pub fn take_piece(&mut self, piece: Bytes) -> Result<(), Raised> {
+    pub fn take_piece(&mut self, piece: Bytes) -> Result<(), PythonException> {
         let incoming = self.incoming.as_ref();
-        let incoming = incoming.ok_or_else(|| Raised::value_error("no blob has begun"))?;
+        let incoming = incoming.ok_or_else(|| PythonException::value_error("no blob has begun"))?;
         let pieces = incoming.pieces();
         if let Err(TrySendError::Full(piece)) = pieces.try_send(piece) {
             self.log = Some(Box::pin(async move {
@@ -26,9 +26,9 @@ impl Session {
     }
 
     /// Waits until a blob is kept, which belongs to an object.
-    pub fn end_blob(&mut self, of: BlobOf) -> Result<(), Raised> {
+    pub fn end_blob(&mut self, of: BlobOf) -> Result<(), PythonException> {
         let incoming = self.incoming.take();
-        let incoming = incoming.ok_or_else(|| Raised::value_error("no blob has begun"))?;
+        let incoming = incoming.ok_or_else(|| PythonException::value_error("no blob has begun"))?;
         self.log = Some(Box::pin(async move { Done::Kept(of, incoming.end().await) }));
         Ok(())
     }
@@ -42,7 +42,7 @@ impl Session {
                     let piece = outgoing.next().await;
                     Done::Begun(id, outgoing, piece)
                 }
-                Err(why) => Done::Answered(id, Err(Raised::storage_error(why))),
+                Err(why) => Done::Answered(id, Err(PythonException::storage_error(why))),
             }
         }));
     }
@@ -69,7 +69,7 @@ impl Session {
                 self.reply(id, Ok(Value::None));
             }
             // The client must not take a part for the whole.
-            Err(why) => self.reply(id, Err(Raised::storage_error(why))),
+            Err(why) => self.reply(id, Err(PythonException::storage_error(why))),
         }
     }
 }

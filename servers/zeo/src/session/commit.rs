@@ -2,10 +2,10 @@
 
 use super::{Done, Session, TOLD_MAX};
 use crate::bytes;
-use crate::raised::Raised;
+use crate::exception::PythonException;
 use crate::session::Answer;
 use crate::storages::count;
-use crate::transaction::{Log, Settled, Transaction, Voted, conflict};
+use crate::transaction::{Log, Transaction, VoteOutcome, VoteReply, conflict};
 use onward_statemachine::Revision;
 use onward_statemachine::objects::Tid;
 use onward_zodb::Value;
@@ -22,11 +22,11 @@ impl Session {
 
     pub fn vote(&mut self, id: Value, log: Log) -> Answer {
         let Some(open) = &mut self.transaction else {
-            return Err(Raised::transaction_error("no transaction is under way"));
+            return Err(PythonException::transaction_error("no transaction is under way"));
         };
-        if let Some(raised) = open.failed.take() {
+        if let Some(exception) = open.failed.take() {
             self.give_up();
-            return Err(raised);
+            return Err(exception);
         }
         let (began, command) = (open.began, open.vote(&log));
         self.log = Some(Box::pin(async move {
@@ -56,19 +56,19 @@ impl Session {
         }
     }
 
-    pub(super) fn voted(&mut self, id: Value, Voted { began, answer }: Voted) {
+    pub(super) fn voted(&mut self, id: Value, VoteReply { began, answer }: VoteReply) {
         let storage = self.storage.clone();
         if let Some(open) = &mut self.transaction {
             open.began = began;
-            open.is_ready = matches!(answer, Ok(Settled::Ready(_)));
+            open.is_ready = matches!(answer, Ok(VoteOutcome::Ready(_)));
             if let (true, true, Some(storage)) = (open.is_ready, open.had_conflicts, &storage) {
                 count(&storage.counts.resolved);
             }
-            open.had_conflicts = matches!(answer, Ok(Settled::Conflicts(_)));
+            open.had_conflicts = matches!(answer, Ok(VoteOutcome::Conflicts(_)));
         }
         let answer = match answer {
-            Ok(Settled::Ready(undone)) => Ok(Value::List(undone.into_iter().map(bytes::oid).collect())),
-            Ok(Settled::Conflicts(conflicts)) => {
+            Ok(VoteOutcome::Ready(undone)) => Ok(Value::List(undone.into_iter().map(bytes::oid).collect())),
+            Ok(VoteOutcome::Conflicts(conflicts)) => {
                 storage.inspect(|storage| count(&storage.counts.conflicts));
                 Ok(Value::List(
                     conflicts
@@ -77,9 +77,9 @@ impl Session {
                         .collect(),
                 ))
             }
-            Err(raised) => {
+            Err(exception) => {
                 self.give_up();
-                Err(raised)
+                Err(exception)
             }
         };
         if answer.is_ok() {
@@ -89,7 +89,7 @@ impl Session {
         self.reply(id, answer);
     }
 
-    pub(super) fn finished(&mut self, id: Value, finished: Result<Tid, Raised>) {
+    pub(super) fn finished(&mut self, id: Value, finished: Result<Tid, PythonException>) {
         self.is_finishing = false;
         self.deadline = None;
         match finished {
@@ -103,9 +103,9 @@ impl Session {
                 }
                 self.reply(id, Ok(bytes::tid(tid)));
             }
-            Err(raised) => {
+            Err(exception) => {
                 self.give_up();
-                self.reply(id, Err(raised));
+                self.reply(id, Err(exception));
             }
         }
     }

@@ -14,12 +14,12 @@ mod blobs;
 mod commit;
 
 use crate::blobs::{Incoming, Outgoing};
-use crate::feed::News;
+use crate::exception::PythonException;
+use crate::feed::Notification;
 use crate::frames::{self, Frame, Frames};
-use crate::raised::Raised;
 use crate::server::{HANDSHAKE, Server};
-use crate::storages::Served;
-use crate::transaction::{Log, Transaction, Voted};
+use crate::storages::OpenStorage;
+use crate::transaction::{Log, Transaction, VoteReply};
 use crate::{bytes, iteration::Iterators};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -66,14 +66,14 @@ pub struct Call {
 }
 
 /// The answer to a call, or `None` where it comes later.
-pub type Answer = Result<Option<Value>, Raised>;
+pub type Answer = Result<Option<Value>, PythonException>;
 
 /// What was waited for.
 enum Done {
-    Stored(Result<Revision, Raised>),
-    Voted(Value, Voted),
-    Finished(Value, Result<Tid, Raised>),
-    Opened(Value, Result<Arc<Served>, Raised>),
+    Stored(Result<Revision, PythonException>),
+    Voted(Value, VoteReply),
+    Finished(Value, Result<Tid, PythonException>),
+    Opened(Value, Result<Arc<OpenStorage>, PythonException>),
     /// A piece of a blob was taken.
     Taken,
     /// A blob of an object is kept.
@@ -83,7 +83,7 @@ enum Done {
     /// The next one, or the end.
     Piece(Value, Outgoing, Result<Option<::bytes::Bytes>, String>),
     /// Any other answer.
-    Answered(Value, Result<Value, Raised>),
+    Answered(Value, Result<Value, PythonException>),
 }
 
 /// An object that a client stores with a blob.
@@ -101,7 +101,7 @@ pub struct Session {
     address: SocketAddr,
     /// The number of the connection among those that have a storage.
     pub number: Option<u64>,
-    pub storage: Option<Arc<Served>>,
+    pub storage: Option<Arc<OpenStorage>>,
     pub transaction: Option<Transaction>,
     pub iterators: Iterators,
     /// The blob that the client is sending.
@@ -281,14 +281,14 @@ impl Session {
             self.tell();
         }
         match (self.answer(call), is_one_way) {
-            (Err(raised), true) => Err(End::Broken(format!("`{method}` failed: {raised:?}"))),
+            (Err(exception), true) => Err(End::Broken(format!("`{method}` failed: {exception:?}"))),
             (Ok(_), true) | (Ok(None), false) => Ok(()),
             (Ok(Some(value)), false) => {
                 self.reply(id, Ok(value));
                 Ok(())
             }
-            (Err(raised), false) => {
-                self.reply(id, Err(raised));
+            (Err(exception), false) => {
+                self.reply(id, Err(exception));
                 Ok(())
             }
         }
@@ -299,11 +299,11 @@ impl Session {
         frames::append(&mut self.out, |out| self.encoding.encode(&message, out));
     }
 
-    fn reply(&mut self, id: Value, answer: Result<Value, Raised>) {
+    fn reply(&mut self, id: Value, answer: Result<Value, PythonException>) {
         match answer {
             Ok(value) => self.send(id, Value::Int(0), ".reply", value),
-            Err(raised) if raised.is_lost => self.is_lost = true,
-            Err(raised) => self.send(id, Value::Int(2), ".reply", raised.into_value()),
+            Err(exception) if exception.is_lost => self.is_lost = true,
+            Err(exception) => self.send(id, Value::Int(2), ".reply", exception.into_value()),
         }
     }
 
@@ -341,7 +341,7 @@ impl Session {
         news.len()
     }
 
-    pub fn transactions_of(&self, storage: &Served) -> Log {
+    pub fn transactions_of(&self, storage: &OpenStorage) -> Log {
         Log {
             context: self.server.context.clone(),
             actor: self.actor.clone(),
@@ -355,19 +355,27 @@ impl Session {
     pub fn open_storage(
         &mut self,
         id: Value,
-        opened: impl Future<Output = Result<Arc<Served>, Raised>> + Send + 'static,
+        opened: impl Future<Output = Result<Arc<OpenStorage>, PythonException>> + Send + 'static,
     ) {
         self.log = Some(Box::pin(async move { Done::Opened(id, opened.await) }));
     }
 
     /// Waits for an answer while other calls go on.
-    pub fn later(&mut self, id: Value, answer: impl Future<Output = Result<Value, Raised>> + Send + 'static) {
+    pub fn later(
+        &mut self,
+        id: Value,
+        answer: impl Future<Output = Result<Value, PythonException>> + Send + 'static,
+    ) {
         self.apart
             .push(Box::pin(async move { Done::Answered(id, answer.await) }));
     }
 
     /// Waits for an answer, and lets other calls wait for it.
-    pub fn next(&mut self, id: Value, answer: impl Future<Output = Result<Value, Raised>> + Send + 'static) {
+    pub fn next(
+        &mut self,
+        id: Value,
+        answer: impl Future<Output = Result<Value, PythonException>> + Send + 'static,
+    ) {
         self.log = Some(Box::pin(async move { Done::Answered(id, answer.await) }));
     }
 
@@ -381,7 +389,7 @@ impl Session {
                 if let Some(open) = &mut self.transaction {
                     match stored {
                         Ok(began) => open.began = Some(began),
-                        Err(raised) => drop(open.failed.get_or_insert(raised)),
+                        Err(exception) => drop(open.failed.get_or_insert(exception)),
                     }
                 }
                 if let Some(storage) = self.storage.clone() {
@@ -398,7 +406,10 @@ impl Session {
                             open.add(Op::Store { oid, read, data });
                             open.add_blob(oid, blob);
                         }
-                        Err(why) => drop(open.failed.get_or_insert_with(|| Raised::storage_error(why))),
+                        Err(why) => drop(
+                            open.failed
+                                .get_or_insert_with(|| PythonException::storage_error(why)),
+                        ),
                     }
                 }
             }
@@ -425,7 +436,7 @@ impl Session {
                 self.storage = Some(storage);
                 self.reply(id, Ok(bytes::tid(self.told)));
             }
-            Done::Opened(id, Err(raised)) => self.reply(id, Err(raised)),
+            Done::Opened(id, Err(exception)) => self.reply(id, Err(exception)),
             Done::Finished(id, finished) => self.finished(id, finished),
         }
         if self.is_lost {
@@ -452,7 +463,7 @@ async fn wait(log: &mut Option<BoxFuture<'static, Done>>) -> Done {
     }
 }
 
-async fn changed(news: &mut Option<watch::Receiver<News>>, told: Tid, packs: u64) {
+async fn changed(news: &mut Option<watch::Receiver<Notification>>, told: Tid, packs: u64) {
     if let Some(news) = news
         && news
             .wait_for(|news| news.last > told || news.packs > packs)

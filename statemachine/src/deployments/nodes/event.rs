@@ -33,7 +33,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         Event::Resumed { node } => DRAINED.delete(txn, &node.0),
         Event::Relabelled { node, labels } => {
             let known = PLACES.get(txn, &node.0)?.unwrap_or_default();
-            let place = Place {
+            let place = NodeProfile {
                 labels: labels.clone(),
                 modified: ctx.revision,
                 ..known
@@ -42,7 +42,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         }
         Event::OfferReported { node, offer } => {
             let known = PLACES.get(txn, &node.0)?.unwrap_or_default();
-            let place = Place {
+            let place = NodeProfile {
                 offer: Some(*offer),
                 modified: ctx.revision,
                 ..known

@@ -18,4 +18,4 @@ pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use types::TABLES;
-pub use types::{Drained, LABELS_MAX, Offer, Place, drained, places};
+pub use types::{Drained, LABELS_MAX, NodeProfile, Offer, drained, places};

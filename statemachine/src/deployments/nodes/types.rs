@@ -17,7 +17,7 @@ pub struct Drained {
 
 /// What a node is to apps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct NodeProfile {
     /// What people say of it.
     pub labels: BTreeMap<String, String>,
     /// What it offers, once it has said so.
@@ -37,7 +37,7 @@ pub struct Offer {
 }
 
 /// What is known of nodes as places for apps.
-pub fn places(view: &dyn View) -> Result<BTreeMap<NodeId, Place>, Fault> {
+pub fn places(view: &dyn View) -> Result<BTreeMap<NodeId, NodeProfile>, Fault> {
     let rows = PLACES.list(view, &Range::all(), usize::MAX)?;
     Ok(rows.into_iter().map(|(node, row)| (NodeId(node), row)).collect())
 }
@@ -49,5 +49,5 @@ pub fn drained(view: &dyn View) -> Result<BTreeMap<NodeId, Drained>, Fault> {
 }
 
 pub(super) const DRAINED: Table<u64, Drained> = Table::new(keys::DRAINED_NODES, "drained nodes");
-pub(super) const PLACES: Table<u64, Place> = Table::new(keys::NODE_PLACES, "node places");
+pub(super) const PLACES: Table<u64, NodeProfile> = Table::new(keys::NODE_PLACES, "node places");
 pub(crate) const TABLES: Tables = &[&DRAINED, &PLACES];

@@ -17,14 +17,14 @@ pub enum Command {
         zone: Name,
         soa: Set,
         /// Without the start of authority.
-        sets: Vec<(Place, Set)>,
+        sets: Vec<(RrsetKey, Set)>,
         /// Only if the zone's modified revision is this; 0 for "does not exist".
         expect: Option<Revision>,
     },
     /// Change sets of records; one without data is removed.
     Change {
         zone: Name,
-        sets: Vec<(Place, Set)>,
+        sets: Vec<(RrsetKey, Set)>,
         expect: Option<Revision>,
         /// The start of authority that it has from then on, with a later serial in any case.
         soa: Option<Set>,
@@ -59,7 +59,7 @@ pub enum Command {
         soa: Set,
         /// Of which serial these are the changes; `None` where they are all there is.
         base: Option<u32>,
-        sets: Vec<(Place, Set)>,
+        sets: Vec<(RrsetKey, Set)>,
     },
     /// Note that they have nothing new.
     Checked { zone: Name },
@@ -79,7 +79,7 @@ pub enum Command {
         zone: Name,
         /// The revision that took the first part.
         load: Option<Revision>,
-        sets: Vec<(Place, Set)>,
+        sets: Vec<(RrsetKey, Set)>,
     },
     /// Have the zone be what came in parts.
     Finish {
@@ -240,7 +240,7 @@ pub(super) fn declared(soa: &Set) -> Option<u32> {
 }
 
 /// Checks the records of a whole zone.
-pub(super) fn check_sets(zone: &Name, soa: &Set, sets: &[(Place, Set)]) -> Result<(), Stop<Refusal>> {
+pub(super) fn check_sets(zone: &Name, soa: &Set, sets: &[(RrsetKey, Set)]) -> Result<(), Stop<Refusal>> {
     if declared(soa).is_none() {
         return refuse(Refusal::Soa { zone: zone.clone() });
     }
@@ -257,19 +257,19 @@ pub(super) fn check_sets(zone: &Name, soa: &Set, sets: &[(Place, Set)]) -> Resul
     Ok(())
 }
 
-type Difference = (Vec<(Place, Set)>, Vec<Place>);
+type Difference = (Vec<(RrsetKey, Set)>, Vec<RrsetKey>);
 
 /// The sets that are new or others in `wanted`, and those that are gone.
 pub fn differences(
     view: &dyn View,
     zone: &Name,
     current: Option<&Zone>,
-    wanted: &[(Place, Set)],
+    wanted: &[(RrsetKey, Set)],
 ) -> Result<Difference, Fault> {
-    let mut sorted: Vec<&(Place, Set)> = wanted.iter().collect();
+    let mut sorted: Vec<&(RrsetKey, Set)> = wanted.iter().collect();
     sorted.sort_by(|(one, _), (other, _)| one.cmp(other));
     // Of two for one place, the last counts.
-    let mut wanted: Vec<&(Place, Set)> = Vec::with_capacity(sorted.len());
+    let mut wanted: Vec<&(RrsetKey, Set)> = Vec::with_capacity(sorted.len());
     for set in sorted {
         match wanted.last_mut() {
             Some(last) if last.0 == set.0 => *last = set,
@@ -324,7 +324,7 @@ fn replace(
     zone: Name,
     current: Option<&Zone>,
     soa: &Set,
-    sets: &[(Place, Set)],
+    sets: &[(RrsetKey, Set)],
 ) -> Decision<Event, Refusal> {
     check_sets(&zone, soa, sets)?;
     check_made(&zone, current, sets)?;
@@ -353,7 +353,7 @@ pub(super) fn change(
     view: &dyn View,
     zone: Name,
     current: &Zone,
-    sets: &[(Place, Set)],
+    sets: &[(RrsetKey, Set)],
     soa: Option<&Set>,
 ) -> Decision<Event, Refusal> {
     check_made(&zone, Some(current), sets)?;
@@ -401,7 +401,7 @@ pub(super) fn change(
     }))
 }
 
-pub(super) fn check_set(zone: &Name, (name, kind): &Place, set: &Set) -> Result<(), Stop<Refusal>> {
+pub(super) fn check_set(zone: &Name, (name, kind): &RrsetKey, set: &Set) -> Result<(), Stop<Refusal>> {
     let (name, kind) = (name.clone(), *kind);
     let zone = zone.clone();
     if !name.is_within(&zone) {
@@ -425,7 +425,7 @@ pub(super) fn check_set(zone: &Name, (name, kind): &Place, set: &Set) -> Result<
 }
 
 /// A zone that this cluster signs makes records of DNSSEC itself.
-fn check_made(zone: &Name, current: Option<&Zone>, sets: &[(Place, Set)]) -> Result<(), Stop<Refusal>> {
+fn check_made(zone: &Name, current: Option<&Zone>, sets: &[(RrsetKey, Set)]) -> Result<(), Stop<Refusal>> {
     if current.is_none_or(|current| current.signing.is_none()) {
         return Ok(());
     }

@@ -65,7 +65,7 @@ pub(super) fn copy(
     zone: &Name,
     soa: &Set,
     base: Option<u32>,
-    sets: &[(Place, Set)],
+    sets: &[(RrsetKey, Set)],
 ) -> Decision<Event, Refusal> {
     if !ORIGINS.contains(view, zone)? {
         return refuse(Refusal::NoCopy { zone: zone.clone() });

@@ -14,9 +14,9 @@ pub enum Event {
         /// Its start of authority since then, with the new serial.
         soa: Set,
         /// The sets that are new or others.
-        sets: Vec<(Place, Set)>,
+        sets: Vec<(RrsetKey, Set)>,
         /// Those that are gone.
-        removed: Vec<Place>,
+        removed: Vec<RrsetKey>,
     },
     /// A zone is gone with all of its records.
     Removed {
@@ -51,7 +51,7 @@ pub enum Event {
     /// A part of a zone came.
     Staged {
         content: Content,
-        sets: Vec<(Place, Set)>,
+        sets: Vec<(RrsetKey, Set)>,
     },
     /// A zone is what came in parts.
     Loaded {
@@ -159,7 +159,7 @@ fn changed(
     ctx: &Context,
     zone: &Name,
     soa: &Set,
-    (sets, removed): (&[(Place, Set)], &[Place]),
+    (sets, removed): (&[(RrsetKey, Set)], &[RrsetKey]),
 ) -> Result<(), Fault> {
     let before = ZONES.get(txn, zone)?;
     let content = Content {
@@ -226,7 +226,12 @@ fn row(ctx: &Context, before: Option<&Zone>, content: &Content, soa: &Set, recor
     }
 }
 
-fn staged(txn: &mut Txn<'_>, ctx: &Context, content: &Content, sets: &[(Place, Set)]) -> Result<(), Fault> {
+fn staged(
+    txn: &mut Txn<'_>,
+    ctx: &Context,
+    content: &Content,
+    sets: &[(RrsetKey, Set)],
+) -> Result<(), Fault> {
     let before = match APART.get(txn, &content.key())? {
         Some(before) => before,
         None => Apart {

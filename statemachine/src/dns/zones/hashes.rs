@@ -53,7 +53,7 @@ pub(super) fn is_cut(node: &Node) -> bool {
 }
 
 /// Brings what is known of names up to date, at which sets of these types came or went.
-pub(super) fn update(txn: &mut Txn<'_>, content: &Content, changed: &[Place]) -> Result<(), Fault> {
+pub(super) fn update(txn: &mut Txn<'_>, content: &Content, changed: &[RrsetKey]) -> Result<(), Fault> {
     for (name, kind) in changed {
         set(txn, content, name)?;
         let mut above = name.depth();
@@ -114,10 +114,10 @@ pub(super) fn fill(txn: &mut Txn<'_>, content: &Content) -> Result<(), Fault> {
 pub(super) fn note<'a>(
     txn: &mut Txn<'_>,
     content: &Content,
-    added: impl Iterator<Item = &'a Place>,
-    removed: &'a [Place],
+    added: impl Iterator<Item = &'a RrsetKey>,
+    removed: &'a [RrsetKey],
 ) {
-    let key = |(name, kind): &Place| {
+    let key = |(name, kind): &RrsetKey| {
         let hash = (*kind == kind::NSEC3)
             .then(|| base32(name.labels().last()?))
             .flatten()?;

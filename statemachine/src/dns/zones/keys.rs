@@ -53,7 +53,7 @@ impl Key {
     }
 
     /// Whether it may change records of a type at a name.
-    pub fn may_update(&self, zone: &Name, (name, kind): &Place) -> bool {
+    pub fn may_update(&self, zone: &Name, (name, kind): &RrsetKey) -> bool {
         let is_at = |of: &Name| {
             let above = of.up_to(of.depth().saturating_sub(1));
             match above.below(b"*").is_some_and(|all| all == *of) {

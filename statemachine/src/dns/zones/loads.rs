@@ -29,7 +29,7 @@ pub(super) fn stage(
     ctx: &Context,
     zone: &Name,
     load: Option<Revision>,
-    sets: &[(Place, Set)],
+    sets: &[(RrsetKey, Set)],
 ) -> Decision<Event, Refusal> {
     let content = Content {
         zone: zone.clone(),
@@ -116,9 +116,9 @@ pub(super) fn sweep(view: &dyn View, ctx: &Context, content: &Content) -> Decisi
 }
 
 /// Sets in parts that have no more than so many bytes, unless one name has more: in order, each name whole.
-pub fn parts(mut sets: Vec<(Place, Set)>, bytes_max: usize) -> Vec<Vec<(Place, Set)>> {
+pub fn parts(mut sets: Vec<(RrsetKey, Set)>, bytes_max: usize) -> Vec<Vec<(RrsetKey, Set)>> {
     sets.sort_by(|(one, _), (other, _)| one.cmp(other));
-    let (mut parts, mut part, mut bytes) = (Vec::new(), Vec::<(Place, Set)>::new(), 0);
+    let (mut parts, mut part, mut bytes) = (Vec::new(), Vec::<(RrsetKey, Set)>::new(), 0);
     for (place, set) in sets {
         bytes += set.data.bytes() + PLACE_BYTES;
         let is_new_name = part.last().is_some_and(|((last, _), _)| *last != place.0);

@@ -130,7 +130,7 @@ pub struct Set {
 pub type Sets = BTreeMap<u16, Set>;
 
 /// Where a set is: its name, and the number of its type.
-pub type Place = (Name, u16);
+pub type RrsetKey = (Name, u16);
 
 /// A zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -210,8 +210,8 @@ pub struct Change {
     /// The start of authority before it, and after it.
     pub before: Set,
     pub after: Set,
-    pub removed: Vec<(Place, Set)>,
-    pub added: Vec<(Place, Set)>,
+    pub removed: Vec<(RrsetKey, Set)>,
+    pub added: Vec<(RrsetKey, Set)>,
 }
 
 /// How far before its end the data of a start of authority has the serial: five numbers of four bytes end it.

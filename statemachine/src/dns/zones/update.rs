@@ -14,17 +14,17 @@ pub enum Condition {
     /// There is something at a name, or nothing.
     Name { name: Name, is_there: bool },
     /// There are records of a type at a name, or none.
-    Set { place: Place, is_there: bool },
+    Set { place: RrsetKey, is_there: bool },
     /// The records of a type at a name are these.
-    Data { place: Place, data: Data },
+    Data { place: RrsetKey, data: Data },
 }
 
 /// What is to change (RFC 2136, 2.5).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
-    Add { place: Place, set: Set },
-    Remove { place: Place, data: Data },
-    RemoveSet { place: Place },
+    Add { place: RrsetKey, set: Set },
+    Remove { place: RrsetKey, data: Data },
+    RemoveSet { place: RrsetKey },
     RemoveName { name: Name },
 }
 
@@ -177,7 +177,7 @@ fn same(kind: u16, one: &Data, other: &Data) -> bool {
 
 /// Aliases and other records keep each other away, and the zone keeps its name servers (RFC 2136, 3.4.2).
 fn apply(draft: &mut Draft<'_>, zone: &Name, step: &Step) -> Result<(), Fault> {
-    let is_kept = |(name, kind): &Place| name == zone && *kind == kind::NS;
+    let is_kept = |(name, kind): &RrsetKey| name == zone && *kind == kind::NS;
     match step {
         Step::Add { place, set } => {
             let at = draft.at(&place.0)?;

@@ -1,5 +1,5 @@
 use super::draft::Draft;
-use super::notes::{Noted, check_notes, notes};
+use super::notes::{SpecWithNotes, check_notes, notes};
 use super::rules::{check_labels, check_reason, check_serial, check_spec};
 use super::types::*;
 use super::{Event, FEATURE_LEVEL, Notes, query};
@@ -64,12 +64,12 @@ pub enum Command {
     /// As [`Command::Register`], with notes. From feature level 4 on.
     RegisterWithNotes {
         /// 1 to [`REGISTER_MAX`] of them.
-        machines: Vec<Noted>,
+        machines: Vec<SpecWithNotes>,
     },
     /// As [`Command::Declare`], with notes. From feature level 4 on.
     DeclareWithNotes {
         /// The whole of it.
-        machine: Noted,
+        machine: SpecWithNotes,
         /// Only if the machine's modified revision is this; 0 for "does not exist".
         expect: Option<Revision>,
     },
@@ -279,13 +279,13 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
         Command::RegisterWithNotes { machines } => {
             let specs: Vec<Spec> = machines.iter().map(|machine| machine.spec.clone()).collect();
             let mut accepted = register(view, &specs)?;
-            for Noted { spec, notes } in machines {
+            for SpecWithNotes { spec, notes } in machines {
                 annotate(view, &spec.serial, notes, &mut accepted)?;
             }
             Ok(accepted)
         }
         Command::DeclareWithNotes { machine, expect } => {
-            let Noted { spec, notes } = machine;
+            let SpecWithNotes { spec, notes } = machine;
             let serial = known(view, &spec.serial)?.map_or(spec.serial.clone(), |known| known.serial);
             let mut accepted = declare(view, spec, *expect)?;
             annotate(view, &serial, notes, &mut accepted)?;

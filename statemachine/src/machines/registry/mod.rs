@@ -30,7 +30,7 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub use notes::{NOTE_TITLE_BYTES_MAX, NOTES_BYTES_MAX, Noted, Notes, check_notes, notes, notes_of};
+pub use notes::{NOTE_TITLE_BYTES_MAX, NOTES_BYTES_MAX, Notes, SpecWithNotes, check_notes, notes, notes_of};
 pub(crate) use query::exists_any;
 pub use query::{by_address, by_mac, by_name, by_serial, get, list};
 pub(crate) use readdress::{check_plan, readdress};

@@ -17,7 +17,7 @@ pub type Notes = BTreeMap<String, String>;
 
 /// What is declared of a machine, with its notes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Noted {
+pub struct SpecWithNotes {
     pub spec: Spec,
     /// All its notes.
     pub notes: Notes,

@@ -81,7 +81,7 @@ pub enum RolloutEvent {
         /// The number of the rollout among those of its app.
         rollout: u64,
     },
-    /// It is done.
+    /// The rollout is done.
     Finished {
         /// The app's name.
         app: String,
@@ -96,10 +96,10 @@ pub enum RolloutEvent {
         rollout: u64,
         /// Why, for people.
         reason: String,
-        /// When it is tried again; null when it is not.
+        /// When the rollout is tried again; null when it is not.
         next_attempt_at: Option<Time>,
     },
-    /// It is no longer wanted.
+    /// A later request superseded the rollout.
     Superseded {
         /// The app's name.
         app: String,
@@ -141,10 +141,10 @@ pub enum RolloutEvent {
 
 impl From<instances::Event> for RolloutEvent {
     fn from(event: instances::Event) -> Self {
-        use instances::Event as Happened;
+        use instances::Event as AffectedObjects;
         let app = event.app().0.clone();
         match event {
-            Happened::Queued {
+            AffectedObjects::Queued {
                 rollout,
                 kind,
                 release,
@@ -155,12 +155,12 @@ impl From<instances::Event> for RolloutEvent {
                 what: kind.into(),
                 release: release.map(|number| number.0),
             },
-            Happened::Assigned { rollout, node, .. } => RolloutEvent::Assigned {
+            AffectedObjects::Assigned { rollout, node, .. } => RolloutEvent::Assigned {
                 app,
                 rollout: rollout.0,
                 node: node.0,
             },
-            Happened::Fetched {
+            AffectedObjects::Fetched {
                 rollout,
                 commit,
                 build,
@@ -171,7 +171,7 @@ impl From<instances::Event> for RolloutEvent {
                 commit: commit.to_string(),
                 build: build.0,
             },
-            Happened::Placed {
+            AffectedObjects::Placed {
                 rollout,
                 release,
                 ordinal,
@@ -184,28 +184,28 @@ impl From<instances::Event> for RolloutEvent {
                 instance: ordinal.0,
                 node: node.0,
             },
-            Happened::Started { rollout, process, .. } => RolloutEvent::Started {
+            AffectedObjects::Started { rollout, process, .. } => RolloutEvent::Started {
                 app,
                 rollout: rollout.0,
                 address: process.address,
                 port: process.port,
                 pid: process.pid,
             },
-            Happened::Checked { rollout, .. } => RolloutEvent::Checked {
+            AffectedObjects::Checked { rollout, .. } => RolloutEvent::Checked {
                 app,
                 rollout: rollout.0,
             },
-            Happened::Switched { rollout, .. } | Happened::CopySwitched { rollout, .. } => {
+            AffectedObjects::Switched { rollout, .. } | AffectedObjects::CopySwitched { rollout, .. } => {
                 RolloutEvent::Switched {
                     app,
                     rollout: rollout.0,
                 }
             }
-            Happened::Finished { rollout, .. } => RolloutEvent::Finished {
+            AffectedObjects::Finished { rollout, .. } => RolloutEvent::Finished {
                 app,
                 rollout: rollout.0,
             },
-            Happened::Failed {
+            AffectedObjects::Failed {
                 rollout,
                 reason,
                 next_attempt_at,
@@ -216,17 +216,17 @@ impl From<instances::Event> for RolloutEvent {
                 reason,
                 next_attempt_at: next_attempt_at.map(time),
             },
-            Happened::Superseded { rollout, reason, .. } => RolloutEvent::Superseded {
+            AffectedObjects::Superseded { rollout, reason, .. } => RolloutEvent::Superseded {
                 app,
                 rollout: rollout.0,
                 reason,
             },
-            Happened::Draining { release, ordinal, .. } => RolloutEvent::Draining {
+            AffectedObjects::Draining { release, ordinal, .. } => RolloutEvent::Draining {
                 app,
                 release: release.0,
                 instance: ordinal.0,
             },
-            Happened::Ended {
+            AffectedObjects::Ended {
                 release,
                 ordinal,
                 ending,
@@ -246,7 +246,7 @@ impl From<instances::Event> for RolloutEvent {
                 reason,
                 restart_at: restart_at.map(time),
             },
-            Happened::Forgotten { .. } => RolloutEvent::Forgotten { app },
+            AffectedObjects::Forgotten { .. } => RolloutEvent::Forgotten { app },
         }
     }
 }

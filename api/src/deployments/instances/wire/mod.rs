@@ -168,7 +168,7 @@ pub struct Rollout {
     pub reason: Option<String>,
     /// Who asked for the rollout: `cli:ops@desk`, `http:10.0.0.9`.
     pub requested_by: String,
-    /// When it was asked for.
+    /// When the rollout was asked for.
     pub requested_at: Time,
     /// The revision at which it was asked for.
     pub created: u64,
@@ -230,7 +230,7 @@ pub struct Instance {
     pub app: String,
     /// The number of the release that the instance runs.
     pub release: u64,
-    /// Its number among those of its app.
+    /// The instance's number among those of its app.
     pub instance: u64,
     /// The rollout that started it.
     pub rollout: u64,
@@ -292,7 +292,7 @@ impl From<(instances::InstanceCursor, instances::Instance)> for Instance {
 pub struct Failure {
     /// The app's name.
     pub app: String,
-    /// Its number among those of its app.
+    /// The failure's number among those of its app.
     pub failure: u64,
     /// The number of the rollout.
     pub rollout: u64,
@@ -306,7 +306,7 @@ pub struct Failure {
     pub reason: String,
     /// When the step failed or the instance crashed.
     pub at: Time,
-    /// When it is tried again, if it is.
+    /// When the step is tried again, if it is.
     pub next_attempt_at: Option<Time>,
 }
 

@@ -17,7 +17,7 @@ pub enum Event {
         serial: String,
         /// The number of its rack.
         rack: u32,
-        /// Its index in the rack.
+        /// The machine's index in the rack.
         index: u32,
         /// What the machine is for.
         role: String,
@@ -25,9 +25,9 @@ pub enum Event {
         labels: BTreeMap<String, String>,
         /// The hardware addresses of its network interfaces.
         macs: Vec<String>,
-        /// Its management controller; null where it has none.
+        /// The machine's management controller; null where it has none.
         bmc: Option<Bmc>,
-        /// Its addresses by the address plan.
+        /// The machine's addresses by the address plan.
         addresses: Vec<Address>,
     },
     /// Something else was declared of a machine.
@@ -40,7 +40,7 @@ pub enum Event {
         labels: BTreeMap<String, String>,
         /// The hardware addresses of its network interfaces.
         macs: Vec<String>,
-        /// Its management controller; null where it has none.
+        /// The machine's management controller; null where it has none.
         bmc: Option<Bmc>,
     },
     /// The labels of a machine changed.

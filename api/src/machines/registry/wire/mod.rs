@@ -24,7 +24,7 @@ pub struct Spec {
     pub serial: String,
     /// The number of its rack.
     pub rack: u32,
-    /// Its index in the rack; given out where it is missing.
+    /// The machine's index in the rack; given out where it is missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<u32>,
     /// What the machine is for, in the syntax of a label's name: `worker`, `boot`.
@@ -39,7 +39,7 @@ pub struct Spec {
     /// The hardware addresses of its network interfaces, at most 16: `52:54:00:00:00:01`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub macs: Vec<String>,
-    /// Its management controller, if it has one.
+    /// The machine's management controller, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bmc: Option<BmcSpec>,
     /// Texts by their titles, in anybody's words: all that it is to have. Where this is missing, it keeps those that it has.
@@ -51,9 +51,9 @@ pub struct Spec {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BmcSpec {
-    /// What it speaks, as `redfish` or `iDRAC-9`.
+    /// What the controller speaks, as `redfish` or `iDRAC-9`.
     pub kind: String,
-    /// Its address; computed from the address plan where it is missing.
+    /// The controller's address; computed from the address plan where it is missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub address: Option<IpAddr>,
@@ -131,11 +131,11 @@ fn texts<T: ToString>(values: &[T]) -> Vec<String> {
 /// A machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Machine {
-    /// Its identity: the SMBIOS serial.
+    /// The machine's identity: the SMBIOS serial.
     pub serial: String,
     /// The number of its rack.
     pub rack: u32,
-    /// Its index in the rack.
+    /// The machine's index in the rack.
     pub index: u32,
     /// What the machine is for: `worker`.
     pub role: String,
@@ -143,20 +143,20 @@ pub struct Machine {
     pub labels: BTreeMap<String, String>,
     /// The hardware addresses of its network interfaces.
     pub macs: Vec<String>,
-    /// Its management controller; null where it has none.
+    /// The machine's management controller; null where it has none.
     pub bmc: Option<Bmc>,
-    /// Its addresses by the plan of the time; empty where there was none.
+    /// The machine's addresses by the plan of the time; empty where there was none.
     pub addresses: Vec<Address>,
     /// `uninitialized`, `healthy`, `unhealthy`, `unreachable`, `updating`, `retiring` or `retired`.
     pub state: String,
-    /// How it came into that state.
+    /// How the machine came into that state.
     pub status: Status,
     /// When the machine was registered.
     pub registered_at: Time,
     /// Texts by their titles, in anybody's words.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub notes: BTreeMap<String, String>,
-    /// What it did last when it booted, if it did since it was registered.
+    /// What the machine did last when it booted, if it did since it was registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
     /// How often the declaration changed, from 1.
@@ -172,7 +172,7 @@ pub struct Machine {
 pub struct Bmc {
     /// What the controller speaks: `redfish`, `iDRAC-9`.
     pub kind: String,
-    /// Its address, unless none was declared and the plan has none.
+    /// The controller's address, unless none was declared and the plan has none.
     #[schema(value_type = Option<String>)]
     pub address: Option<IpAddr>,
     /// Whether the address comes from the plan.
@@ -271,7 +271,7 @@ pub(crate) fn register(machines: Vec<(registry::Spec, Option<registry::Notes>)>)
         let machines = machines.into_iter().map(|(spec, _)| spec).collect();
         return registry::Command::Register { machines };
     }
-    let machines = machines.into_iter().map(|(spec, notes)| registry::Noted {
+    let machines = machines.into_iter().map(|(spec, notes)| registry::SpecWithNotes {
         spec,
         notes: notes.unwrap_or_default(),
     });
@@ -291,7 +291,7 @@ pub(crate) fn declare(
             expect,
         },
         Some(notes) => registry::Command::DeclareWithNotes {
-            machine: registry::Noted { spec, notes },
+            machine: registry::SpecWithNotes { spec, notes },
             expect,
         },
     }
@@ -311,9 +311,9 @@ pub struct Placement {
     pub serial: String,
     /// The number of its rack.
     pub rack: u32,
-    /// Its index in the rack.
+    /// The machine's index in the rack.
     pub index: u32,
-    /// Its addresses by the address plan.
+    /// The machine's addresses by the address plan.
     pub addresses: Vec<Address>,
     /// The address of its management controller.
     #[schema(value_type = Option<String>)]
@@ -332,7 +332,7 @@ impl From<registry::Placement> for Placement {
     }
 }
 
-/// Has this machine, and has it so: registers it where it is missing, and otherwise changes role, labels, hardware
+/// Creates or updates a machine: registers it where it is missing, and otherwise changes role, labels, hardware
 /// addresses and BMC.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

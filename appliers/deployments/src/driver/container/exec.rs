@@ -3,7 +3,7 @@
 use super::start::{Contained, START, port_of};
 use super::{ContainerDriver, Engine};
 use crate::commands::{Ends, Running, pipe};
-use crate::driver::{DriverError, Exec, Place, Program, procfs};
+use crate::driver::{DriverError, Exec, ExecTarget, Program, procfs};
 use bollard::container::LogOutput;
 use bollard::exec::{StartExecOptions, StartExecResults};
 use bollard::models::{ContainerCreateBody, ExecConfig};
@@ -15,7 +15,7 @@ use bollard::query_parameters::{
 use futures::{Stream, StreamExt};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use onward_node::{Input, Said, Terminal};
+use onward_node::{CommandEvent, Input, Terminal};
 use std::collections::{BTreeSet, HashMap};
 use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};
@@ -50,8 +50,8 @@ impl ContainerDriver {
     pub(crate) async fn exec(&self, exec: Exec) -> Result<Running, DriverError> {
         let terminal = exec.terminal;
         let (runs, output, input) = match exec.place {
-            Place::Beside(id) => self.beside(&self.name(&id), exec.words, terminal).await?,
-            Place::Alone {
+            ExecTarget::Beside(id) => self.beside(&self.name(&id), exec.words, terminal).await?,
+            ExecTarget::Alone {
                 app,
                 release,
                 program: Program::Image { id, container, .. },
@@ -78,7 +78,7 @@ impl ContainerDriver {
                 let (output, input) = begun?;
                 (Runs::Alone(name), output, input)
             }
-            Place::Alone { .. } => unreachable!("trees are for the process driver"),
+            ExecTarget::Alone { .. } => unreachable!("trees are for the process driver"),
         };
         let (running, ends) = pipe();
         let engine = self.shared.engine.clone();
@@ -312,9 +312,9 @@ async fn watch(engine: Engine, runs: Runs, mut output: Output, mut keyboard: Key
     let reads = async {
         while let Some(Ok(part)) = output.next().await {
             let part = match part {
-                LogOutput::StdErr { message } => Said::Errors(message.to_vec()),
+                LogOutput::StdErr { message } => CommandEvent::Errors(message.to_vec()),
                 LogOutput::StdOut { message } | LogOutput::Console { message } => {
-                    Said::Output(message.to_vec())
+                    CommandEvent::Output(message.to_vec())
                 }
                 LogOutput::StdIn { .. } => continue,
             };
@@ -348,5 +348,5 @@ async fn watch(engine: Engine, runs: Runs, mut output: Output, mut keyboard: Key
         () = said.closed() => false,
     };
     let status = runs.end(&engine, watched).await;
-    let _ = said.send(Said::Ended(status)).await;
+    let _ = said.send(CommandEvent::Ended(status)).await;
 }

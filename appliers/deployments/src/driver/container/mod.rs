@@ -62,12 +62,12 @@ struct Shared {
     data: Store,
     /// `CLUSTER/NODE/`.
     scope: String,
-    seen: Mutex<BTreeMap<InstanceId, Seen>>,
+    seen: Mutex<BTreeMap<InstanceId, ObservedContainer>>,
 }
 
 /// What was last seen of a container.
 #[derive(Debug, Clone)]
-struct Seen {
+struct ObservedContainer {
     status: Status,
     /// Whether its output is being copied.
     followed: bool,
@@ -122,7 +122,7 @@ impl ContainerDriver {
         let seen = kept(&folder).into_iter().filter_map(|id| {
             let status = Handle::read(&id.home(&folder))?.status();
             let followed = false;
-            Some((id, Seen { status, followed }))
+            Some((id, ObservedContainer { status, followed }))
         });
         ContainerDriver {
             shared: Arc::new(Shared {
@@ -135,14 +135,14 @@ impl ContainerDriver {
         }
     }
 
-    fn seen(&self) -> MutexGuard<'_, BTreeMap<InstanceId, Seen>> {
+    fn seen(&self) -> MutexGuard<'_, BTreeMap<InstanceId, ObservedContainer>> {
         self.shared.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn see(&self, id: &InstanceId, status: Status) {
         let mut seen = self.seen();
         let followed = seen.get(id).is_some_and(|seen| seen.followed);
-        seen.insert(id.clone(), Seen { status, followed });
+        seen.insert(id.clone(), ObservedContainer { status, followed });
     }
 
     fn home(&self, id: &InstanceId) -> PathBuf {
@@ -281,7 +281,7 @@ impl ContainerDriver {
                     tracing::debug!(%error, "the container engine was not asked");
                 }
             }
-            let runs = |seen: &Seen| matches!(seen.status, Status::Running(_));
+            let runs = |seen: &ObservedContainer| matches!(seen.status, Status::Running(_));
             let busy = self.seen().values().any(runs);
             tokio::time::sleep(if busy { LOOK } else { LOOK_IDLE }).await;
         }

@@ -32,12 +32,12 @@ pub(super) struct Content {
     build: String,
     spa: bool,
     /// What was found out, by the path of the file.
-    known: Mutex<HashMap<PathBuf, Arc<Known>>>,
+    known: Mutex<HashMap<PathBuf, Arc<FileMetadata>>>,
     kept: Mutex<usize>,
 }
 
 /// What is known of a file, which never changes: the tree of a release does not.
-pub(super) struct Known {
+pub(super) struct FileMetadata {
     /// The same on every node, and in every release that has the file as it is.
     pub(super) tag: String,
     /// Compressed by gzip, if that is worth it.
@@ -45,7 +45,7 @@ pub(super) struct Known {
 }
 
 /// What there is for a path.
-pub(super) enum Found {
+pub(super) enum PathLookup {
     File(Page),
     /// A folder, whose path ends with `/`.
     Folder,
@@ -57,7 +57,7 @@ pub(super) struct Page {
     pub(super) file: File,
     pub(super) size: u64,
     pub(super) kind: String,
-    pub(super) known: Arc<Known>,
+    pub(super) known: Arc<FileMetadata>,
 }
 
 impl Content {
@@ -72,7 +72,7 @@ impl Content {
     }
 
     /// Finds what a decoded path names: a file, the index of a folder, or the page `NAME.html`.
-    pub(super) fn find(&self, path: &str) -> io::Result<Found> {
+    pub(super) fn find(&self, path: &str) -> io::Result<PathLookup> {
         let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
         let hidden = |part: &&str| part.starts_with('.') && *part != WELL_KNOWN;
         if path.contains('\0') || parts.iter().any(hidden) {
@@ -82,33 +82,33 @@ impl Content {
         let is_folder = path.ends_with('/');
         if is_folder || parts.is_empty() {
             return match self.page(&path_below.join(INDEX))? {
-                Some(page) => Ok(Found::File(page)),
+                Some(page) => Ok(PathLookup::File(page)),
                 None => self.nothing(true),
             };
         }
         if let Some(page) = self.page(&path_below)? {
-            return Ok(Found::File(page));
+            return Ok(PathLookup::File(page));
         }
         if self.page(&path_below.join(INDEX))?.is_some() {
-            return Ok(Found::Folder);
+            return Ok(PathLookup::Folder);
         }
         let name = parts.last().copied().unwrap_or_default();
         let named = path_below.with_file_name(format!("{name}.html"));
         match self.page(&named)? {
-            Some(page) => Ok(Found::File(page)),
+            Some(page) => Ok(PathLookup::File(page)),
             // What has an ending is a file that is missing, and not a place within the page.
             None => self.nothing(!name.contains('.')),
         }
     }
 
-    fn nothing(&self, place: bool) -> io::Result<Found> {
+    fn nothing(&self, place: bool) -> io::Result<PathLookup> {
         if self.spa
             && place
             && let Some(page) = self.page(Path::new(INDEX))?
         {
-            return Ok(Found::File(page));
+            return Ok(PathLookup::File(page));
         }
-        Ok(Found::Nothing(self.page(Path::new(NOT_FOUND))?))
+        Ok(PathLookup::Nothing(self.page(Path::new(NOT_FOUND))?))
     }
 
     fn page(&self, path: &Path) -> io::Result<Option<Page>> {
@@ -156,14 +156,14 @@ impl Content {
         }))
     }
 
-    fn known(&self, path: &Path, mut file: &File, size: u64, is_text: bool) -> io::Result<Arc<Known>> {
+    fn known(&self, path: &Path, mut file: &File, size: u64, is_text: bool) -> io::Result<Arc<FileMetadata>> {
         let lock = || self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = lock().get(path) {
             return Ok(Arc::clone(known));
         }
         if size > HASHED_MAX {
             let tag = format!("{}-{size:x}", self.build);
-            return Ok(Arc::new(Known { tag, gzip: None }));
+            return Ok(Arc::new(FileMetadata { tag, gzip: None }));
         }
         let mut digest = Sha256::new();
         let mut compressed = (is_text && (COMPRESSED_MIN..=COMPRESSED_MAX).contains(&size))
@@ -185,7 +185,7 @@ impl Content {
             .map(|byte| format!("{byte:02x}"))
             .collect();
         let gzip = compressed.map(GzEncoder::finish).transpose()?;
-        let known = Arc::new(Known {
+        let known = Arc::new(FileMetadata {
             tag,
             gzip: gzip
                 .filter(|bytes| (bytes.len() as u64) < size)

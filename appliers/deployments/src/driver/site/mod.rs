@@ -34,10 +34,10 @@ pub(crate) struct SiteDriver {
     folder: PathBuf,
     /// Where sites listen.
     address: IpAddr,
-    seen: Mutex<BTreeMap<InstanceId, Seen>>,
+    seen: Mutex<BTreeMap<InstanceId, RunningSite>>,
 }
 
-struct Seen {
+struct RunningSite {
     status: Status,
     stop: CancellationToken,
 }
@@ -85,7 +85,7 @@ impl SiteDriver {
         driver
     }
 
-    fn seen(&self) -> MutexGuard<'_, BTreeMap<InstanceId, Seen>> {
+    fn seen(&self) -> MutexGuard<'_, BTreeMap<InstanceId, RunningSite>> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -95,7 +95,7 @@ impl SiteDriver {
             Some(seen) => seen.status = status,
             None => {
                 let stop = CancellationToken::new();
-                seen.insert(id.clone(), Seen { status, stop });
+                seen.insert(id.clone(), RunningSite { status, stop });
             }
         }
     }
@@ -153,7 +153,7 @@ impl SiteDriver {
         let stop = CancellationToken::new();
         self.seen().insert(
             id.clone(),
-            Seen {
+            RunningSite {
                 status: Status::Absent,
                 stop: stop.clone(),
             },

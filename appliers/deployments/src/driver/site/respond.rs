@@ -1,6 +1,6 @@
 //! Answers of a static site, as RFC 9110 has them: conditional, in part, and compressed.
 
-use super::content::{Content, Found, Page};
+use super::content::{Content, Page, PathLookup};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -38,16 +38,16 @@ pub(super) async fn respond(content: &Arc<Content>, request: Request<Incoming>) 
     let found = tokio::task::spawn_blocking(move || reads.find(&decoded)).await;
     let found = found.unwrap_or_else(|error| Err(io::Error::other(error)));
     let mut response = match found {
-        Ok(Found::File(page)) => send(page, request.headers()).await,
-        Ok(Found::Folder) => moved(&path, request.uri().query()),
-        Ok(Found::Nothing(Some(page))) => {
+        Ok(PathLookup::File(page)) => send(page, request.headers()).await,
+        Ok(PathLookup::Folder) => moved(&path, request.uri().query()),
+        Ok(PathLookup::Nothing(Some(page))) => {
             let mut response = send(page, &HeaderMap::new()).await;
             if response.status() == StatusCode::OK {
                 *response.status_mut() = StatusCode::NOT_FOUND;
             }
             response
         }
-        Ok(Found::Nothing(None)) => plain(StatusCode::NOT_FOUND, "there is nothing here\n"),
+        Ok(PathLookup::Nothing(None)) => plain(StatusCode::NOT_FOUND, "there is nothing here\n"),
         Err(error) => {
             tracing::warn!(%error, path, "a file of a static site cannot be read");
             plain(StatusCode::INTERNAL_SERVER_ERROR, "this cannot be read now\n")

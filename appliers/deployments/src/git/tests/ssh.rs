@@ -44,9 +44,9 @@ impl Drop for Server {
 }
 
 /// Secrets of a cluster, by their names.
-struct Known(BTreeMap<String, String>);
+struct FixedSecrets(BTreeMap<String, String>);
 
-impl Secrets for Known {
+impl Secrets for FixedSecrets {
     fn read(
         &self,
         names: Vec<String>,
@@ -93,7 +93,7 @@ async fn a_key_comes_from_a_secret_and_is_written_nowhere() {
         ("password", "hush".to_owned()),
     ];
     let secrets = secrets.map(|(name, value)| (name.to_owned(), value));
-    bed.git.runner.ssh.secrets = Some(Arc::new(Known(secrets.into())));
+    bed.git.runner.ssh.secrets = Some(Arc::new(FixedSecrets(secrets.into())));
     let mut resolve = async |secret: &str, known_hosts: Option<String>| {
         bed.git.runner.ssh.keys = BTreeMap::from([(address.clone(), secret.to_owned())]);
         bed.git.runner.ssh.known_hosts = known_hosts;

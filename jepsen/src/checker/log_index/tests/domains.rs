@@ -1,7 +1,7 @@
 //! The rules of the domains, and what the models answer.
 
 use super::{entry, judge, kinds, read, rules, time, wrote};
-use crate::checker::log_index::{Demand, Query, Said};
+use crate::checker::log_index::{Demand, Query, Statement};
 use crate::verdict::Finding;
 use serde_json::{Value, json};
 
@@ -124,7 +124,7 @@ fn rules_of_machines() {
     ];
     let taken = |revision, to: &str| {
         let mut claim = wrote(0, (0, 1), revision, vec![]);
-        if let Said::Wrote { answer, .. } = &mut claim.said {
+        if let Statement::Wrote { answer, .. } = &mut claim.said {
             *answer = Some(Demand::MachineState("A".to_owned(), to.to_owned()));
         }
         [claim]
@@ -153,7 +153,7 @@ fn rules_of_objects() {
     let commit = |read: Option<&str>| {
         let body = json!({"writes": [{"oid": "a", "read": read, "text": "abc"}]});
         let mut claim = wrote(0, (0, 1), 2, vec![]);
-        if let Said::Wrote { answer, .. } = &mut claim.said {
+        if let Statement::Wrote { answer, .. } = &mut claim.said {
             *answer = Some(Demand::ObjectsCommit(body, two.to_owned()));
         }
         [claim]

@@ -2,7 +2,7 @@ mod domains;
 mod system;
 
 use crate::checker::Findings;
-use crate::checker::log_index::{Claim, Demand, Keys, Level, Query, Said, check};
+use crate::checker::log_index::{Claim, Demand, Keys, Level, Query, Statement, check};
 use crate::final_state::Entry;
 use crate::verdict::Finding;
 use serde_json::{Value, json};
@@ -37,7 +37,7 @@ fn wrote(call: u64, (from, to): (u64, u64), revision: u64, events: Vec<Value>) -
         call,
         invoked_ns: from,
         completed_ns: to,
-        said: Said::Wrote {
+        said: Statement::Wrote {
             command: command(revision),
             revision,
             events,
@@ -51,7 +51,7 @@ fn read(call: u64, (from, to): (u64, u64), revision: u64, query: Query, answer: 
         call,
         invoked_ns: from,
         completed_ns: to,
-        said: Said::Read {
+        said: Statement::Read {
             level: Level::Linearizable,
             revision,
             answers: vec![(query, answer)],
@@ -122,20 +122,20 @@ fn commands_are_done_once_or_not_at_all() {
         completed_ns: 1,
         said,
     };
-    let failed = claim(0, Said::Failed { command: command(3) });
-    let unknown = claim(1, Said::Unknown { command: command(3) });
-    let absent = claim(2, Said::Unknown { command: command(8) });
+    let failed = claim(0, Statement::Failed { command: command(3) });
+    let unknown = claim(1, Statement::Unknown { command: command(3) });
+    let absent = claim(2, Statement::Unknown { command: command(8) });
     let journal = &journal[..1];
     assert_eq!(kinds(std::slice::from_ref(&failed), journal), ["failed-write"]);
     assert_eq!(kinds(&[failed, unknown, absent], journal), [""; 0]);
     let moved = Claim {
-        said: Said::Wrote {
+        said: Statement::Wrote {
             command: command(3),
             revision: 4,
             events: vec![],
             answer: None,
         },
-        ..claim(3, Said::Failed { command: command(3) })
+        ..claim(3, Statement::Failed { command: command(3) })
     };
     assert_eq!(kinds(&[moved], journal), ["wrong-command"]);
 }
@@ -212,7 +212,7 @@ fn transactions_and_deletions_answer_what_the_model_does() {
     };
     let demand = |revision, demand| {
         let mut claim = wrote(revision, (revision * 10, revision * 10 + 1), revision, vec![]);
-        if let Said::Wrote { answer, .. } = &mut claim.said {
+        if let Statement::Wrote { answer, .. } = &mut claim.said {
             *answer = Some(demand);
         }
         claim

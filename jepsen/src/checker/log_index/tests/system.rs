@@ -1,7 +1,7 @@
 //! A correct system, what its clients are told, and everything of it that may be broken.
 
 use super::{command, entry, judge, put};
-use crate::checker::log_index::{Claim, Level, Query, Said, check};
+use crate::checker::log_index::{Claim, Level, Query, Statement, check};
 use crate::checker::testing::{Rng, cases, simulate};
 use crate::checker::wgl::Fate;
 use crate::final_state::Entry;
@@ -79,7 +79,7 @@ fn simulated(seed: u64) -> (Vec<Claim>, Vec<Entry>) {
         let (number, ask) = call.input;
         let (completed_ns, said) = match (ask, call.fate) {
             (Ask::Put(key, value), Fate::Done { completed_ns, output }) => {
-                let said = Said::Wrote {
+                let said = Statement::Wrote {
                     command: command(number),
                     revision: output.0,
                     events: vec![put(&key, &value)],
@@ -92,7 +92,7 @@ fn simulated(seed: u64) -> (Vec<Claim>, Vec<Entry>) {
                     Ask::Get(key) => Query::KvGet(key),
                     _ => Query::KvList("k".to_owned()),
                 };
-                let said = Said::Read {
+                let said = Statement::Read {
                     level: Level::Linearizable,
                     revision: output.0,
                     answers: vec![(query, output.1)],
@@ -101,13 +101,13 @@ fn simulated(seed: u64) -> (Vec<Claim>, Vec<Entry>) {
             }
             (Ask::Put(..), Fate::Failed) => (
                 0,
-                Said::Failed {
+                Statement::Failed {
                     command: command(number),
                 },
             ),
             (Ask::Put(..), Fate::Unknown) => (
                 0,
-                Said::Unknown {
+                Statement::Unknown {
                     command: command(number),
                 },
             ),
@@ -126,7 +126,7 @@ fn simulated(seed: u64) -> (Vec<Claim>, Vec<Entry>) {
 /// The claims that a write was done, by place, with its revision.
 fn acknowledged(claims: &[Claim]) -> Vec<(usize, u64)> {
     let revision = |(place, claim): (usize, &Claim)| match claim.said {
-        Said::Wrote { revision, .. } => Some((place, revision)),
+        Statement::Wrote { revision, .. } => Some((place, revision)),
         _ => None,
     };
     claims.iter().enumerate().filter_map(revision).collect()
@@ -172,8 +172,8 @@ proptest! {
                 "applied-twice"
             }
             _ => {
-                let Said::Wrote { command, .. } = claims[place].said else { unreachable!("it was a write") };
-                claims[place].said = Said::Failed { command };
+                let Statement::Wrote { command, .. } = claims[place].said else { unreachable!("it was a write") };
+                claims[place].said = Statement::Failed { command };
                 "failed-write"
             }
         };
@@ -190,7 +190,7 @@ proptest! {
         let ((one, first), (other, second)) = (*one.get(&acknowledged), *other.get(&acknowledged));
         prop_assume!(first != second);
         for (place, to) in [(one, second), (other, first)] {
-            if let Said::Wrote { revision, .. } = &mut claims[place].said {
+            if let Statement::Wrote { revision, .. } = &mut claims[place].said {
                 *revision = to;
             }
         }
@@ -203,7 +203,7 @@ proptest! {
         let newest = claims.iter().map(|claim| claim.completed_ns).max().unwrap_or(0);
         let last = journal.last().map_or(0, |entry| entry.revision);
         let mut reads: Vec<_> = claims.iter_mut().filter_map(|claim| {
-            let Said::Read { revision, answers, .. } = &mut claim.said else { return None };
+            let Statement::Read { revision, answers, .. } = &mut claim.said else { return None };
             Some((&mut claim.invoked_ns, &mut claim.completed_ns, *revision, answers))
         }).filter(|(_, _, revision, answers)| !late && !answers[0].1.is_null() && answers[0].1 != json!([]) || late && *revision < last).collect();
         prop_assume!(!reads.is_empty());

@@ -1,4 +1,4 @@
-//! The zones of the log, with what is at their names, as they are at a revision: every answer begins there.
+//! A cache of the apexes of all zones at one revision; every lookup starts here.
 
 use onward_statemachine::dns::zones::{self, Name, Node, Sets, Zone, kind};
 use onward_statemachine::{Fault, Revision, View, every, system};
@@ -10,7 +10,7 @@ const PAGE: usize = 10_000;
 
 /// A zone.
 #[derive(Debug)]
-pub(crate) struct Top {
+pub(crate) struct Apex {
     pub(crate) name: Name,
     pub(crate) zone: Zone,
     /// What is at its name, besides the start of authority.
@@ -21,19 +21,19 @@ pub(crate) struct Top {
 
 /// What is known of one revision.
 #[derive(Debug, Default)]
-struct Known {
+struct IndexSnapshot {
     revision: Revision,
     changed: Revision,
     names: Arc<HashSet<Name>>,
-    tops: RwLock<HashMap<Name, Arc<Top>>>,
+    zone_index: RwLock<HashMap<Name, Arc<Apex>>>,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Tops(RwLock<Arc<Known>>);
+pub(crate) struct ZoneIndex(RwLock<Arc<IndexSnapshot>>);
 
-impl Tops {
+impl ZoneIndex {
     /// The zone that is asked for records of a type at a name.
-    pub(crate) fn of(&self, view: &dyn View, name: &Name, kind: u16) -> Result<Option<Arc<Top>>, Fault> {
+    pub(crate) fn of(&self, view: &dyn View, name: &Name, kind: u16) -> Result<Option<Arc<Apex>>, Fault> {
         let known = self.known(view)?;
         let mut above = (0..=name.depth()).rev().map(|depth| name.up_to(depth));
         let Some(mut zone) = above.find(|zone| known.names.contains(zone)) else {
@@ -43,20 +43,20 @@ impl Tops {
         if kind == kind::DS && zone == *name {
             zone = above.find(|zone| known.names.contains(zone)).unwrap_or(zone);
         }
-        let tops = known.tops.read().unwrap_or_else(PoisonError::into_inner);
-        if let Some(top) = tops.get(&zone) {
+        let zone_index = known.zone_index.read().unwrap_or_else(PoisonError::into_inner);
+        if let Some(top) = zone_index.get(&zone) {
             return Ok(Some(Arc::clone(top)));
         }
-        drop(tops);
+        drop(zone_index);
         let Some(top) = read(view, &zone, known.changed)?.map(Arc::new) else {
             return Ok(None);
         };
-        let mut tops = known.tops.write().unwrap_or_else(PoisonError::into_inner);
-        tops.insert(zone, Arc::clone(&top));
+        let mut zone_index = known.zone_index.write().unwrap_or_else(PoisonError::into_inner);
+        zone_index.insert(zone, Arc::clone(&top));
         Ok(Some(top))
     }
 
-    fn known(&self, view: &dyn View) -> Result<Arc<Known>, Fault> {
+    fn known(&self, view: &dyn View) -> Result<Arc<IndexSnapshot>, Fault> {
         let revision = system::clock(view)?.revision;
         let known = Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner));
         if known.revision == revision {
@@ -67,11 +67,11 @@ impl Tops {
             true => Arc::clone(&known.names),
             false => Arc::new(names(view)?),
         };
-        let known = Arc::new(Known {
+        let known = Arc::new(IndexSnapshot {
             revision,
             changed,
             names,
-            tops: RwLock::default(),
+            zone_index: RwLock::default(),
         });
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&known);
         Ok(known)
@@ -79,7 +79,7 @@ impl Tops {
 }
 
 /// Reads a zone.
-pub(crate) fn read(view: &dyn View, name: &Name, changed: Revision) -> Result<Option<Top>, Fault> {
+pub(crate) fn read(view: &dyn View, name: &Name, changed: Revision) -> Result<Option<Apex>, Fault> {
     let Some(zone) = zones::get(view, name)? else {
         return Ok(None);
     };
@@ -87,7 +87,7 @@ pub(crate) fn read(view: &dyn View, name: &Name, changed: Revision) -> Result<Op
         Node::Sets(sets) => sets,
         Node::None | Node::Empty => Sets::new(),
     };
-    Ok(Some(Top {
+    Ok(Some(Apex {
         name: name.clone(),
         zone,
         sets,

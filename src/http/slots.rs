@@ -43,7 +43,7 @@ impl Default for Limits {
 }
 
 /// One connection.
-pub struct Place {
+pub struct Slot {
     peer: Peer,
     limits: Limits,
     opened: Instant,
@@ -56,10 +56,10 @@ pub struct Place {
     is_wanted: CancellationToken,
 }
 
-impl Place {
+impl Slot {
     /// A place that nobody needs.
     pub fn new(peer: Peer, limits: Limits) -> Self {
-        Place {
+        Slot {
             peer,
             limits,
             opened: Instant::now(),
@@ -125,7 +125,7 @@ impl Place {
 }
 
 /// A request, until its answer is through or given up.
-pub struct UnderWay(Arc<Place>);
+pub struct UnderWay(Arc<Slot>);
 
 impl UnderWay {
     pub fn answer(self, body: Body) -> Answer {
@@ -167,42 +167,42 @@ impl hyper::body::Body for Answer {
 }
 
 /// All places of a listener.
-pub struct Places {
+pub struct Slots {
     limits: Limits,
     free: Arc<Semaphore>,
     /// In the order in which they came.
-    taken: Mutex<BTreeMap<u64, Arc<Place>>>,
+    taken: Mutex<BTreeMap<u64, Arc<Slot>>>,
 }
 
 /// A place, until it is dropped.
-pub struct Taken {
-    pub place: Arc<Place>,
+pub struct SlotGuard {
+    pub slot: Arc<Slot>,
     number: u64,
-    of: Arc<Places>,
+    of: Arc<Slots>,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Drop for Taken {
+impl Drop for SlotGuard {
     fn drop(&mut self) {
         self.of.lock().remove(&self.number);
     }
 }
 
-impl Places {
+impl Slots {
     pub fn new(limits: Limits) -> Arc<Self> {
-        Arc::new(Places {
+        Arc::new(Slots {
             limits,
             free: Arc::new(Semaphore::new(limits.connections)),
             taken: Mutex::default(),
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Place>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Slot>>> {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits for a place for whoever has connected. Only those who signed in keep him waiting.
-    pub async fn take(self: &Arc<Self>, peer: Peer) -> Taken {
+    pub async fn take(self: &Arc<Self>, peer: Peer) -> SlotGuard {
         let permit = loop {
             if self.free.available_permits() == 0 {
                 self.make_room();
@@ -211,13 +211,13 @@ impl Places {
                 break permit.expect("the semaphore is never closed");
             }
         };
-        let place = Arc::new(Place::new(peer, self.limits));
+        let slot = Arc::new(Slot::new(peer, self.limits));
         let mut taken = self.lock();
         let number = taken.last_key_value().map_or(0, |(last, _)| last + 1);
-        taken.insert(number, Arc::clone(&place));
+        taken.insert(number, Arc::clone(&slot));
         drop(taken);
-        Taken {
-            place,
+        SlotGuard {
+            slot,
             number,
             of: Arc::clone(self),
             _permit: permit,
@@ -229,10 +229,10 @@ impl Places {
         let taken = self.lock();
         let mut strangers: Vec<_> = taken
             .values()
-            .filter(|place| !place.peer.has_signed_in())
-            .map(|place| {
-                let is_busy = place.requests.load(Relaxed) > 0;
-                ((is_busy, std::cmp::Reverse(place.unchanged())), place)
+            .filter(|slot| !slot.peer.has_signed_in())
+            .map(|slot| {
+                let is_busy = slot.requests.load(Relaxed) > 0;
+                ((is_busy, std::cmp::Reverse(slot.unchanged())), slot)
             })
             .collect();
         let count = (self.limits.connections / 64 + 1).min(strangers.len());
@@ -240,8 +240,8 @@ impl Places {
             return;
         }
         strangers.select_nth_unstable_by_key(count - 1, |(order, _)| *order);
-        for (_, place) in &strangers[..count] {
-            place.is_wanted.cancel();
+        for (_, slot) in &strangers[..count] {
+            slot.is_wanted.cancel();
         }
         tracing::debug!(count, "connections of clients that did not sign in make room");
     }

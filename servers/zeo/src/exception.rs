@@ -6,7 +6,7 @@ use onward_zodb::Value;
 
 /// An exception for the client that asked.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Raised {
+pub struct PythonException {
     class: &'static str,
     made_of: Value,
     /// Whether the connection is to end, because programs try a transaction again whose server was lost, and after nothing else.
@@ -17,9 +17,9 @@ fn text(text: impl Into<String>) -> Value {
     Value::Text(text.into())
 }
 
-impl Raised {
+impl PythonException {
     fn with(class: &'static str, words: impl Into<String>) -> Self {
-        Raised {
+        PythonException {
             class,
             made_of: Value::Tuple(vec![text(words)]),
             is_lost: false,
@@ -29,31 +29,31 @@ impl Raised {
     /// The transaction was given up while this node was out of contact.
     pub fn lost() -> Self {
         let words = "the transaction was given up, since this server had lost contact with the others";
-        Raised {
+        PythonException {
             is_lost: true,
-            ..Raised::transaction_error(words)
+            ..PythonException::transaction_error(words)
         }
     }
 
     pub fn value_error(words: impl Into<String>) -> Self {
-        Raised::with("builtins.ValueError", words)
+        PythonException::with("builtins.ValueError", words)
     }
 
     pub fn storage_error(words: impl Into<String>) -> Self {
-        Raised::with("ZODB.POSException.StorageError", words)
+        PythonException::with("ZODB.POSException.StorageError", words)
     }
 
     /// The transaction is not the one that is under way.
     pub fn transaction_error(words: impl Into<String>) -> Self {
-        Raised::with("ZODB.POSException.StorageTransactionError", words)
+        PythonException::with("ZODB.POSException.StorageTransactionError", words)
     }
 
     pub fn key_error(words: impl Into<String>) -> Self {
-        Raised::with("builtins.KeyError", words)
+        PythonException::with("builtins.KeyError", words)
     }
 
     pub fn read_only() -> Self {
-        Raised {
+        PythonException {
             class: "ZODB.POSException.ReadOnlyError",
             made_of: Value::Tuple(Vec::new()),
             is_lost: false,
@@ -61,7 +61,7 @@ impl Raised {
     }
 
     pub fn no_object(missing: Oid) -> Self {
-        Raised {
+        PythonException {
             class: "ZODB.POSException.POSKeyError",
             made_of: Value::Tuple(vec![oid(missing)]),
             is_lost: false,
@@ -76,7 +76,7 @@ impl Raised {
             ("serials", serials),
             ("class_name", Value::None),
         ];
-        Raised {
+        PythonException {
             class,
             made_of: Value::Dict(fields.map(|(name, value)| (text(name), value)).into()),
             is_lost: false,
@@ -89,28 +89,30 @@ impl Raised {
     }
 }
 
-impl From<&Failure> for Raised {
+impl From<&Failure> for PythonException {
     fn from(failure: &Failure) -> Self {
         match failure {
-            Failure::Missing { oid } => Raised::no_object(*oid),
-            Failure::Deleted(conflict) => Raised::conflict(
+            Failure::Missing { oid } => PythonException::no_object(*oid),
+            Failure::Deleted(conflict) => PythonException::conflict(
                 "ZODB.POSException.ConflictError",
                 "database conflict error",
                 conflict,
             ),
-            Failure::Read(conflict) => Raised::conflict(
+            Failure::Read(conflict) => PythonException::conflict(
                 "ZODB.POSException.ReadConflictError",
                 "database read conflict error",
                 conflict,
             ),
-            Failure::NotUndoable { .. } => Raised::with("ZODB.POSException.UndoError", failure.to_string()),
+            Failure::NotUndoable { .. } => {
+                PythonException::with("ZODB.POSException.UndoError", failure.to_string())
+            }
             Failure::ChangedSince(oids) => {
                 let error = |changed: &Oid| {
                     let why = text("Some data were modified by a later transaction");
                     Value::Tuple(vec![oid(*changed), why])
                 };
                 let errors = Value::List(oids.iter().map(error).collect());
-                Raised {
+                PythonException {
                     class: "ZODB.POSException.MultipleUndoErrors",
                     made_of: Value::Dict(vec![(text("_errs"), errors)]),
                     is_lost: false,
@@ -120,13 +122,15 @@ impl From<&Failure> for Raised {
     }
 }
 
-impl From<&Refusal> for Raised {
+impl From<&Refusal> for PythonException {
     fn from(refusal: &Refusal) -> Self {
         match refusal {
             Refusal::Failed(failure) => failure.into(),
-            Refusal::NotPending { .. } => Raised::lost(),
-            Refusal::NotReady { .. } | Refusal::Voted => Raised::transaction_error(refusal.to_string()),
-            _ => Raised::storage_error(refusal.to_string()),
+            Refusal::NotPending { .. } => PythonException::lost(),
+            Refusal::NotReady { .. } | Refusal::Voted => {
+                PythonException::transaction_error(refusal.to_string())
+            }
+            _ => PythonException::storage_error(refusal.to_string()),
         }
     }
 }
