@@ -30,8 +30,9 @@ fn containers(engine: &Engine, app: &str) -> (Vec<String>, usize) {
         engine.docker(&arguments).lines().map(str::to_owned).collect()
     };
     let running = names(&["ps"]);
-    let all = names(&["ps", "--all"]).len();
-    (running.clone(), all - running.len())
+    let all = names(&["ps", "--all"]);
+    let ended = all.iter().filter(|id| !running.contains(id)).count();
+    (running, ended)
 }
 
 #[test]

@@ -176,6 +176,6 @@ fn no_other_account_gets_at_what_a_server_stores() {
         assert!(!passes(STRANGER, folder), "{}", folder.display());
     }
     assert!(!passes(user, &data.join("state")) && !passes(user, &apps.join("git")));
-    said(&machine.cli(&["app", "stop", "web"]));
+    said(&machine.cli(&["app", "stop", "web", "--yes"]));
     eventually("the app has ended", || served("pid").is_none());
 }
