@@ -15,13 +15,14 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, he
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use onward_access::{AuthorizedView, Denied, Session};
 use onward_node::{Freshness, NodeContext, Proposal, Unsealed};
 use onward_statemachine::machines::boots::Denial;
 use onward_statemachine::machines::netboot::Kind;
 use onward_statemachine::machines::progress::Stage;
 use onward_statemachine::machines::registry::{Machine, Serial, State as Life};
 use onward_statemachine::machines::{assets, boots};
-use onward_statemachine::{Actor, Command, Fault, Outcome, Reply, Revision, View, history, system};
+use onward_statemachine::{Actor, Command, Fault, Outcome, Reply, Revision, View, system};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Deref;
@@ -45,6 +46,8 @@ pub struct Preview;
 #[derive(Clone)]
 pub(crate) struct Node {
     context: NodeContext,
+    /// Machines have no credentials, so the server reads in its own name.
+    session: Session,
     pub(crate) allowance: Arc<Allowance>,
 }
 
@@ -112,6 +115,7 @@ pub fn router(context: NodeContext) -> Router {
         .route("/boot/v1/report/{*serial}", post(report))
         .layer(middleware::from_fn(uncached))
         .with_state(Node {
+            session: Session::trusted(context.proposer.clone(), context.reader.clone()),
             context,
             allowance: Arc::default(),
         })
@@ -235,45 +239,19 @@ fn gather(view: &dyn View, wanted: &MachineIdentity, document: Document) -> Resu
 }
 
 /// Reads what a document is made from, as fresh and as of when it is asked for.
-async fn read(node: &NodeContext, request: &BootRequest, document: Document) -> Result<Material, Refusal> {
-    node.reader
-        .barrier(request.freshness)
-        .await
-        .map_err(Refusal::Read)?;
-    let material = read_here(node, request, document).await?;
-    if request.freshness == Freshness::Linearizable {
-        let seen = match request.at {
-            None => material.revision,
-            // The past is put together from what the present has.
-            Some(_) => node.reader.read(|view| Ok(system::clock(view)?.revision)),
-        };
-        node.reader.confirm_state(seen).await.map_err(Refusal::Read)?;
+async fn read(node: &Node, request: &BootRequest, document: Document) -> Result<Material, Refusal> {
+    let gather = |view: &AuthorizedView<'_>| gather(view, &request.machine, document);
+    match node.session.read(request.freshness, request.at, gather).await {
+        Ok(read) => Ok(Material {
+            revision: read.revision,
+            ..read.value
+        }),
+        Err(Denied::Read(error)) => Err(Refusal::Read(error)),
+        Err(Denied::Past(error)) => Err(Refusal::Past(error)),
+        Err(Denied::Refused(refusal)) => {
+            unreachable!("the server's own session may read everything: {refusal}")
+        }
     }
-    Ok(material)
-}
-
-/// The same from what this node has.
-async fn read_here(
-    node: &NodeContext,
-    request: &BootRequest,
-    document: Document,
-) -> Result<Material, Refusal> {
-    let gather = |view: &dyn View| gather(view, &request.wanted, document);
-    let Some(at) = request.at else {
-        return Ok(node.reader.read(gather));
-    };
-    let head = node.reader.stamp().applied;
-    // Where nothing happened since, nothing has to be put together.
-    let present = node.reader.read(|view| {
-        let is_present = history::check(view, at, head)?.is_ok() && history::is_present(view, at)?;
-        is_present.then(|| gather(view)).transpose()
-    });
-    let material = match present {
-        Some(material) => material,
-        None => node.reader.past(at).await.map_err(Refusal::Past)?.read(gather),
-    };
-    let revision = at;
-    Ok(Material { revision, ..material })
 }
 
 async fn answer(
@@ -318,7 +296,7 @@ async fn answer(
             },
             Err(refusal) => format!("{kind}: {refusal}"),
         };
-        let observation = request.wanted.observation(text, caller.address);
+        let observation = request.machine.observation(text, caller.address);
         note(node, &node.allowance, stage, observation);
     }
     let mut response = match made {
@@ -345,7 +323,7 @@ async fn make(
     document: Document,
     caller: &Caller,
 ) -> Result<String, Refusal> {
-    let machine = material.machine.ok_or_else(|| request.wanted.unknown())?;
+    let machine = material.machine.ok_or_else(|| request.machine.unknown())?;
     let serial = machine.serial.clone();
     if !is_in_service(&machine) {
         let state = machine.status.state;

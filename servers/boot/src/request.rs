@@ -23,7 +23,7 @@ pub(crate) struct MachineIdentity {
 
 /// What a request asks for: of which machine, how fresh and as of when.
 pub(crate) struct BootRequest {
-    pub(crate) wanted: MachineIdentity,
+    pub(crate) machine: MachineIdentity,
     pub(crate) freshness: Freshness,
     /// As of when, if not now.
     pub(crate) at: Option<Revision>,
@@ -36,7 +36,7 @@ impl BootRequest {
     /// parameter is one that the firmware did not know.
     pub(crate) fn parse(query: &str, path: Option<String>) -> Result<Option<Self>, Refusal> {
         let by_path = path.is_some();
-        let mut wanted = MachineIdentity {
+        let mut machine = MachineIdentity {
             serial: path.map(Serial),
             ..MachineIdentity::default()
         };
@@ -55,24 +55,24 @@ impl BootRequest {
                 "consistency" => freshness = Some(consistency(value)?),
                 _ if by_path => return Err(Refusal::UnknownParameterOfPath { parameter }),
                 "serial" | "mac" | "uuid" if value.trim().is_empty() => {}
-                "serial" => wanted.serial = Some(Serial(value)),
+                "serial" => machine.serial = Some(Serial(value)),
                 "mac" => match value.parse() {
-                    Ok(mac) => wanted.macs.push(mac),
-                    Err(error) => wanted.unread = Some(error),
+                    Ok(mac) => machine.macs.push(mac),
+                    Err(error) => machine.unread = Some(error),
                 },
                 // An invalid UUID matches no machine.
-                "uuid" => wanted.uuid = Uuid::try_parse(value.trim()).ok(),
+                "uuid" => machine.uuid = Uuid::try_parse(value.trim()).ok(),
                 _ => return Err(Refusal::UnknownParameter { parameter }),
             }
         }
-        if given && wanted.serial.is_none() && wanted.macs.is_empty() && wanted.uuid.is_none() {
-            return Err(wanted.unread.map_or(Refusal::Nobody, Refusal::Mac));
+        if given && machine.serial.is_none() && machine.macs.is_empty() && machine.uuid.is_none() {
+            return Err(machine.unread.map_or(Refusal::Nobody, Refusal::Mac));
         }
         let is_preview = freshness.is_some() || at.is_some();
         // Whoever boots gets what there is: a machine must not wait for a majority.
         let freshness = freshness.unwrap_or(Freshness::Local);
         Ok(given.then_some(BootRequest {
-            wanted,
+            machine,
             freshness,
             at,
             is_preview,
