@@ -1,13 +1,12 @@
 //! What a run shows, from the files that it left: the workload's own verdicts, and those that hold for every workload.
 
-use crate::checker::{edn, log_index};
-use crate::claims;
+use crate::checker::log_index;
 use crate::final_state::Finals;
 use crate::history::{self, Call, Edge, Fault, Outcome, Record, StageName, TimeNs};
-use crate::nemesis;
 use crate::run::{Directory, RunFile};
 use crate::verdict::{Finding, Kind, Verdict};
 use crate::workload::{self, Evidence, Workload};
+use crate::{claims, nemesis};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
@@ -35,7 +34,6 @@ fn verdicts(directory: &Directory) -> anyhow::Result<Vec<Verdict>> {
         Vec::new()
     };
     let calls = history::calls(&records)?;
-    edn::write(&directory.path().join("history.edn"), &records)?;
     let finals = Finals::load(directory.path())?;
     let faults: Vec<Fault> = records
         .iter()

@@ -6,7 +6,6 @@ pub mod checker;
 pub mod claims;
 pub mod client;
 pub mod cluster;
-pub mod disk;
 pub mod final_state;
 pub mod history;
 pub mod judge;
@@ -22,3 +21,5 @@ pub mod run;
 pub mod sim;
 pub mod verdict;
 pub mod workload;
+
+pub use onward_jepsen_disk as disk;

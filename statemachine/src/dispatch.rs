@@ -57,6 +57,14 @@ macro_rules! areas {
         pub(crate) const TABLES: &[Tables] = &[$(crate::$($folder)::+::TABLES,)*];
 
         impl Command {
+            /// The name of its area in the log, or `Batch`.
+            pub fn area(&self) -> &'static str {
+                match self {
+                    Command::Batch(_) => "Batch",
+                    $(Command::$Area(_) => stringify!($Area),)*
+                }
+            }
+
             /// What the command does to the disk: of a batch, the worst of its parts.
             pub fn disk_effect(&self) -> DiskEffect {
                 match self {

@@ -2,8 +2,8 @@
 
 use super::client::{ClientRequest, Fate, Op};
 use crate::history::{Complete, Invoke, Outcome, Record};
+use onward_statemachine::Outcome as Answer;
 use onward_statemachine::services::kv;
-use onward_statemachine::{Command, Outcome as Answer};
 use serde_json::{Value, json};
 
 /// The operations and what else was recorded, in order of time.
@@ -32,7 +32,7 @@ fn time_ns(record: &Record) -> u64 {
 
 fn invoke(op: &Op) -> Invoke {
     let (f, value, command) = match &op.asked {
-        ClientRequest::Command { id, command } => (name(command), json!(format!("{command:?}")), Some(id.0)),
+        ClientRequest::Command { id, command } => (command.area(), json!(format!("{command:?}")), Some(id.0)),
         ClientRequest::Read { keys, freshness } => {
             let keys: Value = keys.iter().map(ToString::to_string).collect();
             let value = json!({"keys": keys, "freshness": format!("{freshness:?}")});
@@ -46,37 +46,6 @@ fn invoke(op: &Op) -> Invoke {
         f: f.to_owned(),
         value,
         command,
-    }
-}
-
-/// What a command is called.
-fn name(command: &Command) -> &'static str {
-    match command {
-        Command::Batch(_) => "batch",
-        Command::System(_) => "system",
-        Command::Kv(_) => "kv",
-        Command::Catalog(_) => "catalog",
-        Command::Registry(_) => "registry",
-        Command::Ipam(_) => "ipam",
-        Command::Netboot(_) => "netboot",
-        Command::Objects(_) => "objects",
-        Command::Apps(_) => "apps",
-        Command::Builds(_) => "builds",
-        Command::Releases(_) => "releases",
-        Command::Instances(_) => "instances",
-        Command::AppData(_) => "app_data",
-        Command::Access(_) => "access",
-        Command::Secrets(_) => "secrets",
-        Command::Boots(_) => "boots",
-        Command::Nodes(_) => "nodes",
-        Command::Files(_) => "files",
-        Command::Jobs(_) => "jobs",
-        Command::Leases(_) => "leases",
-        Command::Progress(_) => "progress",
-        Command::Power(_) => "power",
-        Command::Reboots(_) => "reboots",
-        Command::Assets(_) => "assets",
-        Command::Zones(_) => "zones",
     }
 }
 

@@ -171,6 +171,27 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
     }
 }
 
+impl<O: Key + Clone, N: Key + Clone, V: Serialize + DeserializeOwned> Table<(O, N), V> {
+    /// The numbered rows of one owner before the number `before`, the highest first.
+    pub(crate) fn newest_first(
+        &self,
+        view: &dyn View,
+        owner: &O,
+        before: Option<N>,
+        limit: usize,
+    ) -> Result<Page<(N, V), N>, Fault> {
+        let before = before.map(|number| (owner.clone(), number));
+        let page = self.page(
+            view,
+            Range::within(owner),
+            Order::Descending,
+            before.as_ref(),
+            limit,
+        )?;
+        Ok(page.map(|((_, number), row)| (number, row), |(_, number)| number))
+    }
+}
+
 /// Encoded keys of one table: at least `from`, less than `to`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Range {

@@ -21,15 +21,7 @@ pub fn list(
     before: Option<Number>,
     limit: usize,
 ) -> Result<Page<(Number, Build), Number>, Fault> {
-    let before = before.map(|number| (app.clone(), number));
-    let page = BUILDS.page(
-        view,
-        Range::within(app),
-        Order::Descending,
-        before.as_ref(),
-        limit,
-    )?;
-    Ok(page.map(|((_, number), build)| (number, build), |(_, number)| number))
+    BUILDS.newest_first(view, app, before, limit)
 }
 
 /// The newest build of these inputs, unless it failed.

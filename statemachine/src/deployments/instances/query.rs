@@ -18,15 +18,7 @@ pub fn rollouts(
     before: Option<RolloutNumber>,
     limit: usize,
 ) -> Result<Page<(RolloutNumber, Rollout), RolloutNumber>, Fault> {
-    let before = before.map(|number| (app.clone(), number));
-    let page = ROLLOUTS.page(
-        view,
-        Range::within(app),
-        Order::Descending,
-        before.as_ref(),
-        limit,
-    )?;
-    Ok(page.map(|((_, number), rollout)| (number, rollout), |(_, number)| number))
+    ROLLOUTS.newest_first(view, app, before, limit)
 }
 
 /// The failures of an app before `before`, newest first, at most `limit`.
@@ -36,15 +28,7 @@ pub fn failures(
     before: Option<u64>,
     limit: usize,
 ) -> Result<Page<(u64, Failure), u64>, Fault> {
-    let before = before.map(|number| (app.clone(), number));
-    let page = FAILURES.page(
-        view,
-        Range::within(app),
-        Order::Descending,
-        before.as_ref(),
-        limit,
-    )?;
-    Ok(page.map(|((_, number), failure)| (number, failure), |(_, number)| number))
+    FAILURES.newest_first(view, app, before, limit)
 }
 
 /// An instance of an app.

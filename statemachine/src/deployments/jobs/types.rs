@@ -1,4 +1,4 @@
-use crate::core::{Fault, Millis, NodeId, Order, Page, Range, Revision, Table, Tables, View};
+use crate::core::{Fault, Millis, NodeId, Page, Range, Revision, Table, Tables, View};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::releases;
 use crate::keys;
@@ -82,15 +82,7 @@ pub fn list(
     before: Option<Number>,
     limit: usize,
 ) -> Result<Page<(Number, Run), Number>, Fault> {
-    let before = before.map(|number| (app.clone(), number));
-    let page = RUNS.page(
-        view,
-        Range::within(app),
-        Order::Descending,
-        before.as_ref(),
-        limit,
-    )?;
-    Ok(page.map(|((_, number), run)| (number, run), |(_, number)| number))
+    RUNS.newest_first(view, app, before, limit)
 }
 
 /// The jobs with a schedule whose last run failed, and that run.

@@ -34,13 +34,5 @@ pub fn list(
     before: Option<Number>,
     limit: usize,
 ) -> Result<Page<(Number, Release), Number>, Fault> {
-    let before = before.map(|number| (app.clone(), number));
-    let page = RELEASES.page(
-        view,
-        Range::within(app),
-        Order::Descending,
-        before.as_ref(),
-        limit,
-    )?;
-    Ok(page.map(|((_, number), release)| (number, release), |(_, number)| number))
+    RELEASES.newest_first(view, app, before, limit)
 }

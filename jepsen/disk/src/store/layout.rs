@@ -4,7 +4,7 @@
 //! bytes; directories lie there too, empty, for their attributes. At unmount the tree is laid out as plain files again.
 
 use super::Store;
-use crate::disk::names::{Ino, Names, ROOT, Slot};
+use crate::names::{Ino, Names, ROOT, Slot};
 use anyhow::{Context, bail};
 use rand::SeedableRng;
 use rand::rngs::ChaCha8Rng;
@@ -28,7 +28,7 @@ pub(super) fn open_held(backing: &Path, ino: Ino) -> io::Result<File> {
 
 impl Store {
     /// Takes over what is in `backing`; all of it is durable.
-    pub(in crate::disk) fn open(backing: &Path, seed: u64) -> anyhow::Result<Self> {
+    pub(crate) fn open(backing: &Path, seed: u64) -> anyhow::Result<Self> {
         let held = backing.join(HELD);
         if held.exists() {
             bail!(
@@ -87,7 +87,7 @@ impl Store {
     }
 
     /// Lays the tree out in the backing directory as it is now; the store is of no use afterwards.
-    pub(in crate::disk) fn lay_out(&mut self) -> io::Result<()> {
+    pub(crate) fn lay_out(&mut self) -> io::Result<()> {
         self.handles.clear();
         for (path, ino) in self.names.walk() {
             let path = self.backing.join(path);

@@ -362,7 +362,7 @@ fn mounts_of_a_killed_harness_are_cleared() {
     }
     let dir = tempfile::tempdir().expect("temp dir");
     let mut harness = std::process::Command::new(std::env::current_exe().expect("this program"))
-        .args(["--exact", "disk::tests::a_harness_that_is_killed", "--ignored"])
+        .args(["--exact", "tests::a_harness_that_is_killed", "--ignored"])
         .env(DIR_OF_THE_KILLED, dir.path())
         .stdin(std::process::Stdio::piped())
         .stdout(std::process::Stdio::null())

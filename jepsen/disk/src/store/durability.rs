@@ -2,9 +2,9 @@
 
 use super::layout::open_held;
 use super::{Handle, Store};
-use crate::disk::faults::{Flip, Loss, Lost};
-use crate::disk::names::Ino;
-use crate::disk::pages::PAGE;
+use crate::faults::{Flip, Loss, Lost};
+use crate::names::Ino;
+use crate::pages::PAGE;
 use rand::RngExt;
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,7 +13,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 impl Store {
-    pub(in crate::disk) fn sync_file(&mut self, handle: u64) -> io::Result<()> {
+    pub(crate) fn sync_file(&mut self, handle: u64) -> io::Result<()> {
         let (ino, file) = self.file(handle)?;
         if let Some(regular) = self.files.get_mut(&ino) {
             regular.unsynced.synced(file.metadata()?.len());
@@ -21,7 +21,7 @@ impl Store {
         Ok(())
     }
 
-    pub(in crate::disk) fn fail_sync(&mut self, handle: u64) {
+    pub(crate) fn fail_sync(&mut self, handle: u64) {
         if let Some(Handle::File(ino, _)) = self.handles.get(&handle)
             && let Some(regular) = self.files.get_mut(ino)
         {
@@ -29,7 +29,7 @@ impl Store {
         }
     }
 
-    pub(in crate::disk) fn sync_dir(&mut self, ino: Ino) {
+    pub(crate) fn sync_dir(&mut self, ino: Ino) {
         self.names.sync(ino);
         self.collect();
     }
@@ -55,7 +55,7 @@ impl Store {
     }
 
     /// What failed syncs dropped is gone from the page cache too. Returns the bytes that read differently now.
-    pub(in crate::disk) fn evict_dropped(&mut self) -> io::Result<u64> {
+    pub(crate) fn evict_dropped(&mut self) -> io::Result<u64> {
         let mut lost = 0;
         for (ino, regular) in &mut self.files {
             if regular.unsynced.has_dropped() {
@@ -67,7 +67,7 @@ impl Store {
     }
 
     /// The power is cut. What was open is closed, as the processes that had it open are gone.
-    pub(in crate::disk) fn power_cut(&mut self, loss: Loss) -> io::Result<Lost> {
+    pub(crate) fn power_cut(&mut self, loss: Loss) -> io::Result<Lost> {
         self.handles.clear();
         let chance = self.random.random_range(0.1..0.9);
         let random = &mut self.random;
@@ -91,11 +91,7 @@ impl Store {
     }
 
     /// Flips `count` bits of the files that `pick` names by their path, each byte as likely as another.
-    pub(in crate::disk) fn flip_bits(
-        &mut self,
-        pick: &dyn Fn(&Path) -> bool,
-        count: usize,
-    ) -> io::Result<Vec<Flip>> {
+    pub(crate) fn flip_bits(&mut self, pick: &dyn Fn(&Path) -> bool, count: usize) -> io::Result<Vec<Flip>> {
         let mut picked = Vec::new();
         for (path, ino) in self.names.walk() {
             if self.files.contains_key(&ino) && pick(&path) {
