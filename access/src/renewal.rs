@@ -232,3 +232,27 @@ async fn read(stream: &mut Stream) -> io::Result<Vec<u8>> {
     stream.take(MESSAGE_BYTES_MAX).read_to_end(&mut message).await?;
     Ok(message)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use onward_node::testing::SingleNode;
+    use onward_statemachine::Command;
+
+    #[tokio::test]
+    async fn old_keys_are_put_away_once_the_secrets_are_sealed_for_the_new_ones() {
+        let (node, dir) = (SingleNode::newest(), tempfile::tempdir().unwrap());
+        Keys::create(dir.path()).unwrap();
+        let ring = KeyRing::load(dir.path()).unwrap().unwrap();
+        ring.trust(&Keys::new().unwrap()).unwrap();
+        ring.show().unwrap();
+        let mut retirement = KeyRetirement::new(ring.clone());
+        node.run_once(&mut retirement).await.unwrap();
+        assert_eq!(ring.step(), Step::Shows);
+
+        let (sealing, _) = node.read(|view| Ok(ring.vault().renew(view))).unwrap();
+        node.accept(Command::Secrets(sealing));
+        node.run_once(&mut retirement).await.unwrap();
+        assert_eq!(ring.step(), Step::Settled);
+    }
+}

@@ -286,7 +286,7 @@ impl Bed {
         let log = &self.log;
         let ingress = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let ingress_addr = ingress.local_addr().unwrap();
-        let ports = NodeContext {
+        let context = NodeContext {
             proposer: Arc::new(Applier(Arc::clone(log))),
             reader: self.reader(),
             cluster: Arc::clone(log) as Arc<dyn Cluster>,
@@ -295,7 +295,7 @@ impl Bed {
         };
         let bound = crate::bind(config, ingress).unwrap();
         let handle = bound
-            .run(ports, Arc::new(Alone), self.files(), CancellationToken::new())
+            .run(context, Arc::new(Alone), self.files(), CancellationToken::new())
             .unwrap();
         Node { ingress_addr, handle }
     }

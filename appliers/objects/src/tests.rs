@@ -2,10 +2,20 @@ use crate::{LostTransactions, Packs};
 use onward_node::testing::SingleNode;
 use onward_statemachine::objects::{self, Oid, Storage, Tid};
 use onward_statemachine::{Command, NodeId};
+use std::sync::Arc;
+
+/// A node with the first storage.
+fn node() -> Arc<SingleNode> {
+    let node = SingleNode::newest();
+    node.accept(Command::Objects(objects::Command::OpenStorage {
+        name: "1".into(),
+    }));
+    node
+}
 
 #[tokio::test]
 async fn a_pack_leaves_the_current_revision() {
-    let (node, storage) = (SingleNode::newest(), Storage(0));
+    let (node, storage) = (node(), Storage(0));
     let commit = r#"{"Objects": {"Commit": {"metadata": {"user": "", "description": "", "extension": ""},
         "checks": [], "writes": [{"oid": "1", "read": "READ", "content": {"Bytes": "x"}}]}}}"#;
     let mut last = Tid::NONE;
@@ -29,7 +39,7 @@ async fn a_pack_leaves_the_current_revision() {
 
 #[tokio::test]
 async fn the_transaction_of_a_node_that_is_no_member_is_aborted() {
-    let node = SingleNode::newest();
+    let node = node();
     let vote = r#"{"Objects": {"Vote": {"storage": 0, "owner": NODE, "pieces": [{"data": 0, "bytes": "x"}],
         "ballot": {"metadata": {"user": "", "description": "", "extension": ""}, "blobs": [],
         "ops": [{"Store": {"oid": "NODE", "read": "0", "data": 0}}]}}}}"#;
