@@ -221,6 +221,29 @@ fn types_are_nouns_of_the_field() {
 }
 
 #[test]
+fn the_stores_of_a_node_know_no_other_node() {
+    for (path, text) in ["raft/src/platform", "raft/src/log", "raft/src/state"]
+        .map(sources)
+        .concat()
+    {
+        for above in ["crate::peer", "crate::consensus", "crate::membership"] {
+            assert!(!text.contains(above), "{} uses {above}", path.display());
+        }
+    }
+}
+
+#[test]
+fn the_shell_of_the_cli_knows_no_domain() {
+    for (path, text) in sources("cli/src/shell") {
+        assert!(
+            !text.replace("crate::shell", "").contains("crate::"),
+            "{} leaves the shell",
+            path.display()
+        );
+    }
+}
+
+#[test]
 fn bincode_is_named_in_the_codec_only() {
     only_in(&["statemachine/src/core/codec.rs"], &["bincode"]);
 }
