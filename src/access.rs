@@ -40,7 +40,9 @@ impl Applier for Enforcement {
             if Keys::exist(&self.data_dir)
                 && let Err(error) = Keys::require(&self.data_dir)
             {
-                pass.failed(format_args!("after its next start, this node learns from the log again that access is required: {error}"));
+                pass.failed(format_args!(
+                    "cannot note on disk that access is required: {error}"
+                ));
             }
             self.required.set(true);
         }

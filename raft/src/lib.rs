@@ -14,7 +14,7 @@
 //!
 //! # Where it runs
 //! All tasks of a node share one thread ([`platform::thread`]) and must not block. Another thread writes the log.
-//! Snapshots are sent and received on further threads, which also run the callers of the ports.
+//! Snapshots are sent and received on further threads, which also run the servers and appliers.
 //!
 //! # Folders, each of which uses only those above it
 //! - [`platform`]: files, network, clock, threads; `sim` has models of them.

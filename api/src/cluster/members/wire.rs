@@ -1,6 +1,6 @@
 //! Changes of who belongs to the cluster and of who leads it.
 
-use onward_node::membership::{Changed, JoinStep, UnderWay as PortUnderWay};
+use onward_node::membership::{Changed, JoinStep, UnderWay as NodeUnderWay};
 use onward_statemachine::NodeId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -79,11 +79,11 @@ pub enum UnderWay {
     },
 }
 
-impl From<PortUnderWay> for UnderWay {
-    fn from(under_way: PortUnderWay) -> Self {
+impl From<NodeUnderWay> for UnderWay {
+    fn from(under_way: NodeUnderWay) -> Self {
         let ids = |ids: Vec<NodeId>| ids.into_iter().map(|id| id.0).collect();
         match under_way {
-            PortUnderWay::Joining { id, step } => match step {
+            NodeUnderWay::Joining { id, step } => match step {
                 JoinStep::Awaited => UnderWay::Awaited { node: id.0 },
                 JoinStep::Snapshot {
                     sent_bytes,
@@ -95,7 +95,7 @@ impl From<PortUnderWay> for UnderWay {
                 },
                 JoinStep::CatchingUp { lag } => UnderWay::CatchingUp { node: id.0, lag },
             },
-            PortUnderWay::Voting { from, to } => UnderWay::Voting {
+            NodeUnderWay::Voting { from, to } => UnderWay::Voting {
                 from: ids(from),
                 to: ids(to),
             },

@@ -2,7 +2,7 @@
 
 use crate::cluster::members::wire::UnderWay;
 use crate::wire::{Time, time};
-use onward_node::{ClusterStatus, Disk as PortDisk, Member as PortMember, Role as PortRole, TaskStatus};
+use onward_node::{ClusterStatus, Disk as NodeDisk, Member as NodeMember, Role as NodeRole, TaskStatus};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
@@ -162,8 +162,8 @@ pub struct Disk {
     pub nearly_full: bool,
 }
 
-impl From<PortDisk> for Disk {
-    fn from(disk: PortDisk) -> Self {
+impl From<NodeDisk> for Disk {
+    fn from(disk: NodeDisk) -> Self {
         Disk {
             free_bytes: disk.free_bytes,
             total_bytes: disk.total_bytes,
@@ -193,7 +193,7 @@ impl StateHash {
 
 impl From<ClusterStatus> for Status {
     fn from(status: ClusterStatus) -> Self {
-        let member = |member: PortMember| Member {
+        let member = |member: NodeMember| Member {
             id: member.id.0,
             peer_address: member.peer_address,
             http_url: member.http_url,
@@ -214,10 +214,10 @@ impl From<ClusterStatus> for Status {
             cluster_id: status.cluster_id,
             node: status.node.0,
             role: match status.role {
-                PortRole::Leader => Role::Leader,
-                PortRole::Follower => Role::Follower,
-                PortRole::Candidate => Role::Candidate,
-                PortRole::Learner => Role::Learner,
+                NodeRole::Leader => Role::Leader,
+                NodeRole::Follower => Role::Follower,
+                NodeRole::Candidate => Role::Candidate,
+                NodeRole::Learner => Role::Learner,
             },
             leader: status.leader.map(|id| id.0),
             term: status.term,

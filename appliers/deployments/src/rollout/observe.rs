@@ -46,7 +46,7 @@ impl Observer {
         self.read(worker);
         let news = self.news(worker);
         let status = worker.cluster.status();
-        // The search may have taken long: the members are as of now, and a later term is no longer this pass's.
+        // The search may have outlasted the term in which the pass began.
         let (leads, now) = (pass.leads() && status.term == pass.status.term, Instant::now());
         let live = || self.desired.apps.values().flat_map(|app| &app.live);
         let draining = live().filter(|(_, instance)| instance.state == State::Draining);

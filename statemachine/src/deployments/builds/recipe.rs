@@ -17,7 +17,8 @@ pub enum Recipe {
     Dockerfile { path: String },
     /// The source tree is put on top of an image, and the shell text runs in there.
     Within { image: String, command: Option<String> },
-    /// The folder of a static site is copied out of the image that another recipe makes. Each node does so; the log has no such build.
+    /// The folder of a static site is copied out of the image that another recipe makes.
+    /// Each node does so; the log has no such build.
     Extract { folder: String, image: Box<Recipe> },
 }
 
