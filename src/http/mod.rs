@@ -79,7 +79,7 @@ fn server(requests: connection::Started) -> auto::Builder<connection::Started> {
     server
         .http1()
         .timer(TokioTimer::new())
-        // That of the place covers it.
+        // That of the slot covers it.
         .header_read_timeout(None)
         .pipeline_flush(true);
     server
@@ -276,8 +276,10 @@ pub async fn serve(listener: TcpListener, served: ServerOptions, task: Task, sto
             tracing::debug!(%error, %from, "a connection has the kernel's own settings");
         }
         let taken = tokio::select! {
-            () = stop.cancelled() => break,
+            // A connection that was accepted is served, also where the node has begun to stop.
+            biased;
             taken = slots.take(Peer::at(from.ip())) => taken,
+            () = stop.cancelled() => break,
         };
         let (served, stop, counted) = (served.clone(), stop.clone(), connections.token());
         let stream = stream.into_std();

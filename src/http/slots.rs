@@ -17,7 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// Between two tries to find a place.
+/// Between two tries to find a slot.
 const RETRY: Duration = Duration::from_millis(100);
 
 /// How many connections there are, and how long they may be silent.
@@ -52,12 +52,12 @@ pub struct Slot {
     requests: AtomicUsize,
     /// When that last changed, in ms after it was opened.
     changed_ms: AtomicU64,
-    /// Another connection needs the place.
+    /// Another connection needs the slot.
     is_wanted: CancellationToken,
 }
 
 impl Slot {
-    /// A place that nobody needs.
+    /// A slot that nobody needs.
     pub fn new(peer: Peer, limits: Limits) -> Self {
         Slot {
             peer,
@@ -174,7 +174,7 @@ pub struct Slots {
     taken: Mutex<BTreeMap<u64, Arc<Slot>>>,
 }
 
-/// A place, until it is dropped.
+/// A slot, until it is dropped.
 pub struct SlotGuard {
     pub slot: Arc<Slot>,
     number: u64,
@@ -201,7 +201,7 @@ impl Slots {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for a place for whoever has connected. Only those who signed in keep him waiting.
+    /// Waits for a slot for whoever has connected. Only those who signed in keep him waiting.
     pub async fn take(self: &Arc<Self>, peer: Peer) -> SlotGuard {
         let permit = loop {
             if self.free.available_permits() == 0 {
