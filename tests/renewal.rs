@@ -95,7 +95,7 @@ fn put(client: &Client, node: &Node, key: &str) {
     let url = format!("{}/v1/kv/{key}", node.http.replacen("http:", "https:", 1));
     let put = client.put(url).header("Content-Type", "application/octet-stream");
     let answer = put.body("1").send().expect("the node answers");
-    assert!(answer.status().is_success(), "{key}: {}", answer.status());
+    assert!(answer.status().is_success(), "{key}: {:?}", answer.text());
 }
 
 /// Ends the clients of a test, also where it fails.

@@ -20,7 +20,7 @@ use bytes::Bytes;
 use onward_node::{BoxFuture, Proposal, ProposeError, Proposer};
 use onward_statemachine::apply::{self, ENVELOPE_BYTES_MAX};
 use onward_statemachine::{
-    CommandId, Envelope, Fault, Millis, NodeId, Outcome, Revision, codec, prefetch, system,
+    CommandId, Envelope, Fault, Millis, NodeId, Outcome, Refusal, Revision, codec, prefetch, system,
 };
 use openraft::errors::ClientWriteError;
 use std::sync::Arc;
@@ -284,11 +284,11 @@ impl NodeCore {
     /// Follows one proposal to its end, in a span that names its command on this node.
     pub(crate) async fn propose_timed(
         self: &Arc<Self>,
-        mut proposal: Proposal,
+        proposal: Proposal,
         deadline_ms: u64,
     ) -> Result<Outcome, ProposeError> {
         let begun = Instant::now();
-        let id = *proposal.command_id.get_or_insert_with(|| self.new_command_id());
+        let id = proposal.command_id.unwrap_or_else(|| self.new_command_id());
         let span = tracing::debug_span!("propose", command_id = %id);
         if !span.is_disabled() {
             // The span of the request was opened before the id was made here.
@@ -319,7 +319,7 @@ impl NodeCore {
     async fn propose_until_done(
         self: &Arc<Self>,
         proposal: Proposal,
-        id: CommandId,
+        mut id: CommandId,
         until: Instant,
     ) -> Result<Outcome, ProposeError> {
         if self.closing.is_cancelled() {
@@ -340,6 +340,7 @@ impl NodeCore {
         };
         let mut encoded: Option<Bytes> = None;
         let mut lost_sight = false;
+        let mut may_renew_id = proposal.command_id.is_none();
         let mut leadership = self.watch_leadership();
         loop {
             leadership.mark_unchanged();
@@ -360,6 +361,15 @@ impl NodeCore {
                 None => AttemptResult::Nowhere,
             };
             match tried {
+                // The clocks jumped after this node made the id. Nothing was done under it, and no caller knows it.
+                AttemptResult::Ended(Ok(Outcome::Refused {
+                    refusal: Refusal::System(system::Refusal::CommandIdStale { age_ms, .. }),
+                    ..
+                })) if may_renew_id && !lost_sight => {
+                    id = CommandId::at(id.time().unwrap_or_default().plus(age_ms), new_uuid());
+                    (envelope.command_id, encoded, may_renew_id) = (id, None, false);
+                    continue;
+                }
                 AttemptResult::Ended(Ok(outcome)) => return Ok(outcome),
                 // A later try says nothing about an earlier one, which may have taken effect.
                 AttemptResult::Ended(Err(_)) if lost_sight => return Err(ProposeError::Unknown(id)),
