@@ -127,7 +127,7 @@ async fn run_in(dir: &Path, flags: &Flags, signals: &mut crate::Signals) -> anyh
                 "--base-port: the cluster in {} keeps its ports; leave the flag out to resume it",
                 dir.display()
             );
-            let held = Ports::claim_again(nodes[0].config.http.listen.port());
+            let held = PortRange::claim_again(nodes[0].config.http.listen.port());
             (nodes, held)
         }
     };
@@ -282,10 +282,10 @@ fn resume(dir: &Path) -> anyhow::Result<Vec<Node>> {
 }
 
 /// Writes the configuration of each node of a new cluster; with where their ports are from, if they are drawn.
-fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, Option<Ports>)> {
+fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, Option<PortRange>)> {
     let count = flags.nodes.unwrap_or(1);
     let base = flags.base_port.unwrap_or(BASE_PORT);
-    let mut ports = (base == 0).then(Ports::claim).transpose()?;
+    let mut ports = (base == 0).then(PortRange::claim).transpose()?;
     let mut configs = Vec::new();
     for id in 1..=count {
         let offset = u16::try_from(100 * (id - 1)).expect("at most 7 nodes");
@@ -339,17 +339,17 @@ fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, Option<Ports
 
 /// A run of ports of loopback that no other `onward dev` uses, below those that Linux gives to outgoing connections. The
 /// first of them is bound for as long as this is held, so that they stay this cluster's while a node of it is down.
-struct Ports {
+struct PortRange {
     _claim: TcpListener,
     rest: std::ops::Range<u16>,
 }
 
-impl Ports {
+impl PortRange {
     fn claim() -> anyhow::Result<Self> {
         let runs = (FREE_PORTS.len() / usize::from(PORTS_EACH)) as u128;
         for _ in 0..1000 {
             let drawn = (uuid::Uuid::new_v4().as_u128() % runs) as u16;
-            if let Some(ports) = Ports::claim_run(drawn) {
+            if let Some(ports) = PortRange::claim_run(drawn) {
                 return Ok(ports);
             }
         }
@@ -360,13 +360,13 @@ impl Ports {
     fn claim_again(port: u16) -> Option<Self> {
         let drawn = FREE_PORTS.contains(&port).then(|| port - FREE_PORTS.start)?;
         // The first of a run is never a node's: one that has it was told to.
-        (drawn % PORTS_EACH != 0).then(|| Ports::claim_run(drawn / PORTS_EACH))?
+        (drawn % PORTS_EACH != 0).then(|| PortRange::claim_run(drawn / PORTS_EACH))?
     }
 
     fn claim_run(number: u16) -> Option<Self> {
         let first = FREE_PORTS.start + number * PORTS_EACH;
         let claim = TcpListener::bind((Ipv4Addr::LOCALHOST, first)).ok()?;
-        Some(Ports {
+        Some(PortRange {
             _claim: claim,
             rest: first + 1..first + PORTS_EACH,
         })
@@ -490,8 +490,8 @@ mod tests {
 
     #[test]
     fn ports_that_were_chosen_are_left_to_their_nodes() {
-        assert!(Ports::claim_again(FREE_PORTS.start + 3 * PORTS_EACH).is_none());
-        assert!(Ports::claim_again(BASE_PORT).is_none());
+        assert!(PortRange::claim_again(FREE_PORTS.start + 3 * PORTS_EACH).is_none());
+        assert!(PortRange::claim_again(BASE_PORT).is_none());
     }
 
     #[test]

@@ -174,7 +174,7 @@ fn the_api_has_layers() {
             let is_in = |modules: &[&str]| modules.iter().any(|module| used.starts_with(module));
             let is_allowed = match path.to_str().expect("UTF-8") {
                 // The list of areas has the codes of their refusals.
-                "api/src/server/problem.rs" => is_in(&["server", "wire", "areas"]),
+                "api/src/server/problem.rs" => is_in(&["server", "{areas, wire}"]),
                 path if path.starts_with("api/src/server") => {
                     is_in(&["server", "client", "endpoint", "wire"])
                 }

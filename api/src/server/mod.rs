@@ -1,4 +1,4 @@
-//! The machinery of the server, which knows no area: how requests are read and answered, streams and metrics.
+//! The machinery of the server, which knows no area: how requests are read and answered, and metrics.
 
 pub(crate) mod access;
 pub(crate) mod answer;
@@ -13,4 +13,3 @@ pub mod problem;
 mod receiving;
 pub(crate) mod request;
 pub(crate) mod routes;
-pub(crate) mod stream;

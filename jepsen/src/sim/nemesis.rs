@@ -1,7 +1,7 @@
 //! The faults of a simulation, drawn one after the other; most end by themselves after a while.
 
 use super::client::{Client, Ledger};
-use super::site::{Ports, Seat, Site, until};
+use super::site::{Handles, Seat, Site, until};
 use super::swarm::{Kind, chance};
 use crate::history::Edge;
 use onward_node::membership::Change;
@@ -396,7 +396,7 @@ impl Nemesis {
     }
 
     /// All that runs, if no machine is missing that the cluster may need, nor was replaced.
-    fn complete(&self) -> Option<Vec<(Arc<Seat>, Ports)>> {
+    fn complete(&self) -> Option<Vec<(Arc<Seat>, Handles)>> {
         let running = self.site.running();
         // Until the cluster is formed it waits for each of its initial members.
         let formed = running

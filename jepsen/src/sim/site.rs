@@ -23,7 +23,7 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// What clients reach of a running node.
 #[derive(Clone)]
-pub(super) struct Ports {
+pub(super) struct Handles {
     pub(super) id: NodeId,
     pub(super) proposer: Arc<dyn Proposer>,
     pub(super) reader: Arc<dyn Reader>,
@@ -32,7 +32,7 @@ pub(super) struct Ports {
     api: Arc<OnceLock<Router>>,
 }
 
-impl Ports {
+impl Handles {
     /// The node's HTTP API, without a network in between.
     pub(super) fn api(&self) -> Router {
         let build = || {
@@ -50,7 +50,7 @@ impl Ports {
 pub(super) struct Seat {
     pub(super) machine: Machine,
     join: Option<Join>,
-    ports: Mutex<Option<Ports>>,
+    ports: Mutex<Option<Handles>>,
     node: Mutex<Option<Arc<Node>>>,
     /// A start is under way.
     starting: Mutex<bool>,
@@ -62,7 +62,7 @@ pub(super) struct Seat {
 
 impl Seat {
     /// The node's ports, while it runs.
-    pub(super) fn ports(&self) -> Option<Ports> {
+    pub(super) fn ports(&self) -> Option<Handles> {
         let ports = lock(&self.ports).clone();
         ports.filter(|_| self.machine.is_running())
     }
@@ -175,7 +175,7 @@ impl Site {
     }
 
     /// The ports of all nodes that run.
-    pub(super) fn running(&self) -> Vec<(Arc<Seat>, Ports)> {
+    pub(super) fn running(&self) -> Vec<(Arc<Seat>, Handles)> {
         let seats = self.seats().into_iter();
         seats
             .filter_map(|seat| seat.ports().map(|ports| (seat, ports)))
@@ -210,7 +210,7 @@ impl Site {
             *lock(&seat.starting) = false;
             match started {
                 Some(Ok(node)) => {
-                    let ports = Ports {
+                    let ports = Handles {
                         id: node.id(),
                         proposer: node.proposer(),
                         reader: node.reader(),

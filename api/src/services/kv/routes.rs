@@ -5,6 +5,7 @@
 
 use super::wire;
 use crate::endpoint::endpoints;
+use crate::journal::stream::{Lens, follow};
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page, raw};
 use crate::server::app::{App, LIST_BYTES_MAX};
@@ -12,7 +13,6 @@ use crate::server::cursor::{CursorKey, List, visible};
 use crate::server::params::{Page, Read, query};
 use crate::server::problem::{NOT_FOUND, Problem};
 use crate::server::request::{BytesOr, Call, Conditional, Fresh, LargeJson, Params, wants_bytes};
-use crate::server::stream::{Lens, follow};
 use http::{HeaderMap, Uri};
 use onward_statemachine::journal::Record;
 use onward_statemachine::services::kv::{self, Key, Selection};

@@ -1,13 +1,15 @@
 //! `/v1/events` and `/v1/journal`: everything that happened, as a stream and by the page.
 
+pub(crate) mod stream;
+
 use crate::endpoint::endpoints;
 use crate::history::{shows, visible};
+use crate::journal::stream::{Lens, compacted, follow};
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::params::{Many, Page, query};
 use crate::server::problem::{Problem, QUERY_INVALID};
 use crate::server::request::{Params, Present};
-use crate::server::stream::{Lens, compacted, follow};
 use crate::wire;
 use axum::response::Response;
 use http::HeaderMap;
