@@ -23,7 +23,7 @@ fn curl(arguments: &[&str]) -> Option<String> {
     output.status.success().then_some(answer)
 }
 
-/// Connects with `openssl s_client`, which sends nothing; whether that ended well, and all that it said.
+/// Connects with `openssl s_client`, which sends nothing; returns whether it succeeded, and its output.
 fn openssl(arguments: &[&str]) -> (bool, String) {
     let output = Command::new("openssl")
         .args(["s_client", "-connect"])
@@ -59,7 +59,7 @@ impl Site {
         path
     }
 
-    /// What a client of this cluster trusts.
+    /// The certificate that a client of this cluster trusts.
     fn authority(&self) -> PathBuf {
         let keys = Keys::load(&self.data_dir).expect("reads").expect("has keys");
         self.file("ca.pem", keys.api_authority_pem())
@@ -121,7 +121,7 @@ fn whoever_trusts_the_cluster_speaks_https_with_it() {
     assert!(!site.socket().exists());
 }
 
-/// What a member answers to whoever says hello without TLS.
+/// A member's answer to a hello without TLS.
 fn answer_without_tls(address: &str) -> Vec<u8> {
     let mut stream = TcpStream::connect(address).expect("connects");
     let hello = [b"ONWD\x01\x00\x05".as_slice(), &[0; 32]].concat();

@@ -1,10 +1,10 @@
-//! What an app keeps: in its data folder, over deploys, and on its machine, whichever member that has.
+//! The data of an app persist: in its data folder, across deploys, and on its machine, whichever member runs there.
 
 use crate::deployments::Repository;
 use crate::support::{Cluster, Node, eventually};
 use serde_json::Value;
 
-/// What the app says: a line for each time that it was started with these data.
+/// The number of starts with these data: the app serves a line for each.
 fn starts(cluster: &Cluster, node: &Node) -> Option<usize> {
     let answer = cluster
         .http
@@ -35,7 +35,7 @@ fn data_stay_over_deploys_and_with_the_machine_that_joins_anew() {
     for _ in 0..2 {
         cluster.ok(&["deploy", "web"]);
     }
-    // Reported before the first instance served.
+    // The node with the data was reported before the first instance served.
     let home = app(&cluster)["data"]["node"].as_u64().expect("a node");
     let others = cluster.others(home);
     eventually("the second instance has the data of the first", || {

@@ -1,4 +1,4 @@
-//! What machines boot from, in versions: released to some and to all, taken back, and looked at before.
+//! Versioned boot assets: released to some machines and to all, rolled back, and previewed.
 
 use crate::support::Cluster;
 use std::collections::BTreeMap;
@@ -75,7 +75,7 @@ fn machines_get_the_version_that_is_released_to_them() {
     cluster.ok(&["asset", "rollback", "debian"]);
     assert_eq!(kernels(), [("5".to_owned(), 50)].into());
 
-    // Another text for all machines is one change, and a fault is found before it is there.
+    // A new template for all machines is one change, and an error is found before the template is set.
     let text = file(
         "start.ipxe",
         "#!ipxe\nkernel {{ asset('debian') }}/vmlinuz serial={{ serial }}\nboot\n",
@@ -100,7 +100,7 @@ fn machines_get_the_version_that_is_released_to_them() {
     cluster.ok(&["boot", "template", "restore", "start", "1"]);
     assert!(!get("/boot/v1/ipxe/HOST-1").contains("serial="));
 
-    // Once is once.
+    // The override applies to one request only.
     let test = file("test.ipxe", "#!ipxe\necho tests {{ serial }}\n");
     cluster.ok(&["boot", "once", "HOST-1", "ipxe", "-f", &test]);
     assert!(

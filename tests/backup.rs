@@ -229,7 +229,7 @@ fn a_backup_under_load_is_what_was_there_at_its_revision() {
         assert_eq!(raw, value, "{key}");
         assert_eq!(found[key]["modified"], at, "{key}");
     }
-    // What it is: a new cluster, a new node, and revisions that go on.
+    // The result is a new cluster with a new node, whose revisions continue.
     let status = site.get("/v1/cluster");
     assert_ne!(status["cluster_id"], said["cluster_id"]);
     assert_eq!(status["cluster_id"], restored["cluster_id"]);
@@ -348,7 +348,7 @@ fn a_stopped_node_verifies_and_a_running_one_is_left_alone() {
         let url = format!("{}/v1/cluster/hash", cluster.node(1).http);
         let hash = cluster.http.get(url).send().expect("the node answers");
         let hash: Value = hash.json().expect("JSON");
-        // Nodes settle something among themselves at any time.
+        // Nodes may commit internal entries at any time.
         let is_quiet = hash["revision"] == said["revision"];
         assert!(!is_quiet || hash["hash"] == said["state_hash"], "{hash} {said}");
         is_quiet
@@ -360,7 +360,7 @@ fn a_stopped_node_verifies_and_a_running_one_is_left_alone() {
     let stderr = String::from_utf8_lossy(&refused.stderr);
     assert!(stderr.contains("in use by a running process"), "{stderr}");
 
-    // What a crash leaves is as sound as what a stop leaves.
+    // A data directory is as sound after a crash as after a clean stop.
     cluster.kill(2);
     let killed = cluster.node(2).dir.join("data");
     eventually("the killed node let go of its directory", || {

@@ -1,4 +1,4 @@
-//! What a node says to nonsense: which field, which rule, what to do; and that nothing of it is half done.
+//! A node's errors for invalid input: which field, which rule, what to do; and nothing is partly applied.
 
 use crate::support::{Cluster, ONWARD, free_ports};
 use std::net::TcpListener;
@@ -15,7 +15,7 @@ fn configuration(dir: &Path, node: u64, extra: &str) -> String {
     )
 }
 
-/// Runs `onward serve` with this configuration, which must fail; what it says.
+/// Runs `onward serve` with this configuration, which must fail; returns its message.
 fn fails(dir: &Path, configuration: &str) -> String {
     let file = dir.join("onward.toml");
     std::fs::write(&file, configuration).expect("writable");

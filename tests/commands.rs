@@ -21,7 +21,7 @@ fn commands_run_beside_an_instance_and_in_the_place_of_one() {
         let at = |arguments: &[&str], input: &str| {
             let mut command = Command::new(ONWARD);
             command.args(arguments).args(["--server", &node.http]);
-            // What is meant for the command comes last.
+            // The command's own arguments come last.
             command.args([
                 "--",
                 "sh",
@@ -37,7 +37,7 @@ fn commands_run_beside_an_instance_and_in_the_place_of_one() {
             assert_eq!(output.status.code(), Some(5));
         }
     }
-    // Beside the instance it was its folder, and else nobody's.
+    // `exec` runs in the instance's folder, `run` does not.
     assert_eq!(
         cluster.ok(&["exec", "web", "--", "sh", "-c", "ls mine"]),
         "mine\n"
@@ -76,7 +76,7 @@ fn a_command_has_the_terminal_and_ends_with_whoever_watches() {
     assert_eq!(output.status.code(), Some(6), "{told}");
 
     for how in ["exec", "run"] {
-        // Nobody else sleeps so long.
+        // A duration that identifies this test's `sleep` process.
         let seconds = format!("{}", 100_000 + std::process::id());
         let sleeps = || {
             let found = Command::new("pgrep")

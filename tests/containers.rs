@@ -7,7 +7,7 @@ use onward_access::Keys;
 use std::fs;
 use std::process::{Command, Stdio};
 
-/// What an app says through the ingress of a node.
+/// An app's response through the ingress of a node.
 fn get(cluster: &Cluster, place: usize, app: &str) -> Option<String> {
     let url = format!("http://{}/", cluster.nodes[place].ingress);
     let answer = cluster.http.get(url).header("Host", format!("{app}.test")).send();
@@ -127,7 +127,7 @@ fn apps_run_in_containers() {
     cluster.ok(&[&["app", "set", "made"][..], &base, &run].concat());
     cluster.ok(&["deploy", "made"]);
     is_served(&cluster, "made", "made in \"there\"\n/app\n");
-    // A volume begins with what the image has there, and goes on with what the app wrote.
+    // A volume starts with the image's content, and keeps what the app wrote.
     let [port] = free_ports();
     cluster.ok(&[
         "app",
@@ -151,7 +151,7 @@ fn apps_run_in_containers() {
     cluster.ok(&["exec", "kept", "--", "sh", "-c", "echo written >/www/index.html"]);
     cluster.ok(&["deploy", "kept", "--ref", "2"]);
     is_served(&cluster, "kept", "written\n");
-    // Of this one the files alone are wanted.
+    // Only the files of this image are used.
     let page = [
         "--repository",
         path,
@@ -180,7 +180,7 @@ fn apps_run_in_containers() {
             .args(["-f", &format!("sleep {seconds}$")])
             .output();
         let found = String::from_utf8(found.expect("pgrep runs").stdout).expect("digits");
-        // The watcher has the same words.
+        // The watcher's command line matches too.
         found.lines().count()
     };
     let mut watcher = Command::new(ONWARD)
@@ -212,7 +212,7 @@ fn apps_run_in_containers() {
     );
     is_served(&cluster, "site", "hello\ndata\n");
 
-    // One that cannot even be started, for want of a shell, is not left behind.
+    // A container that cannot even start, for lack of a shell, is not left behind.
     let archive = source.path().join("bare.tar");
     let packed = Command::new("tar")
         .args(["-C", path, "-cf"])
@@ -343,7 +343,7 @@ fn an_image_is_built_once_and_taken_by_other_engines() {
     let place = std::sync::atomic::AtomicUsize::new(0);
     let cluster = cluster.restart_with(|text| {
         let place = place.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-        // The third has none.
+        // The third node has no engine.
         let host = engines
             .get(place)
             .map_or("unix:///nowhere".to_owned(), Engine::host);
@@ -389,7 +389,7 @@ fn an_image_is_built_once_and_taken_by_other_engines() {
     });
 }
 
-/// Waits until the newest rollout of the app has come to a step, and tells its number.
+/// Waits until the newest rollout of the app has reached a step, and returns its number.
 fn comes_to(cluster: &Cluster, step: &str) -> u64 {
     let mut number = 0;
     eventually(&format!("the rollout comes to {step}"), || {

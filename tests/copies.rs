@@ -5,7 +5,7 @@ use crate::support::{Cluster, eventually};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// What any node says of the app.
+/// The app as any node reports it.
 fn app(cluster: &Cluster) -> Value {
     let app = cluster.nodes.iter().find_map(|node| {
         let answer = cluster.http.get(format!("{}/v1/apps/web", node.http)).send();
@@ -64,7 +64,7 @@ fn copies_are_replaced_without_a_failed_request_and_outlive_a_node() {
     start(&cluster, &repository);
     let requests = Requests::start(&cluster);
     deploy(&cluster, &repository, "two");
-    // One copy is replaced, and the others with the next word.
+    // One copy is replaced, and the others on the next command.
     repository.commit("three");
     let waits = cluster.cli(&["deploy", "web", "--first"]);
     let told = String::from_utf8_lossy(&waits.stderr).into_owned();

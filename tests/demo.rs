@@ -1,4 +1,4 @@
-//! What `make demo` shows, with the binary under test: it checks itself, and a demo that nobody runs goes stale.
+//! Runs the demo of `make demo` with the binary under test: it checks itself, and a demo that nobody runs goes stale.
 
 use crate::support::ONWARD;
 use crate::support::engine::Engine;

@@ -82,7 +82,7 @@ pub fn declare(cluster: &Cluster, repository: &Repository) {
     cluster.ok(&["apply", "-f", file.to_str().expect("UTF-8")]);
 }
 
-/// What the app says through a node's ingress.
+/// The app's response through a node's ingress.
 pub fn get(http: &reqwest::blocking::Client, node: &Node) -> Result<String, String> {
     let answer = http
         .get(format!("http://{}/", node.ingress))
@@ -272,7 +272,7 @@ fn what_runs_on_a_node_that_is_removed_goes_on_elsewhere_and_is_not_left_behind(
     eventually("the node is gone, and what it ran", || {
         cluster.status(cluster.node(home)).is_none() && instances(&cluster) == 1
     });
-    // What it ran may be gone before all of that is recorded.
+    // The node's processes may be gone before all of that is recorded.
     eventually("one instance is active, elsewhere", || {
         let list = cluster.ok(&["app", "instances", "web", "-o", "json"]);
         let list: serde_json::Value = serde_json::from_str(&list).expect("JSON");

@@ -1,4 +1,4 @@
-//! `onward dev`, as somebody runs it who tries things.
+//! `onward dev`, as a user runs it to try things out.
 
 use crate::support::{ONWARD, Process, signal};
 use nix::sys::signal::Signal;

@@ -42,7 +42,7 @@ impl Relay {
         let mut request = Message::new(NONE, NONE, NONE, address, &mac(client));
         let mut information = RelayAgentInformation::default();
         information.insert(RelayInfo::LinkSelection(self.place));
-        // It listens where it asks from.
+        // The relay listens on the port that it sends from.
         information.insert(RelayInfo::Unknown(UnknownInfo::new(
             RelayCode::from(19),
             vec![0, 0],
@@ -144,7 +144,7 @@ fn machines_get_their_addresses_and_nobody_gets_that_of_another() {
         let given = relay.request(node, 1, planned).expect("an answer");
         assert!(given.opts().has_msg_type(MessageType::Ack));
     }
-    // Firmware is told what to load.
+    // Firmware gets the file to boot.
     let firmware = vec![
         DhcpOption::MessageType(MessageType::Discover),
         DhcpOption::ClassIdentifier(b"HTTPClient:Arch:00016:UNDI:003001".to_vec()),
@@ -154,10 +154,10 @@ fn machines_get_their_addresses_and_nobody_gets_that_of_another() {
     let url = format!("{}/boot/v1/files/ipxe-x86_64.efi", cluster.nodes[0].http);
     let file = offer.fname_str().expect("a file").expect("UTF-8");
     assert_eq!(file.trim_end_matches('\0'), url);
-    // A subnet that nobody knows gets no answer.
+    // An unknown subnet gets no answer.
     assert_eq!(Relay::new([192, 168, 7, 1]).discover(&cluster.nodes[0], 2), None);
 
-    // Who is not registered gets a lease, and the same one from every node.
+    // An unregistered machine gets a DHCP lease, and the same one from every node.
     let nodes: Vec<&Node> = cluster.nodes.iter().collect();
     let first = relay.lease(&nodes, 2);
     for node in &nodes {

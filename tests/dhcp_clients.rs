@@ -42,7 +42,7 @@ fn the_clients_of_machines_get_addresses_and_files() {
         1,
         &["file", "put", "boot/ipxe-x86_64.efi", &file("loader", &content)],
     );
-    // Both clients have a program told what they got.
+    // Both clients pass what they received to a script.
     let told = dir.join("told");
     let script = file("told.sh", &format!("#!/bin/sh\nenv >>{}\n", told.display()));
     let take = || -> BTreeMap<String, String> {
@@ -54,7 +54,7 @@ fn the_clients_of_machines_get_addresses_and_files() {
             .collect()
     };
 
-    // One that is registered, and one whose firmware says who it is. Both boot by HTTP.
+    // A registered machine, and a machine identified by its firmware. Both boot by HTTP.
     let http = ["-x", "0x5d:0010", "-V", "HTTPClient:Arch:00016:UNDI:003001"];
     let uuid = "0x61:0044454c4c420010358052b4c04f4d3253";
     let known = site.connect("52:54:00:00:00:01");
@@ -75,7 +75,7 @@ fn the_clients_of_machines_get_addresses_and_files() {
         assert!(loader.ends_with(":7400/boot/v1/files/ipxe-x86_64.efi"), "{got:?}");
     }
 
-    // One that nobody knows has a lease until it gives it back.
+    // An unknown machine has a DHCP lease until it releases it.
     let guest = site.connect("52:54:00:00:00:03");
     let (leases, process) = (dir.join("leases"), dir.join("dhclient.pid"));
     let (leases, process) = (leases.to_str().expect("UTF-8"), process.to_str().expect("UTF-8"));
@@ -86,7 +86,7 @@ fn the_clients_of_machines_get_addresses_and_files() {
     assert!(address.starts_with("10.72.9.1"), "{ran:?} {got:?}");
     let listed = || site.ok(1, &["machine", "leases"]);
     assert!(listed().contains(&address), "{}", listed());
-    // It takes an address that it has to give it back.
+    // The client must have the address configured in order to release it.
     let with = format!("ip address add {address}/24 dev eth0");
     within(&guest, &with.split(' ').collect::<Vec<_>>());
     within(&guest, &[&dhclient[..], &["-r", "eth0"]].concat());
@@ -117,7 +117,7 @@ fn the_clients_of_machines_get_addresses_and_files() {
     assert!(head.contains("content-length: 100000"), "{head}");
     assert_eq!(within(&guest, &["curl", "-s", "-r", "5-8", url]).stdout, b"xxxx");
 
-    // Many that nobody knows, through a relay: each gets an address, and once there are none left, the server says so.
+    // Many unknown machines, through a relay: each gets an address, and once there are none left, the server says so.
     let relay = site.connect("52:54:00:00:00:04");
     let at = format!("ip address add {OUTSIDE}/24 dev eth0").replace("200", "201");
     within(&relay, &at.split(' ').collect::<Vec<_>>());

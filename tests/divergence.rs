@@ -1,7 +1,7 @@
-//! A node whose state is not the others': it stops before long, says what to do, and does not come back by itself.
+//! A node whose state diverges from the others': it soon stops, says what to do, and does not come back by itself.
 //!
-//! What makes its state another is a planted bug, so most of this is for builds with the feature `mutants`
-//! (`scripts/mutants` runs it).
+//! A planted bug causes the divergence, so most of this is for builds with the feature `mutants` (`scripts/mutants`
+//! runs it).
 
 use crate::support::{Cluster, eventually};
 
@@ -59,7 +59,8 @@ mod planted {
         });
     }
 
-    /// What holds of a node that was found out: its exit code, its last words, and that it does not start again.
+    /// Checks a node whose divergence was detected: its exit code, its last log lines, and that it does not start
+    /// again.
     fn is_out(cluster: &Cluster, id: u64, mut process: Process) {
         assert_eq!(process.ended().code(), Some(DIVERGED));
         let dir = &cluster.node(id).dir;
@@ -78,7 +79,7 @@ mod planted {
         assert!(said.contains("replace this member"), "{said}");
     }
 
-    /// Reads a key at a node, again and again until that is gone: everything that it was told.
+    /// Reads a key from a node repeatedly until the node is gone; returns all values that were read.
     fn read_until_the_end(cluster: &Cluster, id: u64, key: &str) -> BTreeSet<String> {
         let url = format!("{}/v1/kv/{key}", cluster.node(id).http);
         let mut told = BTreeSet::new();
@@ -141,7 +142,7 @@ mod planted {
             cluster.cli(&["cluster", "transfer", "--to", &odd.to_string()]);
             cluster.leader() == odd
         });
-        // What it finds there is not what was put; so it must not tell anybody whether the two are the same.
+        // The node's stored value differs from the one that was put, so it must not answer a comparison of the two.
         let value = "z".repeat(500);
         cluster.cli(&["kv", "put", "compared", &value]);
         let txn = serde_json::json!({

@@ -1,4 +1,4 @@
-//! What was acknowledged is there, once, whoever dies.
+//! Acknowledged writes are applied exactly once, whichever node dies.
 
 use crate::support::load::{Load, check_acknowledged};
 use crate::support::{Cluster, Node, TIMEOUT, eventually, signal};
@@ -50,7 +50,7 @@ fn a_new_leader_says_that_the_one_before_it_is_gone() {
         "it is there before it is an alarm: {shown:?}"
     );
 
-    // It never answered this leader, which knows nothing of it.
+    // The dead node never answered this leader, which knows nothing of it.
     let alarm = format!("node {dead} has not answered for");
     let mut status = serde_json::Value::Null;
     eventually("the dead one is an alarm", || {
@@ -81,7 +81,7 @@ fn a_new_leader_says_that_the_one_before_it_is_gone() {
     assert!(said.contains(&format!("node {dead} does not answer")), "{said}");
     assert_eq!(waits.status.code(), Some(1));
 
-    // As in an upgrade: whoever started it does not know how far it is.
+    // As in an upgrade: the operator who started the node does not know its progress.
     let revived = cluster.spawn(cluster.node(dead), &[]);
     cluster.ok(&["cluster", "status", "--wait"]);
     let back = cluster.status(cluster.node(dead)).expect("it answers");
@@ -193,7 +193,7 @@ fn a_leader_that_stood_still_answers_no_read_with_what_was_before() {
     for round in 1..=10 {
         let old = cluster.node(cluster.leader());
         signal(old.pid, Signal::SIGSTOP);
-        // What its followers answered to it is waiting for it meanwhile.
+        // Meanwhile its followers' replies queue up for the stopped leader.
         let value = round.to_string();
         eventually("the others go on without it", || {
             cluster.others(old.id).iter().any(|node| {

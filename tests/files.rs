@@ -72,11 +72,11 @@ fn a_file_is_on_every_member_and_each_serves_it() {
         eventually("every member has it", || place(node, &first).exists());
     }
 
-    // One that lost it serves it all the same, and has it again.
+    // A node that lost the content still serves it, and fetches it again.
     fs::remove_file(place(cluster.node(2), &first)).expect("it was there");
     assert!(cluster.read(2, "boot/vmlinuz") == first);
 
-    // One that was away fetches what it missed.
+    // A node that was down fetches what it missed.
     cluster.kill(3);
     let other = local(dir.path(), "b", &second);
     cluster.ok(&["file", "put", "boot/vmlinuz", &other]);
@@ -182,7 +182,7 @@ fn an_upload_goes_on_where_it_broke_off() {
     );
     assert!(cluster.read(1, "large") == content);
 
-    // Wrong bytes after the right beginning are told, and nothing of them stays.
+    // Wrong bytes after a correct beginning are refused, and none of them are kept.
     let url = format!("http://{address}/v1/files/other?digest={}", "1".repeat(64));
     let refused = cluster.http.put(url).body("other").send().expect("answers");
     let refused: Value = refused.json().expect("a problem");
@@ -206,7 +206,7 @@ fn a_quota_refuses_before_anything_is_sent() {
         "{said}"
     );
 
-    // Whoever asks for a go-ahead is told so instead.
+    // A client that sends `Expect: 100-continue` gets the refusal instead.
     let address = cluster.node(1).http.trim_start_matches("http://").to_owned();
     let mut stream = TcpStream::connect(address).expect("connects");
     let head = "PUT /v1/files/more HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 1048576\r\n\r\n";
@@ -214,7 +214,7 @@ fn a_quota_refuses_before_anything_is_sent() {
     let mut answer = [0; 12];
     stream.read_exact(&mut answer).expect("answers");
     assert_eq!(&answer, b"HTTP/1.1 413");
-    // And whoever sends all the same sees the answer.
+    // A client that sends the body anyway also sees the answer.
     let url = format!("{}/v1/files/more", cluster.node(1).http);
     let refused = cluster
         .http
@@ -223,7 +223,7 @@ fn a_quota_refuses_before_anything_is_sent() {
         .send()
         .expect("answers");
     assert_eq!(refused.status().as_u16(), 413);
-    // The same content once more takes nothing.
+    // The same content again takes no space.
     cluster.ok(&["file", "put", "again", &fits]);
 }
 
@@ -254,7 +254,7 @@ fn a_backup_has_its_files_beside_it() {
         let words = restore(arguments);
         onward(&words.iter().map(String::as_str).collect::<Vec<_>>())
     };
-    // What is damaged or missing is told, and not restored.
+    // Damaged or missing content is reported, and not restored.
     let (verified, well) = json(&["verify", text(&backup)]);
     assert!(
         well && verified["looked"].to_string().contains("digests"),

@@ -9,7 +9,7 @@ use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::Path;
 use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 
-/// Each way in which controllers are broken, and what is said of such a one.
+/// Each way in which controllers are broken, and the failure that is reported for it.
 const BROKEN: [(&str, &str); 5] = [
     ("refuses", "Connection refused"),
     ("denies", "401"),
@@ -49,7 +49,7 @@ fn controllers(folder: &Path, count: usize, net: u8) -> (Process, ChildStdin, Li
     (controllers, asks.expect("it is piped"), said)
 }
 
-/// Cycles the power of so many machines; within `wait`, all is told of each.
+/// Cycles the power of `count` machines; each has its result within `wait`.
 fn cycle(count: usize, wait: &str) {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let cluster = server(folder.path(), str::to_owned);
@@ -102,7 +102,7 @@ fn cycle(count: usize, wait: &str) {
                 .map(|(how, _)| *how);
             let is_done = power["state"] == "done" && power["on"] == true;
             let how = how.or(is_done.then_some("done"));
-            // It has a minute for its answer.
+            // A silent controller has a minute to answer.
             let how = how.or(power["failure"].is_null().then_some("silent"));
             *found
                 .entry(how.unwrap_or_else(|| panic!("{machine}")))

@@ -1,5 +1,5 @@
-//! What earlier releases stored: each directory below `tests/formats` was written by one of them (`scripts/record-format`),
-//! is read by this one, and comes to the state that it came to then.
+//! The storage formats of earlier releases: each directory below `tests/formats` was written by one of them
+//! (`scripts/record-format`), is read by this release, and yields the same state as it did then.
 
 use crate::support::ONWARD;
 use crate::support::alone::{json, serve, text};
@@ -65,7 +65,7 @@ fn a_node_goes_on_where_an_earlier_release_stopped() {
         let data = unpack(&format, "snapshot");
         let log = data.path().join("onward.log");
         let (_node, _) = serve(data.path(), &log, &["--cluster", "dev"]);
-        // Who asks here needs no token, if that cluster required one.
+        // The Unix socket needs no token, even if that cluster required one.
         let socket = format!("unix:{}/onward.sock", text(data.path()));
         let ask = |arguments: &[&str]| {
             let asked = Command::new(ONWARD)

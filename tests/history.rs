@@ -1,5 +1,5 @@
-//! The past on real processes: every node answers what was read then, over snapshots, crashes, a wiped member and
-//! compaction; and what the commands say of it.
+//! History on real processes: every node answers reads at past revisions as they were answered then, across snapshots,
+//! crashes, a wiped member and compaction; and the commands that show history.
 
 use crate::support::{Cluster, Node, Process, eventually};
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ fn put(cluster: &Cluster, node: &Node, key: &str, value: &str) -> u64 {
 /// An answer with its status.
 fn get(cluster: &Cluster, node: &Node, path: &str) -> (u16, Value) {
     let mut found = None;
-    // Far away states may take longer than a request waits.
+    // Reconstructing a distant revision may take longer than a request waits.
     eventually("the past is put together", || {
         let answer = cluster
             .http

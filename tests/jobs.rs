@@ -1,4 +1,4 @@
-//! What apps run at times, and before a new release.
+//! Scheduled jobs, and the command that runs before a new release.
 
 use crate::deployments::{Repository, get};
 use crate::support::{Cluster, eventually};
@@ -72,7 +72,7 @@ fn jobs_run_when_they_are_due_and_once() {
         !Path::new("/proc").join(&process).exists()
     });
 
-    // What was under way when its node died is not done again, and does not go on.
+    // A run that was in progress when its node died is neither repeated nor continued.
     cluster.ok(&["job", "run", "web", "slow", "--no-wait"]);
     eventually("it runs", || lines("slow") == 1);
     let refused = cluster.cli(&["job", "run", "web", "slow"]);

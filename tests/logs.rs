@@ -1,4 +1,4 @@
-//! What apps write, and deploys that go wrong, as their users meet them.
+//! App logs and failing deploys, as users see them.
 
 use crate::deployments::Repository;
 use crate::support::{Cluster, ONWARD, eventually};

@@ -61,7 +61,7 @@ fn a_machine_gets_its_addresses_and_its_boot_script() {
     }
     let (status, why) = ask([("serial", "nobody")]);
     assert!(status == 404 && why.contains("nobody"), "{status} {why}");
-    // What would fail for a machine is told before one boots.
+    // A template that would fail for a machine is reported before the machine boots.
     let template = "{kind: boot_template, name: boot, makes: ipxe, selector: role=boot, body: \"#!ipxe\\necho {{ labels.x }}\"}";
     std::fs::write(file, template).expect("writable");
     let planned = cluster.ok(&["plan", "-f", file]);

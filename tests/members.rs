@@ -24,7 +24,7 @@ fn voters(cluster: &Cluster) -> Vec<u64> {
     members.filter(|(_, voter)| *voter).map(|(id, _)| id).collect()
 }
 
-/// What a node says that leads.
+/// The status as the leader reports it.
 fn leader_status(cluster: &Cluster) -> Value {
     let mut found = None;
     eventually("somebody leads", || {
@@ -60,7 +60,7 @@ fn refused(cluster: &Cluster, arguments: &[&str]) -> String {
     why
 }
 
-/// Whether a process has ended; one that `onward dev` has not waited for yet has, too.
+/// Whether a process has ended; a zombie that `onward dev` has not reaped counts as ended.
 fn has_ended(pid: u32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.is_empty() || stat.rsplit(") ").next().is_some_and(|rest| rest.starts_with('Z'))
@@ -70,7 +70,7 @@ fn log_of(node: &Node) -> String {
     std::fs::read_to_string(node.dir.join("onward.log")).unwrap_or_default()
 }
 
-/// Waits until a node that was let go of has ended by itself and said why, and sees that it does not come back.
+/// Waits until a removed node has exited by itself and said why, and checks that it does not come back.
 fn stays_away(cluster: &Cluster, node: &Node) {
     eventually("the node ends by itself", || has_ended(node.pid));
     let log = log_of(node);
@@ -112,7 +112,8 @@ fn three_become_five_and_three_again_under_load() {
     let mut cluster = Cluster::start(3);
     let load = Load::start(&cluster, 8);
     let (prepared, uninvited) = (cluster.newcomer(4), cluster.newcomer(5));
-    // One is let in before it runs, by a command that waits for it; the other just comes, and waits for its turn.
+    // One node is admitted before it runs, by a command that waits for it; the other joins unannounced and waits its
+    // turn.
     let adding = Command::new(ONWARD)
         .env("ONWARD_SERVER", cluster.servers())
         .args(["cluster", "add", &prepared.peer])
@@ -158,7 +159,7 @@ fn three_become_five_and_three_again_under_load() {
         cluster.ok(&["cluster", "remove", &gone.to_string(), "--yes"]);
         assert!(!members(&cluster).iter().any(|(id, _)| *id == gone));
         stays_away(&cluster, cluster.node(gone));
-        // Asked for again, it is still so; one that never was there never was.
+        // Removing a node again succeeds; removing a node that never was a member is refused.
         cluster.ok(&["cluster", "remove", &gone.to_string(), "--yes"]);
     }
     let never = refused(&cluster, &["cluster", "remove", "77", "--yes"]);
@@ -200,7 +201,7 @@ fn what_would_cost_the_majority_or_overlap_is_refused_and_says_what_to_do() {
     let malformed = cluster.cli(&["cluster", "add", "127.0.0.1"]);
     assert_eq!(malformed.status.code(), Some(2));
 
-    // One at a time; what is under way can be given up.
+    // One change at a time; a change in progress can be cancelled.
     let awaited = cluster.ok(&["cluster", "add", "127.0.0.1:9", "--no-wait", "-o", "json"]);
     let awaited: Value = serde_json::from_str(&awaited).expect("JSON");
     let id = awaited["node"].to_string();
@@ -300,7 +301,7 @@ fn until_it_votes_without(cluster: &Cluster, gone: u64) {
     });
 }
 
-/// Stops a node's clockwork as soon as it knows who it is: in the middle of its way to a vote.
+/// Suspends a node as soon as it has its identity: midway to becoming a voter.
 fn catch_joining(node: &Node, joining: &Process) {
     let identity = node.dir.join("data").join("identity");
     let deadline = Instant::now() + TIMEOUT;
@@ -340,7 +341,7 @@ fn a_leader_that_is_killed_in_the_middle_of_an_addition_and_of_a_replacement_sto
     cluster.kill(second);
     signal(replacing.id(), Signal::SIGCONT);
     let id = id_of(&cluster, &replacement);
-    // Whoever leads now: the old ones may be gone or dead.
+    // Ask the current leader: earlier leaders may be removed or dead.
     cluster.nodes.extend([added, replacement]);
     until_it_votes(&cluster, id);
     assert!(!members(&cluster).iter().any(|(id, _)| *id == lost));
@@ -385,7 +386,7 @@ fn a_node_that_is_given_up_on_its_way_stops_and_one_that_lost_its_disk_takes_its
     );
     assert_eq!(voters(&cluster).len(), 3);
 
-    // A follower without its disk, where somebody has prepared its replacement: it is not told whom it replaces.
+    // A follower lost its disk, and its replacement was prepared: the new node starts without naming whom it replaces.
     let leader = cluster.leader();
     let lost = cluster.others(leader)[0].clone();
     cluster.kill(lost.id);
@@ -455,7 +456,7 @@ fn a_voter_is_not_removed_while_another_lacks_so_much_that_writes_would_wait_for
     assert!(incoming(late), "it was refused because of the snapshot");
     cluster.ok(&["kv", "put", "meanwhile", "written"]);
     assert_eq!(voters(&cluster).len(), 3);
-    // Nothing else keeps the other from going, and nothing waits once it may.
+    // Only the lag blocks the removal, which succeeds as soon as the member has caught up.
     eventually("it has caught up, and the other goes", || {
         let asked = cluster.cli(&remove);
         let why = String::from_utf8_lossy(&asked.stderr);

@@ -156,7 +156,7 @@ fn signed_zones_are_believed_by_those_who_check() {
         flags("www.example.org").contains(" ad")
     });
     assert!(flags("nope.example.org").contains(" ad"));
-    // What changes is signed again, on all nodes alike.
+    // Changed records are signed again, identically on all nodes.
     cluster.ok(
         &["dns", "record", "set", "example.org", "new", "A", "10.0.0.9"],
         "",
@@ -207,7 +207,7 @@ fn programs_change_what_their_key_allows() {
             &format!("prereq nxdomain {name}\nupdate add {name} 60 A 10.1.0.{node}"),
         );
         assert!(is_done, "{text}");
-        // What a node acknowledged is in its next answer.
+        // A change that a node acknowledged is in its next answer.
         assert_eq!(at(node, &name, "A"), format!("10.1.0.{node}"));
     }
     let (_, text) = update(
@@ -436,7 +436,7 @@ fn a_large_zone_comes_as_a_whole_or_not_at_all_while_the_leader_dies() {
     for node in others {
         eventually("the zone is one of both", || whole(node));
     }
-    // Trying again brings it to its end.
+    // A retry completes the import.
     eventually("the second one is there", || import(&two).status.success());
     assert_eq!(last((leader as usize) % 3, 7), "2");
 }

@@ -9,7 +9,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 const MAC: &str = "52:54:00:00:00:01";
-/// What the machine does once its kernel runs: it fetches its documents, says that it is up, and ends.
+/// The machine's init script: it fetches its documents, reports that it is up, and ends.
 const INIT: &str = "#!/bin/busybox sh
 busybox mkdir -p /proc /dev /etc
 busybox mount -t proc proc /proc
@@ -53,7 +53,7 @@ body: |
   # settings of {{ serial }}
 ";
 
-/// What it has for a power button: `machine` is the command that runs the machine until it ends.
+/// The script that acts as the power button: `machine` is the command that runs the machine until it ends.
 const CHASSIS: &str = "#!/bin/sh
 cd \"$(dirname \"$0\")\"
 how=$1; shift
@@ -165,10 +165,10 @@ fn a_bare_machine_is_switched_on_and_reports_for_work() {
 
     let firmware = "/usr/share/OVMF/OVMF_";
     let uefi = |knobs: &[&str]| {
-        // What the firmware remembers of earlier boots.
+        // The firmware's variables, kept across boots.
         let kept = dir.join("variables");
         fs::copy(format!("{firmware}VARS_4M.fd"), &kept).expect("ovmf is installed");
-        // It would try these first, for minutes.
+        // The firmware would try these boot methods first, for minutes.
         let knobs = knobs
             .iter()
             .map(|name| format!("-fw_cfg name=opt/org.tianocore/{name},string=n "));
@@ -198,7 +198,7 @@ fn a_bare_machine_is_switched_on_and_reports_for_work() {
 
     // The same by PXE with its loader over TFTP, and with a BIOS, as updates do it.
     let bios = format!("-machine pc -vga std -device virtio-net-pci,netdev=net,mac={MAC},bootindex=1");
-    // A card without anything of the kind boots by a stick.
+    // A network card without a boot ROM boots from a stick.
     let stick = format!(
         "-machine pc -vga std -device virtio-net-pci,netdev=net,mac={MAC},romfile= -kernel /usr/lib/ipxe/ipxe.lkrn"
     );

@@ -72,7 +72,7 @@ fn a_site_serves_its_pages_while_the_leader_is_killed() {
     run("application.py", "", &[]);
 }
 
-/// What every file below a folder has, by its path.
+/// The content of every file below a folder, by its path.
 fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     let mut left = vec![folder.to_owned()];
@@ -112,7 +112,7 @@ fn a_data_fs_comes_whole_though_the_leader_is_killed_and_leaves_as_it_was() {
     });
     let _revived = cluster.revive(leader);
     if !killed.status.success() {
-        // Whoever runs it again gets the rest.
+        // Running the import again imports the rest.
         cluster.ok(&import);
     }
     cluster.ok(&["object", "export", &copy, "--storage", "main", "--blobs", &copied]);
@@ -123,7 +123,7 @@ fn a_data_fs_comes_whole_though_the_leader_is_killed_and_leaves_as_it_was() {
         "blobs differ"
     );
 
-    // What is sound of a damaged file comes, and the message says where that ends.
+    // The sound part of a damaged file is imported, and the message says where it ends.
     let whole = read(&file);
     fs::write(&copy, &whole[..whole.len() / 4]).expect("writable");
     let cut = cluster.cli(&["object", "import", &copy, "--storage", "cut"]);

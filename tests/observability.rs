@@ -1,5 +1,5 @@
-//! What an operator sees: one write followed through the logs of all nodes, its steps in the metrics, and a dashboard
-//! that asks for nothing that is not there.
+//! Observability: one write followed through the logs of all nodes, its steps in the metrics, and a dashboard that
+//! queries only metrics that exist.
 
 use crate::support::{Cluster, Node, ONWARD, eventually};
 use std::collections::BTreeSet;
@@ -92,7 +92,7 @@ fn each_step_of_a_write_is_counted() {
         .map(|node| cluster.metrics(node)["onward_raft_proposal_seconds_count"])
         .sum();
     assert!(replies >= 20.0);
-    // Whoever was asked, it is the leader that answers, and few writes are its own.
+    // Whichever node was asked, the leader replies, and few writes are its own.
     for node in &cluster.nodes {
         let before = cluster.metric(cluster.node(leader), &on_leader("reply"));
         for number in 0..200 {
@@ -113,7 +113,7 @@ fn each_step_of_a_write_is_counted() {
     }
 }
 
-/// A rolling upgrade is seen by what is in force and what each release knows.
+/// A rolling upgrade shows in the feature level in force and the level that each release supports.
 #[test]
 fn the_feature_level_is_shown_and_who_knows_which() {
     let cluster = Cluster::start(3);
@@ -144,14 +144,14 @@ fn the_feature_level_is_shown_and_who_knows_which() {
     }
     let shown = cluster.ok(&["cluster", "status", "-o", "wide"]);
     assert!(shown.contains(&format!("{level} in force")), "{shown}");
-    // Each node tells of its servers and loops.
+    // Each node reports its servers and loops.
     for task in [" peer ", " http ", " dns ", " ingress ", " rollouts ", " expiry "] {
         let told = shown.lines().filter(|line| line.contains(task));
         assert_eq!(told.count(), 3, "{task}: {shown}");
     }
 }
 
-/// A filter that is none is told, and so is why a node does not start, in the format of the logs.
+/// An invalid filter, and the reason why a node does not start, are reported in the log format.
 #[test]
 fn what_goes_wrong_at_a_start_is_told_in_the_format_of_the_logs() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -1,5 +1,5 @@
-//! More than a cluster takes: what is over the limit is turned away at once, says when to come back, and is not done;
-//! what was acknowledged is there. How much of the peak is left is for `make bench`, which measures it.
+//! Overload: writes over the limit are rejected at once with a time to retry, and are not applied; acknowledged writes
+//! are kept. `make bench` measures how much of the peak throughput remains.
 
 use crate::support::{Cluster, Process, TIMEOUT};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -17,7 +17,7 @@ fn limit(cluster: &Cluster, id: u64, proposals_max: i64) -> Process {
     cluster.revive(id)
 }
 
-/// What became of a write, as its client was told.
+/// The outcome of a write, as its client saw it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum WriteOutcome {
     Done,

@@ -8,7 +8,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Runs a command that must exit 0; what it printed.
+/// Runs a command that must exit 0; returns its output.
 fn run(command: &mut Command) -> String {
     let ran = command.stdin(Stdio::null()).output();
     let ran = ran.unwrap_or_else(|error| panic!("{command:?}: {error}"));
@@ -111,7 +111,7 @@ fn the_package_installs_upgrades_and_leaves_the_data() {
     let made = tempfile::tempdir().expect("a directory");
     let [package, tarball] = make(made.path());
     let machine = Machine::new();
-    // What a release of feature level 3 stored is there already.
+    // The data directory of a release of feature level 3 is already there.
     let data = machine.path("var/lib/onward");
     std::fs::create_dir_all(&data).expect("writable");
     run(Command::new("tar")

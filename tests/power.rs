@@ -8,10 +8,10 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Where they listen: each at an address of its own, since controllers have no port that could be chosen.
+/// The controllers' address: each has its own, since a controller's port cannot be chosen.
 const ADDRESS: &str = "127.9.0.1";
 const IPMI: &str = "127.9.0.3";
-/// What the second one asks of its machine.
+/// The script through which the second controller operates its machine.
 const CHASSIS: &str = "#!/bin/sh
 cd \"$(dirname \"$0\")\"
 how=$1; shift
@@ -127,7 +127,7 @@ fn a_controller_tells_of_its_machine_and_is_missed() {
     let _running = controller(folder.path(), ADDRESS);
     eventually("it is back", || state() == "healthy");
 
-    // Who leaves service is switched off, once.
+    // A retired machine is switched off, once.
     cluster.ok(&["machine", "power", "on", "S1"]);
     cluster.ok(&["machine", "retire", "S1", "--yes"]);
     eventually("it is off", || {
@@ -158,7 +158,7 @@ fn a_machine_is_switched_on_and_off() {
     };
     let _controller = controller(folder.path(), ADDRESS);
 
-    // A wrong password is no matter of time.
+    // A wrong password fails at once: retrying would not help.
     put("me:wrong\n");
     let refused = &power(&["on", "S1"])[0]["power"];
     assert_eq!(refused["state"], "failed");
@@ -196,7 +196,7 @@ fn a_machine_is_switched_on_and_off() {
             "{action} {serial}: {done}"
         );
     }
-    // One that does not answer is tried again, until somebody wants something else.
+    // A controller that does not answer is retried until another action is requested.
     let silent = cluster.cli(&["machine", "power", "on", "S2", "--wait", "3s"]);
     assert_eq!(silent.status.code(), Some(4), "{silent:?}");
     let silent = &power(&["status", "S2"])[0]["power"];
@@ -206,7 +206,7 @@ fn a_machine_is_switched_on_and_off() {
         "{silent}"
     );
 
-    // Many, one at a time: the round waits for somebody once one has failed, and goes on with the next.
+    // Many machines, one at a time: the round pauses after a failure, and then resumes with the next.
     let start = [
         "machine", "reboot", "start", "S1", "S2", "S3", "--yes", "-o", "json",
     ];

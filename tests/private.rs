@@ -1,5 +1,5 @@
-//! What a server stores is its own: no other account of its machine reads it or passes through it, whatever umask it has, and
-//! however open an earlier release left it. Apps that run as another user go on meanwhile.
+//! A server's data are private: no other account of its machine can read or traverse them, whatever the umask, and
+//! however open an earlier release left them. Apps that run as another user keep running.
 
 use crate::deployments::Repository;
 use crate::support::command::said;
@@ -30,7 +30,7 @@ fn passes(user: u32, folder: &Path) -> bool {
     command.status().expect("setpriv is there").success()
 }
 
-/// What is in a folder, at any depth, that others than its owner could read or pass.
+/// Collects the entries of a folder, at any depth, that users other than the owner could read or traverse.
 fn open_in(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).expect("readable") {
         let entry = entry.expect("an entry");
@@ -164,7 +164,7 @@ fn no_other_account_gets_at_what_a_server_stores() {
     for folder in [&data, &backups, &PathBuf::from(&manual)] {
         open_in(folder, &mut found);
     }
-    // What apps have is theirs, with the modes that programs expect. The way there is theirs alone.
+    // Apps own their files, with the modes that programs expect. Only they can traverse the folders above.
     let apps = data.join("apps");
     let of_apps = ["builds", "instances", "reader"].map(|name| apps.join(name));
     found.retain(|path| *path != apps && !of_apps.iter().any(|folder| path.starts_with(folder)));

@@ -171,7 +171,7 @@ fn a_cluster_starts_again_after_400_days() {
         let answer = put.send().expect("the node answers");
         assert!(answer.status().is_success(), "{}", answer.status());
     }
-    // What a node was given, it cannot renew; whoever is asked tells it of all.
+    // A node cannot renew a certificate that was supplied to it; any node reports this alarm for all.
     let status = site.cluster.cli(&["cluster", "status", "-o", "json"]);
     let status: serde_json::Value = serde_json::from_slice(&status.stdout).expect("JSON");
     let alarms = status["alarms"].as_array().expect("a list").iter();

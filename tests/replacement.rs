@@ -1,4 +1,4 @@
-//! A disk is lost, a machine takes the place of another, a disk is stolen: each is one line for whoever runs the site.
+//! A disk is lost, a machine replaces another, a disk is stolen: each takes the operator one command.
 
 use crate::support::command::{run, said};
 use crate::support::machine::{Machine, onward, refused};
@@ -9,7 +9,7 @@ use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 
-/// What a machine says of its cluster.
+/// The cluster status as a machine reports it.
 fn status(machine: &Machine) -> Value {
     let status = machine.cli(&["cluster", "status", "-o", "json"]);
     serde_json::from_slice(&status.stdout).unwrap_or_default()
@@ -79,7 +79,7 @@ fn form(machines: &[Machine]) -> (Vec<Option<Process>>, String) {
     (servers, token.trim().to_owned())
 }
 
-/// What asks a machine as a program does that was given these PEM files long ago.
+/// A client like a program that was given these PEM files long ago.
 fn client(authority: &str, own: Option<&str>) -> reqwest::blocking::Client {
     let authority = Certificate::from_pem(authority.as_bytes()).expect("a certificate");
     let client = http_builder().tls_certs_only([authority]);
@@ -109,7 +109,7 @@ fn lost_and_stolen_disks_cost_one_line_each_and_found_no_cluster() {
         "the members are 1, 2, 3",
     );
     let line = said(&first.cli(&["cluster", "invite", "--replaces", "2"]));
-    // What fails on the way does not use the invitation up.
+    // A failed attempt does not use up the invitation.
     let file = second.path("onward.toml");
     let settings = fs::read_to_string(&file).expect("readable");
     fs::write(&file, settings.replace("\"north\"", "\"south\"")).expect("writable");

@@ -1,4 +1,4 @@
-//! Names of others: asked of other servers, remembered, and given to clients over TLS and HTTPS as well.
+//! Resolving external names: forwarded to other servers, cached, and served over TLS and HTTPS as well.
 
 use crate::support::peers::{dig, path, primary, told, write, zone};
 use crate::support::secure::Secure;
@@ -17,7 +17,7 @@ fn names_of_others_are_asked_for_and_remembered() {
     let folder = cluster.dir.path().to_owned();
     let knot = primary(&folder, at.port(), cluster.port(0, "dns"), &text, false);
     let port = || cluster.port(0, "dns");
-    // Nobody asked for a resolver.
+    // No resolver is configured.
     assert!(
         told("dig", &["@127.0.0.1", "-p", port(), "www.example.net"])
             .1
@@ -44,7 +44,7 @@ fn names_of_others_are_asked_for_and_remembered() {
     );
     assert_eq!(ask(&["brief.example.org", "A"]), "10.0.0.9");
     drop(knot);
-    // What was answered before is known; what was not is not.
+    // Earlier answers are cached; other names cannot be resolved.
     assert_eq!(ask(&["mail.example.org", "A"]), "10.0.0.2");
     let lost = told("dig", &["@127.0.0.1", "-p", &port, "+time=8", "www.example.org"]).1;
     assert!(lost.contains("SERVFAIL"), "{lost}");
@@ -87,7 +87,7 @@ fn questions_come_over_tls_and_https() {
     );
 }
 
-/// Answers each query over UDP three times: as somebody who guesses, about something else, and as it should.
+/// Answers each UDP query three times: like a spoofer who guesses, for another question, and correctly.
 fn pretending() -> (std::net::SocketAddr, std::thread::JoinHandle<()>) {
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").expect("a free port");
     let address = socket.local_addr().expect("it is bound");

@@ -10,8 +10,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// What systemd does for a service with `Type=notify` and `FileDescriptorStoreMax=`: it keeps the sockets that the service
-/// sends, and hands them to the next process. Each line that it reads is a restart, and it says when the service is ready.
+/// Emulates systemd for a service with `Type=notify` and `FileDescriptorStoreMax=`: it keeps the sockets that the
+/// service sends, and hands them to the next process. Each line that it reads is a restart, and it says when the
+/// service is ready.
 const MANAGER: &str = r#"
 import fcntl, os, socket, subprocess, sys
 
@@ -54,7 +55,7 @@ while True:
         sys.exit(service.returncode)
 "#;
 
-/// What it says when it keeps both sockets.
+/// The manager's output when it keeps both sockets.
 const KEPT: &str = "ready http.listen ingress.listen\n";
 
 struct Manager(Child);
@@ -83,7 +84,7 @@ impl Manager {
     fn ready(&mut self) -> String {
         let mut line = String::new();
         let said = self.0.stdout.as_mut().expect("piped");
-        // One line at a time is said, and none before the next restart.
+        // The manager prints one line at a time, and none before the next restart.
         BufReader::new(said).read_line(&mut line).expect("a line");
         line
     }

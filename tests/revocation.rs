@@ -54,7 +54,7 @@ impl Secure {
                     written.fetch_max(answer["revision"].as_u64().expect("a revision"), Relaxed);
                 }
                 401 => return,
-                // No leader, or nobody knows whether it was done.
+                // No leader, or the outcome is unknown.
                 503 | 504 => {}
                 status => panic!("{status}: {:?}", answer.text()),
             }

@@ -6,12 +6,12 @@ use crate::support::{Cluster, ONWARD, eventually};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// The size of the disk, and what is kept free on it: more than the databases may yet write out of their memory, and
-/// than compactions write before they let go of what they read.
+/// The size of the disk, and its reserve: more than the databases may still flush from memory, and than compactions
+/// write before they delete their inputs.
 const DISK_MIB: u64 = 2600;
 const RESERVE_MIB: u64 = 800;
 const VALUE_BYTES: usize = 256 << 10;
-/// Refused for so long, it is not the node that makes room any more: it lets go of what it can every 2 s.
+/// After refusals for this long, the node cannot make more room by itself: it frees what it can every 2 s.
 const FOR_GOOD: Duration = Duration::from_secs(15);
 
 /// How long compacting may take: between two pieces the node waits until the files of the one before are free.
@@ -87,8 +87,8 @@ fn revision(answer: &reqwest::blocking::Response) -> u64 {
     header.to_str().expect("text").parse().expect("a number")
 }
 
-/// A compaction keeps a copy of all rows, more than is free: the node lets go of events as fast as the copy grows.
-/// Earlier revisions, which need a copy of the database, are not put together, neither the `first` one nor any other.
+/// A compaction keeps a copy of all rows, more than is free: the node deletes events as fast as the copy grows. Earlier
+/// revisions, which need a copy of the database, are not reconstructed, neither the `first` nor any other.
 fn compacts_in_the_room_that_there_is(cluster: &Cluster, process: &mut Node, first: Option<u64>) {
     let node = cluster.node(1);
     let read = |query: &str| {
@@ -131,7 +131,7 @@ fn a_disk_that_fills_up_takes_no_writes_and_gets_over_it() {
         put.body(value(number)).send().expect("the node answers")
     };
     objects::run("room.py", &node.http, &["--address", &node.zeo]);
-    // What the node can let go of by itself makes room once or twice; then there is none left.
+    // The node frees space by itself once or twice; then there is none left.
     let mut written = 0;
     let mut first = None;
     let mut refused_since: Option<Instant> = None;
@@ -175,7 +175,7 @@ fn a_disk_that_fills_up_takes_no_writes_and_gets_over_it() {
 
     compacts_in_the_room_that_there_is(&cluster, &mut process, first);
 
-    // Everything that was acknowledged is read, and may go.
+    // Everything that was acknowledged can be read and deleted.
     for number in 0..written {
         let read = cluster
             .http

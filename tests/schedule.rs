@@ -106,7 +106,7 @@ fn the_leader_backs_up_on_schedule_and_the_next_one_goes_on() {
         );
     }
     assert!(metrics.contains("\nonward_backup_last_success_age_seconds "));
-    // Whoever is asked, it is the leader who knows.
+    // Whichever node is asked, the answer comes from the leader.
     for node in &cluster.nodes {
         let shown = cluster.ok(&["cluster", "backups", "--server", &node.http]);
         assert!(shown.contains(place.path().to_str().expect("UTF-8")), "{shown}");
@@ -169,7 +169,7 @@ fn a_name_from_the_future_neither_hastens_backups_nor_costs_the_good_ones() {
     assert!(place.path().join(foreign).exists(), "it is another cluster's");
 }
 
-/// What `/v1/cluster` has an operator see to.
+/// The alarms in `/v1/cluster`.
 fn alarms(cluster: &Cluster, node: u64) -> String {
     let status = cluster.status(cluster.node(node)).expect("the node answers");
     status["alarms"].to_string()
@@ -223,7 +223,7 @@ impl S3 {
         server
     }
 
-    /// The same behind TLS, with a certificate of its own, which is trusted by whoever is told to.
+    /// The same behind TLS, with its own certificate, which clients must be configured to trust.
     fn start_with_tls(dir: &Path) -> (S3, PathBuf) {
         let (key, certificate) = (dir.join("key.pem"), dir.join("certificate.pem"));
         let made = Command::new("openssl")
@@ -412,7 +412,7 @@ fn an_s3_store_takes_backups_and_sees_no_credentials_in_urls() {
         "{found}"
     );
 
-    // A store that is away is said, and found again.
+    // An unreachable store is reported, and used again once it is back.
     signal(server.child.id(), Signal::SIGSTOP);
     std::thread::sleep(Duration::from_millis(1500));
     cluster.ok(&["kv", "put", "while", "away"]);
@@ -464,7 +464,7 @@ fn an_s3_store_is_spoken_to_over_tls() {
     );
 }
 
-/// What is said where the store refuses: once it is, in the status, the log and the alarm.
+/// Waits until a refusal by the store is reported in the status, the log and the alarm; returns the message.
 fn refusal(cluster: &Cluster) -> String {
     eventually("it fails and says so", || {
         schedule(cluster, 1)["failures"].as_u64() >= Some(1) && !schedule(cluster, 1)["error"].is_null()

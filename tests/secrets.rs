@@ -14,7 +14,7 @@ const RUN: &str = "id -u > who; printf %s \"$PASSWORD\" | sha256sum > hash; \
                    cat ../../../../../keys/members.pem ../../../../../state/* > stolen 2>/dev/null; \
                    exec /usr/bin/python3 -m http.server --bind $HOST $PORT";
 
-/// What the app serves, through an ingress.
+/// A file that the app serves, through an ingress.
 fn served(ingress: &str, file: &str) -> Option<String> {
     let answer = http_client()
         .get(format!("http://{ingress}/{file}"))

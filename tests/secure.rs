@@ -137,7 +137,7 @@ fn dev_makes_a_cluster_that_requires_access() {
             said(&put(token.trim()));
             refused(&put(""), "ONWARD_TOKEN");
         }
-        // Who has signed in with no token is told of the other servers as well.
+        // A client on the Unix socket, without a token, also sees the other servers.
         let socket = format!("unix:{}/node1/data/onward.sock", dir.path().display());
         let status = said(&run(
             &mut onward(&["cluster", "status", "-o", "json", "--server", &socket]),

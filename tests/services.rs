@@ -3,7 +3,7 @@
 use crate::support::{Cluster, Node, eventually};
 use std::process::Command;
 
-/// What `dig` says, short form, one line an answer.
+/// The output of `dig` in short form, one answer per line.
 fn dig(node: &Node, arguments: &[&str]) -> Vec<String> {
     let (host, port) = node.dns.rsplit_once(':').expect("host:port");
     let output = Command::new("dig")

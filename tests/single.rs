@@ -40,7 +40,7 @@ fn two_instances_never_run_at_once() {
     let status = cluster.ok(&["cluster", "status"]);
     assert!(!status.contains("web"), "{status}");
 
-    // What the killed node ran ends on its own machine, and starts elsewhere after that.
+    // The killed node's instance ends on its own machine, and only then starts elsewhere.
     let first = place(&cluster, "web").expect("it serves");
     cluster.ok(&["app", "set", "shop", "--image", "shop:1", "--single"]);
     let on = format!("here={first}");

@@ -33,7 +33,7 @@ fn what_is_exported_applies_unchanged() {
     );
 }
 
-/// Who begins with a table out of a spreadsheet, and thinks of addresses later.
+/// A user begins with a table from a spreadsheet, and adds an address plan later.
 #[test]
 fn a_plan_may_come_after_the_machines_of_a_spreadsheet() {
     let cluster = Cluster::start(1);
@@ -51,7 +51,7 @@ fn a_plan_may_come_after_the_machines_of_a_spreadsheet() {
     assert_eq!(machine["addresses"][0]["ip"], "10.72.0.3");
     assert_eq!(machine["notes"]["Owner"], "AG Müller");
 
-    // What is printed is taken back, and changes nothing.
+    // The printed output is accepted as input, and changes nothing.
     let saved = cluster.dir.path().join("saved.yaml");
     let saved = saved.to_str().expect("UTF-8");
     std::fs::write(saved, cluster.ok(&["machine", "plan", "get", "-o", "yaml"])).expect("writable");
@@ -96,7 +96,7 @@ fn every_node_streams_the_same_events() {
                 .expect("an answer")
                 .json()
                 .expect("JSON");
-            // Whatever else the machinery notes, such as the feature level that it found.
+            // Ignore the cluster's own events, such as the feature level that it found.
             let of_the_pairs = |item: &&serde_json::Value| item["events"][0]["area"] == "kv";
             let items = page["items"].as_array().expect("items").iter();
             items.filter(of_the_pairs).cloned().collect()

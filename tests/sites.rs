@@ -101,7 +101,7 @@ fn a_folder_is_served_as_web_servers_do() {
     );
     let tag = said(packed.headers(), header::ETAG).to_owned();
     assert!(packed.bytes().expect("is read").len() < length / 10);
-    // What another node has is the same.
+    // Another node serves the same content under the same tag.
     let known = [
         (header::ACCEPT_ENCODING, "gzip"),
         (header::IF_NONE_MATCH, tag.as_str()),
@@ -115,7 +115,7 @@ fn a_folder_is_served_as_web_servers_do() {
     assert!(String::from_utf8_lossy(&refused.stderr).contains("onward run"));
     assert!(cluster.ok(&["run", "page", "--", "ls"]).contains("about.html"));
 
-    // A new release keeps the tags of what is as it was; and a node that starts again goes on.
+    // A new release keeps the tags of unchanged files; and a restarted node keeps serving.
     write_site(folder.path(), "second");
     cluster.ok(&[
         "app",

@@ -139,7 +139,7 @@ fn the_state_machine_never_awaits_or_logs() {
     }
 }
 
-/// What every area builds on knows no area.
+/// The core, which every area builds on, imports no area.
 #[test]
 fn the_core_imports_nothing_around_it() {
     for (path, text) in sources("statemachine/src/core") {

@@ -13,7 +13,7 @@ fn place(cluster: &Cluster) -> u64 {
     app["serving"]["active"]["node"].as_u64().expect("it runs")
 }
 
-/// What a deploy says that fails.
+/// The message of a failing deploy.
 fn refused(cluster: &Cluster) -> String {
     let output = cluster.cli(&["deploy", "web"]);
     assert!(!output.status.success(), "it was deployed");
@@ -66,7 +66,7 @@ fn a_folder_is_deployed_and_its_releases_keep_it() {
     let builds: Value = serde_json::from_str(&builds).expect("JSON");
     assert_eq!(builds["items"].as_array().map(Vec::len), Some(2), "{builds}");
 
-    // What is no archive is named, and changes nothing that runs.
+    // A file that is not an archive is reported by name, and the running app is unaffected.
     let file = repository.path().join("source.txt");
     cluster.ok(&["file", "put", "apps/web.tar.gz", text(&file)]);
     let refused = self::refused(&cluster);

@@ -14,7 +14,7 @@ use std::process::Command;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// What is compared of an answer.
+/// The parts of an answer that are compared.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Answer {
     code: String,
@@ -86,7 +86,7 @@ fn socket(node: &Node) -> UdpSocket {
     socket
 }
 
-/// What a server answered, in the words of the data set.
+/// A server's answer, as the data set records it.
 fn expected(response: &Value) -> Answer {
     let lines = response.as_array().expect("lines").iter();
     let lines: Vec<&str> = lines.map(|line| line.as_str().expect("text")).collect();
@@ -347,7 +347,7 @@ fn other_servers_stay_equal_through_changes_and_the_death_of_the_leader() {
     reach(last);
     let ours = whole(other.dns.rsplit(':').next().expect("a port"));
     assert_eq!(ours.len(), 3053, "{:?}", ours.first());
-    // The others give nobody a zone.
+    // The other secondaries allow no zone transfer.
     assert_eq!(whole(&BIND.to_string()), ours);
 }
 
@@ -412,7 +412,7 @@ fn a_zone_changes_on_all_nodes_with_its_serial() {
         cluster.ok(&["apply", "-f", file, "--yes"]);
         cluster.ok(&["dns", "record", "set", "example.net", "ns1", "A", "10.0.0.1"]);
     }
-    // What is written is read as the same.
+    // An exported zone reads back the same.
     let written = cluster.ok(&["dns", "zone", "export", "example.org"]);
     fs::write(file, &written).expect("writable");
     assert_eq!(

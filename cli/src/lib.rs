@@ -201,7 +201,7 @@ pub enum Command {
     Completion(Completion),
 }
 
-/// The client options that those commands heed which keep to this machine, or name a cluster themselves.
+/// The global options honoured by the commands that run locally or name their own cluster.
 pub const HEEDING: [(&str, &[&str]); 3] = [
     ("login", &["ca", "output", "timeout", "quiet"]),
     ("logout", &["output", "quiet"]),
@@ -226,12 +226,12 @@ pub fn show<T: Serialize>(
         .map_err(|failure| std::io::Error::other(failure.to_string()))
 }
 
-/// Says so where standard output, to which a secret is to go, is a file that others may read.
+/// Warns if standard output, which is about to receive a secret, is a file that others may read.
 pub fn warn_of_readers(global: &Global) {
     Output::new(Streams::standard(), global.output, global.quiet).warn_of_readers();
 }
 
-/// Lets one server join within `valid`; the line to run there.
+/// Invites one server to join within `valid`; returns the command to run there.
 pub async fn invitation(client: &Client, valid: Duration) -> std::result::Result<String, client::Error> {
     Ok(cluster::invite::make(client, valid, None).await?.line())
 }

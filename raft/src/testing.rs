@@ -1,4 +1,4 @@
-//! What the tests of both stores need.
+//! Helpers for the tests of both stores.
 
 use crate::counters::Counters;
 use crate::platform::files::Disk;

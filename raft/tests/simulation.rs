@@ -85,7 +85,7 @@ async fn write(world: &World, machine: &Machine, node: &Node, number: u64) -> Re
     }
 }
 
-/// Three nodes, a crash of each kind, a partition; comes to the state's hash and the trace.
+/// Three nodes, a crash of each kind, a partition; returns the state's hash and the trace.
 fn scenario(seed: u64) -> (u64, Vec<String>) {
     World::run(seed, true, async |world| {
         let machines: Vec<Machine> = (1..=3).map(|id| world.machine(id)).collect();

@@ -45,7 +45,7 @@ fn a_backup_that_is_broken_off_leaves_no_file() {
     let file = files.path().join("site.backup");
     let node = cluster.node(1).clone();
 
-    // The client dies. One that was faster is told by its file, and tried again.
+    // The client dies. If it finished before the kill, its file shows that, and the test tries again.
     let caught = (0..20).any(|_| {
         let _ = std::fs::remove_file(&file);
         let Some(mut client) = begin(&cluster, &file) else {
@@ -56,7 +56,7 @@ fn a_backup_that_is_broken_off_leaves_no_file() {
         status.signal() == Some(Signal::SIGKILL as i32) && !file.exists()
     });
     assert!(caught, "a client that dies leaves no file under the final name");
-    // What it left is in nobody's way, and the server let go of its copy.
+    // The leftover does not block the next backup, and the server has released its copy.
     backup(&cluster, &file);
     assert_eq!(names(files.path()), ["site.backup"]);
     let frozen = || {
@@ -112,7 +112,7 @@ fn names(dir: &Path) -> Vec<String> {
     names
 }
 
-/// What a restore that was killed leaves is no data directory, for anybody.
+/// A killed restore leaves nothing that is accepted as a data directory.
 #[test]
 fn a_restore_that_is_broken_off_leaves_nothing_that_starts() {
     let cluster = Cluster::start(1);

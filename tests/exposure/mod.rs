@@ -1,5 +1,5 @@
-//! What a stranger gets of a server that requires access. Each test asks a running server which routes, roles, sockets or files it
-//! has, and fails for one without a row here.
+//! The exposure of a server that requires access to unauthenticated clients. Each test asks a running server which
+//! routes, roles, sockets or files it has, and fails for any without a row here.
 
 mod files;
 mod routes;

@@ -18,7 +18,7 @@ pub fn onward(arguments: &[&str]) -> Output {
         .expect("the binary runs")
 }
 
-/// Runs the binary with `-o json`; what it says, and whether it exited 0.
+/// Runs the binary with `-o json`; returns its output, and whether it exited 0.
 pub fn json(arguments: &[&str]) -> (Value, bool) {
     let output = onward(&[arguments, &["-o", "json"]].concat());
     let stderr = String::from_utf8_lossy(&output.stderr);

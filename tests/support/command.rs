@@ -21,7 +21,7 @@ pub fn run(command: &mut Command, input: &str) -> Output {
     child.wait_with_output().expect("it ends")
 }
 
-/// What a command printed, which went well.
+/// The output of a command, which must have succeeded.
 #[track_caller]
 pub fn said(output: &Output) -> String {
     let error = String::from_utf8_lossy(&output.stderr);

@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Serves what stands in its folder.
+/// An image that serves the files in its folder.
 pub const DOCKERFILE: &str = "FROM scratch\nCOPY busybox /bin/busybox\nCOPY busybox /bin/sh\nCOPY busybox /bin/httpd\nCOPY index.html /www/index.html\n\
                               EXPOSE 8000\nSTOPSIGNAL SIGKILL\nCMD [\"/bin/busybox\", \"httpd\", \"-f\", \"-p\", \"8000\", \"-h\", \"/www\"]\n";
 
@@ -97,7 +97,7 @@ impl Engine {
         self.run();
     }
 
-    /// Writes what makes an image that says `text`.
+    /// Writes the source of an image that serves `text`.
     pub fn write_source(folder: &Path, text: &str) {
         let busybox = ["/bin/busybox", "/usr/bin/busybox"].map(PathBuf::from);
         let busybox = busybox.iter().find(|path| path.exists());
@@ -110,7 +110,7 @@ impl Engine {
         fs::write(folder.join("Dockerfile"), DOCKERFILE).expect("writable");
     }
 
-    /// Makes an image for others to begin with: it has programs, and says nothing of how to run.
+    /// Makes a base image: it has programs, but no command to run.
     pub fn make_base(&self, name: &str) {
         let folder = tempfile::tempdir().expect("a temporary directory");
         Engine::write_source(folder.path(), "");
@@ -119,7 +119,7 @@ impl Engine {
         self.build(name, folder.path());
     }
 
-    /// Makes an image that says `text`.
+    /// Makes an image that serves `text`.
     pub fn make_image(&self, name: &str, text: &str) {
         let folder = tempfile::tempdir().expect("a temporary directory");
         Engine::write_source(folder.path(), text);
@@ -136,7 +136,7 @@ impl Drop for Engine {
         if std::thread::panicking() {
             eprintln!("the engine has left: {}", self.docker(&["ps", "--all"]));
         }
-        // Its containers end with it only if it is asked.
+        // The engine stops its containers only on a graceful shutdown.
         if let Some(process) = &self.process {
             super::signal(process.id(), nix::sys::signal::Signal::SIGTERM);
         }

@@ -18,7 +18,7 @@ pub struct Load {
     acknowledged_at: Arc<Mutex<Vec<Instant>>>,
 }
 
-/// What came of a load.
+/// The result of a load.
 #[derive(Debug, Default)]
 pub struct Written {
     /// Keys, each with itself as its value.

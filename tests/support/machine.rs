@@ -18,7 +18,7 @@ impl Machine {
         let dir = dir.join(format!("machine{number}"));
         std::fs::create_dir(&dir).expect("writable");
         Machine {
-            // 127.0.0.0/16 is for what does not care.
+            // 127.0.0.0/16 is left to tests that need no address of their own.
             address: format!("127.{}.{low}.{number}", high.max(1)),
             dir,
             binary: ONWARD.into(),
@@ -96,7 +96,7 @@ fn program(binary: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-/// Sees that a command failed for a reason with this word.
+/// Asserts that a command failed with this word in its message.
 #[track_caller]
 pub fn refused(output: &Output, word: &str) {
     let error = String::from_utf8_lossy(&output.stderr);

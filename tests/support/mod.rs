@@ -42,7 +42,7 @@ pub struct Node {
     pub ingress: String,
 }
 
-/// What every HTTP client of a test is built from.
+/// The builder for every HTTP client of a test.
 pub fn http_builder() -> reqwest::blocking::ClientBuilder {
     onward_access::use_ring();
     reqwest::blocking::Client::builder().tls_certs_only([])
@@ -71,7 +71,7 @@ pub struct Cluster {
     pub dir: tempfile::TempDir,
     pub nodes: Vec<Node>,
     pub http: reqwest::blocking::Client,
-    /// What its nodes have in their environment besides the test's.
+    /// Extra environment variables of its nodes.
     environment: Vec<(String, String)>,
 }
 
@@ -180,7 +180,8 @@ impl Cluster {
         String::from_utf8(output.stdout).expect("UTF-8")
     }
 
-    /// Kills a node with SIGKILL, and waits until it has let go of its files and ports: another can take its place then.
+    /// Kills a node with SIGKILL, and waits until it has released its files and ports, so that another can take its
+    /// place.
     pub fn kill(&self, id: u64) {
         signal(self.node(id).pid, nix::sys::signal::Signal::SIGKILL);
         self.wait_for_end(id);
@@ -196,8 +197,8 @@ impl Cluster {
         self.serve(self.node(id), &[], environment)
     }
 
-    /// Waits until all of a node that ends has ended, and let go of its files and ports with its last thread: it stays a
-    /// zombie until `onward dev` ends.
+    /// Waits until the last thread of an exiting node has ended, which releases its files and ports: the process stays
+    /// a zombie until `onward dev` ends.
     pub fn wait_for_end(&self, id: u64) {
         let status = format!("/proc/{}/status", self.node(id).pid);
         eventually("the node has ended", || {
@@ -287,7 +288,7 @@ impl Cluster {
         leader.expect("found above")
     }
 
-    /// What `/v1/cluster` answers on this node; `None` if it does not.
+    /// This node's answer to `/v1/cluster`; `None` if it does not answer.
     pub fn status(&self, node: &Node) -> Option<serde_json::Value> {
         self.http
             .get(format!("{}/v1/cluster", node.http))
@@ -308,7 +309,7 @@ impl Cluster {
             .collect()
     }
 
-    /// One of them; 0 where it is not there.
+    /// One series of a node; 0 if it is absent.
     pub fn metric(&self, node: &Node, series: &str) -> f64 {
         self.metrics(node).get(series).copied().unwrap_or(0.0)
     }
@@ -378,7 +379,7 @@ impl Drop for Cluster {
 pub struct Process(Child);
 
 impl Process {
-    /// A process that ends with this value.
+    /// Wraps a child process, which is killed on drop.
     pub fn of(child: Child) -> Process {
         Process(child)
     }
@@ -411,10 +412,10 @@ impl Drop for Process {
     }
 }
 
-/// Where tests look for ports of their own: neither `onward dev` does, nor are they given to outgoing connections.
+/// The port range for tests: neither `onward dev` nor outgoing connections use it.
 const FREE_PORTS: std::ops::Range<u16> = 12_000..16_000;
 
-/// Where the next one is looked for: a test that was given a port has it, though nobody listens there yet.
+/// Where the search for the next port starts: a port given to a test is taken, even if nothing listens there yet.
 static NEXT_PORT: LazyLock<AtomicUsize> =
     LazyLock::new(|| AtomicUsize::new(uuid::Uuid::new_v4().as_fields().1.into()));
 

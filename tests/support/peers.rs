@@ -1,4 +1,4 @@
-//! Name servers and tools of others, for tests of names.
+//! Third-party name servers and tools, for DNS tests.
 
 use super::Process;
 use super::secure::Secure;
@@ -26,7 +26,7 @@ old DNAME new
 _sip._tcp SRV 1 2 5060 www
 ";
 
-/// What a program of others prints, and whether it was content.
+/// Runs a third-party program; returns whether it succeeded, and its output.
 pub fn told(program: &str, arguments: &[&str]) -> (bool, String) {
     let output = Command::new(program).args(arguments).output();
     let output = output.unwrap_or_else(|error| panic!("{program}: {error}"));
@@ -37,7 +37,7 @@ pub fn told(program: &str, arguments: &[&str]) -> (bool, String) {
     )
 }
 
-/// What a server answers, in short.
+/// A server's answer, in short form.
 pub fn dig(port: &str, arguments: &[&str]) -> String {
     let fixed = ["@127.0.0.1", "-p", port, "+short", "+tries=1", "+time=5"];
     told("dig", &[&fixed, arguments].concat()).1.trim().to_owned()

@@ -16,7 +16,7 @@ pub struct SignIn {
     authority: Option<String>,
 }
 
-/// Checks the token on standard input, and keeps it with where it is for.
+/// Checks the token on standard input, and saves it with the addresses of the cluster.
 pub(crate) async fn login(
     global: &Global,
     environment: &Environment,
@@ -40,7 +40,7 @@ pub(crate) async fn login(
                 .collect();
             servers.extend(others);
         }
-        // The token is known, and for something else.
+        // The token is valid, but lacks the permission for this request.
         Err(Error::Refused(problem)) if problem.status == 403 => {}
         Err(error) => return Err(error.into()),
     }
@@ -78,7 +78,7 @@ async fn fetch(servers: &[Url], fingerprint: &str) -> Result<String> {
     Err(failure)
 }
 
-/// Removes what `login` keeps.
+/// Removes the saved login.
 pub(crate) fn logout(environment: &Environment, output: &mut Output) -> Result {
     let removed = environment.forget()?;
     output.done(&json!({ "removed": removed }), |_| {

@@ -1,4 +1,4 @@
-//! Who asks, and what they may do.
+//! Authentication and authorization: logins, tokens, roles and secrets.
 
 pub(crate) mod login;
 pub(crate) mod role;

@@ -1,4 +1,4 @@
-//! `onward role`: what tokens may do.
+//! `onward role`: the permissions of tokens.
 
 use crate::shell::{Cell, Details, Result, Session, Table, commands, examples};
 use clap::Args;

@@ -1,4 +1,4 @@
-//! `onward secret`: values that apps are given, and that nobody is shown.
+//! `onward secret`: values that are passed to apps and never displayed.
 
 use crate::shell::{Cell, Failure, Result, Session, Table, commands, examples};
 use clap::Args;

@@ -1,4 +1,4 @@
-//! `onward token` and `onward whoami`: by what people and programs sign in.
+//! `onward token` and `onward whoami`: the credentials of people and programs.
 
 use crate::shell::{Cell, Details, Result, Session, Table, Tone, commands, duration, exact, examples};
 use chrono::{DateTime, TimeDelta, Utc};
@@ -66,7 +66,7 @@ async fn create(session: &mut Session<'_>, arguments: Create) -> Result {
     let expires = match expires {
         Some(after) => {
             let after = TimeDelta::from_std(after).unwrap_or(TimeDelta::MAX);
-            // The cluster ends it by its own time.
+            // The token expires by the cluster's clock.
             let Time(now) = session.client.time().await?;
             let end = now.checked_add_signed(after);
             Some(Time(end.unwrap_or(DateTime::<Utc>::MAX_UTC)))
@@ -113,7 +113,7 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
     })
 }
 
-/// How long ago a use was, of which the hour is known.
+/// The time since a token's last use, which is recorded to the hour.
 fn since(hour: Time, now: Time) -> String {
     match (now.0 - hour.0).num_hours() {
         ..1 => "<1h".to_owned(),
@@ -155,7 +155,7 @@ async fn revoke(session: &mut Session<'_>, Revoke { name, yes }: Revoke) -> Resu
     })
 }
 
-/// Shows who the cluster takes this client for.
+/// Shows the identity that the cluster sees for this client.
 pub(crate) async fn whoami(session: &mut Session<'_>, (): ()) -> Result {
     let found = session.client.whoami().await?;
     session.output.show(&found, |found| {

@@ -1,7 +1,7 @@
 //! `onward cluster backup`: the whole state into one file.
 //!
-//! The file has its name once it is whole, checked and on the disk; until then it is `FILE.part`, which the next backup
-//! to the same name overwrites.
+//! The file gets its final name once it is complete, checked and synced; until then it is `FILE.part`, which the next
+//! backup to the same name overwrites.
 
 mod files;
 
@@ -29,7 +29,7 @@ pub struct Backup {
     force: bool,
 }
 
-/// What was backed up.
+/// The summary of a finished backup.
 #[derive(Debug, Serialize)]
 struct Done {
     file: String,
@@ -42,7 +42,7 @@ struct Done {
     cluster_id: String,
     cluster_name: String,
     node: u64,
-    /// How many contents of files are beside it.
+    /// The number of file contents stored beside the backup.
     files: usize,
     took_ms: u64,
 }
@@ -88,7 +88,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
     }
     let files: Vec<_> = download.files().collect();
     let summary = download.finish()?;
-    // A backup that has its name has its files.
+    // Store the files first, so that a backup under its final name is complete.
     files::store(session, &arguments.file, &summary.header, &files).await?;
     target.finish()?;
     let done = done(&arguments.file, summary, files.len(), begun.elapsed());
@@ -105,7 +105,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
     })
 }
 
-/// Shows the scheduled backups, as the leader knows them: it takes them.
+/// Shows the scheduled backups as reported by the leader, which takes them.
 pub(crate) async fn show(session: &mut Session<'_>, (): ()) -> Result {
     let client = &session.client;
     let answer = match client.consistency() {
@@ -185,7 +185,7 @@ fn progress(download: &Download, elapsed: Duration) -> String {
     )
 }
 
-/// A file that has its name only once it is whole.
+/// A file that gets its final name only once it is complete.
 struct Target {
     file: File,
     part: PathBuf,
@@ -214,7 +214,7 @@ impl Target {
             }
             Err(TryLockError::Error(error)) => return Err(unwritable(&part, &error)),
         }
-        // One that an earlier release began may be open to others.
+        // A partial file left by an earlier release may be readable by others.
         file.set_permissions(Permissions::from_mode(0o600))
             .and_then(|()| file.set_len(0))
             .map_err(|error| unwritable(&part, &error))?;
@@ -232,7 +232,7 @@ impl Target {
             .map_err(|error| unwritable(&self.part, &error))
     }
 
-    /// Makes it durable under its name.
+    /// Syncs the file and gives it its final name.
     fn finish(mut self) -> Result {
         self.file
             .sync_all()
@@ -251,7 +251,7 @@ impl Target {
 impl Drop for Target {
     fn drop(&mut self) {
         if !self.whole {
-            // What is left of it has no name that anybody takes for a backup.
+            // If removal fails, the `.part` name keeps the file from being mistaken for a backup.
             let _ = std::fs::remove_file(&self.part);
         }
     }

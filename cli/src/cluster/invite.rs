@@ -1,4 +1,4 @@
-//! `onward cluster invite`: what one more server needs to join.
+//! `onward cluster invite`: the invitation that a new server needs to join.
 
 use crate::shell::{Failure, Result, Session, duration};
 use clap::Args;
@@ -18,7 +18,7 @@ pub struct Invite {
     replaces: Option<u64>,
 }
 
-/// What was made, for programs.
+/// The invitation, as structured output.
 #[derive(Debug, Serialize)]
 pub(crate) struct InviteOutput {
     url: String,
@@ -45,12 +45,12 @@ impl InviteOutput {
     }
 }
 
-/// Lets one server join; returns the secret that it has to show.
+/// Creates an invitation for one server; returns the secret that it must present.
 pub(crate) async fn secret(client: &Client, valid: Duration) -> std::result::Result<String, Error> {
     make(client, valid, None).await.map(|made| made.secret)
 }
 
-/// Lets one server join, in the place of a member if one is named.
+/// Creates an invitation for one server, which replaces a member if one is named.
 pub(crate) async fn make(
     client: &Client,
     valid: Duration,
@@ -72,7 +72,7 @@ pub(crate) async fn make(
     })
 }
 
-/// Lets one server join, and prints the line that does it.
+/// Creates an invitation for one server, and prints the command to join with.
 pub(crate) async fn invite(session: &mut Session<'_>, Invite { valid, replaces }: Invite) -> Result {
     if let Some(id) = replaces {
         let members = session.client.cluster().await?.value.members;

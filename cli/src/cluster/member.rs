@@ -66,14 +66,14 @@ pub struct Wait {
     wait: Duration,
 }
 
-/// Lets a node in and follows it until it votes.
+/// Admits a node and follows its progress until it is a voter.
 pub(crate) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
     let admitted = session.client.cluster_add(&arguments.peer_address).await?;
     let admitted = with_invitation(session, admitted).await;
     follow(session, admitted, &arguments.wait).await
 }
 
-/// Lets a node in for another and follows it until it votes in its place.
+/// Admits a node to replace a member, and follows its progress until it is a voter.
 pub(crate) async fn replace(session: &mut Session<'_>, arguments: Replace) -> Result {
     let Replace {
         node,
@@ -104,7 +104,7 @@ async fn address_of(session: &mut Session<'_>, node: u64) -> Result<String> {
     Ok(member.ok_or_else(missing)?.peer_address)
 }
 
-/// Has the keys on a stolen disk open nothing any more, and says what else was on it.
+/// Renews the cluster's keys so that those on a stolen disk are useless, and lists the secrets that it exposed.
 async fn renew_keys(session: &mut Session<'_>, stolen: u64) -> Result {
     let renewed = session.client.cluster_renew_keys(Some(stolen)).await?.value;
     let secrets = session
@@ -134,19 +134,19 @@ async fn renew_keys(session: &mut Session<'_>, stolen: u64) -> Result {
     Ok(())
 }
 
-/// Where the new server needs the keys of the cluster, has its command bring the invitation that gives them.
+/// If the new server needs the cluster's keys, adds an invitation for them to its join command.
 async fn with_invitation(
     session: &mut Session<'_>,
     mut admitted: Stamped<AdmittedMember>,
 ) -> Stamped<AdmittedMember> {
     let command = &mut admitted.value.command;
-    // Programs have invitations of their own.
+    // Scripts create their own invitations.
     if session.output.structured() || !command.starts_with("onward join") {
         return admitted;
     }
     match invite::secret(&session.client, INVITATION_VALID).await {
         Ok(secret) => *command = format!("echo {secret} | sudo {command}"),
-        // Who changes members need not be somebody who hands out keys.
+        // A token that may change members need not be allowed to hand out keys.
         Err(error) => session.output.message(&format!(
             "it asks for the secret of an invitation, which this token cannot make ({error}): `onward cluster invite` prints one\n"
         )),
@@ -154,7 +154,7 @@ async fn with_invitation(
     admitted
 }
 
-/// Lets go of a member.
+/// Removes a member.
 pub(crate) async fn remove(session: &mut Session<'_>, arguments: Remove) -> Result {
     let Remove { node, yes } = arguments;
     session
@@ -181,13 +181,13 @@ pub(crate) async fn transfer(session: &mut Session<'_>, arguments: Transfer) -> 
     })
 }
 
-/// How long the invitation of a server that is let in is valid.
+/// How long the invitation of an admitted server is valid.
 const INVITATION_VALID: Duration = Duration::from_secs(60 * 60);
 
-/// The time between two looks at a node on its way.
+/// The interval between polls of a joining node.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
 
-/// Says how a node is started, and follows it until it votes: a line for each step, and on a terminal how far it is.
+/// Prints how to start a node, and follows it until it is a voter: a line for each step, and progress on a terminal.
 async fn follow(session: &mut Session<'_>, admitted: Stamped<AdmittedMember>, wait: &Wait) -> Result {
     let AdmittedMember {
         peer_address,
@@ -225,7 +225,7 @@ async fn follow(session: &mut Session<'_>, admitted: Stamped<AdmittedMember>, wa
                     }
                     draw(session, &far, began.elapsed());
                 }
-                // It was started without a word on whose place it takes.
+                // The node was started without naming the member that it replaces.
                 Arrival::Beside(gone) => {
                     if let Err(error @ Error::Refused(_)) = session.client.cluster_remove(gone).await {
                         return Err(error.into());
@@ -248,7 +248,7 @@ async fn follow(session: &mut Session<'_>, admitted: Stamped<AdmittedMember>, wa
     }
 }
 
-/// What the leader sees, whichever node answers; it is said once that it cannot be reached.
+/// The leader's view of the cluster, whichever node answers; an unreachable leader is reported once.
 async fn look(session: &mut Session<'_>, unreached: &mut Option<String>) -> Result<Stamped<Status>> {
     let asked = session.client.cluster().await?;
     let (status, why) = as_leader_sees(&session.client, asked, MemberDetail::No).await;
@@ -262,15 +262,15 @@ async fn look(session: &mut Session<'_>, unreached: &mut Option<String>) -> Resu
     Ok(status)
 }
 
-/// Where a node is on its way.
+/// The progress of a joining node.
 enum Arrival {
-    /// There, under this id.
+    /// A voter, with this id.
     Votes(u64),
-    /// It is no member.
+    /// Not a member.
     Gone,
-    /// At this step, and so far.
+    /// Still joining: the step, and the progress within it.
     UnderWay(String, String),
-    /// A voter, as is still the member whose place it takes.
+    /// A voter, but the member that it replaces is still a voter too.
     Beside(u64),
 }
 
@@ -319,7 +319,7 @@ fn arrived(
     })
 }
 
-/// How many voters there are, and what that is good for.
+/// The number of voters, and how many of them may fail.
 fn voters(status: &Status) -> String {
     let voters = status.members.iter().filter(|member| member.voter).count() as u64;
     let spare = voters.saturating_sub(1) / 2;

@@ -1,4 +1,4 @@
-//! `onward cluster status` and `hash`: how the cluster is, as the leader sees it.
+//! `onward cluster status` and `hash`: the status of the cluster, as the leader sees it.
 
 use super::wait;
 use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, count, exact, lasted, size};
@@ -19,10 +19,10 @@ pub struct Look {
     wait: bool,
 }
 
-/// How long the leader is waited for, where another node has answered already.
+/// How long to wait for the leader once another node has answered.
 const LEADER_DEADLINE: Duration = Duration::from_millis(1500);
 
-/// Whether each member is to say of itself what only it knows.
+/// Whether to include the details that each member reports about itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MemberDetail {
     Yes,
@@ -44,7 +44,7 @@ pub(super) async fn hash(session: &mut Session<'_>, (): ()) -> Result {
     })
 }
 
-/// Shows how the cluster is, or waits until its members are there.
+/// Shows the status of the cluster, or waits until all members are ready.
 pub(super) async fn status(session: &mut Session<'_>, Look { wait }: Look) -> Result {
     if wait {
         return wait::until_all_are_there(session).await;
@@ -64,12 +64,12 @@ pub(super) async fn status(session: &mut Session<'_>, Look { wait }: Look) -> Re
     }
 }
 
-/// How the cluster is, in a word.
+/// The overall health of the cluster.
 enum Condition<'s> {
     Well,
-    /// It serves, and this is wrong.
+    /// The cluster serves, with these alarms.
     Alarmed(Vec<&'s str>),
-    /// It does not serve, because of this.
+    /// The cluster does not serve, for this reason.
     Down(&'static str),
 }
 
@@ -85,20 +85,20 @@ fn condition(status: &Status) -> Condition<'_> {
     }
 }
 
-/// What is wrong, without what one may merely want to know.
+/// The alarms, without the merely informational notes.
 fn alarms(status: &Status) -> Vec<&str> {
     let alarms = status.alarms.iter().filter(|alarm| !status.notes.contains(alarm));
     alarms.map(String::as_str).collect()
 }
 
-/// What the leader sees of the cluster that was `asked`: how far the others are, only it knows. Where it cannot be reached,
-/// the server that was asked does it; and where that fails as well, what was asked, and a line that says so.
+/// The leader's view of the cluster in `asked`: only the leader knows each member's progress. If it is unreachable, the
+/// server that was asked relays the request; if that fails too, returns `asked` and a warning.
 pub(super) async fn as_leader_sees(
     client: &Client,
     asked: Stamped<Status>,
     told: MemberDetail,
 ) -> (Stamped<Status>, Option<String>) {
-    // What is local is wanted of the node that was asked.
+    // With local consistency, the user wants the view of the node that was asked.
     let elsewhere = asked.value.role != Role::Leader && client.consistency() != Consistency::Local;
     let mut members = asked.value.members.iter();
     let leader = members.find(|member| elsewhere && Some(member.id) == asked.value.leader);
@@ -130,7 +130,7 @@ pub(super) async fn as_leader_sees(
     }
 }
 
-/// The cluster as a server sees it. One that knows nothing of what members say of themselves answers without.
+/// One server's view of the cluster. A server that does not support member details answers without them.
 async fn look(client: &Client, told: MemberDetail) -> std::result::Result<Stamped<Status>, Error> {
     if told == MemberDetail::Yes
         && let Ok(seen) = client.cluster_with_tasks().await
@@ -140,7 +140,7 @@ async fn look(client: &Client, told: MemberDetail) -> std::result::Result<Stampe
     client.cluster().await
 }
 
-/// What the leader of the cluster that was `asked` sees, or why it cannot be asked.
+/// The status from the leader of the cluster in `asked`, or why the leader cannot be asked.
 async fn ask_leader(
     client: &Client,
     leader: &Member,
@@ -160,7 +160,7 @@ async fn ask_leader(
     Ok(seen)
 }
 
-/// What is changing, as a step that lasts and how far it is.
+/// The membership change in progress: its current step, and the progress within it.
 pub(super) fn step(under_way: &UnderWay) -> (String, String) {
     match under_way {
         UnderWay::Awaited { node } => (
@@ -196,7 +196,7 @@ fn listed(ids: &[u64]) -> String {
 
 fn view(answer: &Stamped<Status>, wide: bool, color: bool) -> String {
     let status = &answer.value;
-    // What is wrong comes first.
+    // Problems come first.
     let (health, alarms) = match condition(status) {
         Condition::Well => (Cell::toned("yes", Tone::Good), Vec::new()),
         Condition::Alarmed(mut alarms) => {
@@ -273,7 +273,7 @@ fn role(role: Role) -> &'static str {
     }
 }
 
-/// What is free, in bytes and of the whole.
+/// Free disk space, in bytes and as a share of the total.
 fn disk_free(disk: Option<&Disk>) -> Cell {
     let Some(disk) = disk else {
         return Cell::maybe(None::<u64>);

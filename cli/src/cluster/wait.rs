@@ -1,4 +1,5 @@
-//! `onward cluster status --wait`: for scripts that go on once every member is there, as between two steps of an upgrade.
+//! `onward cluster status --wait`: for scripts that continue once every member is ready, as between two steps of an
+//! upgrade.
 
 use crate::shell::{Failure, Result, Session, count};
 use onward_api::client::Error;
@@ -7,30 +8,30 @@ use onward_api::wire::cluster::{Member, Role, Status};
 use onward_api::wire::members::UnderWay;
 use std::time::{Duration, Instant};
 
-/// How long to wait, unless something else is said.
+/// How long to wait by default.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5 * 60);
-/// The time between two looks.
+/// The interval between polls.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
-/// How long one may take, also the last: the first server may be silent, and the leader waits for a member that is.
+/// The deadline of each poll, even the last: the first server may not answer, and the leader waits for silent members.
 const LOOK_DEADLINE: Duration = Duration::from_secs(5);
 
-/// What was seen last.
+/// The result of the last poll.
 enum Observation {
-    /// The cluster, whose members lack this.
+    /// The cluster's status, and what its members still lack.
     Cluster(Box<Stamped<Status>>, Vec<String>),
-    /// No server.
+    /// No server answered.
     Nobody(String),
 }
 
-/// Waits until every member answers, has caught up and votes. Each look is at the leader, whoever that is, through any
-/// server: both may change meanwhile.
+/// Waits until every member answers, has caught up and votes. Each poll asks the current leader through any server:
+/// both may change meanwhile.
 pub(super) async fn until_all_are_there(session: &mut Session<'_>) -> Result {
     let began = Instant::now();
     let timeout = session.timeout.unwrap_or(TIMEOUT_DEFAULT);
-    // How far each has to be: as far as the cluster was at the last look.
+    // Each member must reach the cluster's position at the previous poll.
     let mut target = None;
     loop {
-        // What is waited for is drawn below.
+        // The wait is displayed below, so silence the client's own messages.
         let client = session.client.clone().with_teller(|_| {});
         let client = client.with_deadline(LOOK_DEADLINE).with_grace(Duration::ZERO);
         let seen = match client.cluster_as_leader_sees_with_tasks().await {
@@ -73,7 +74,7 @@ fn given_up(session: &mut Session<'_>, seen: Observation, timeout: Duration) -> 
     }
 }
 
-/// What each member lacks that is not there yet, if the cluster was at `target` a moment ago.
+/// The reason why each unready member is not ready, given that the cluster was at `target` a moment ago.
 fn lacking(status: &Status, target: u64) -> Vec<String> {
     if status.role != Role::Leader || !status.healthy {
         let why = match status.leader {
@@ -100,7 +101,7 @@ fn lacks(member: &Member, target: u64) -> Option<String> {
             "a place is kept for node {id}, which has not come (start it, or let go of it by `onward cluster remove {id}`)"
         ));
     }
-    // Through a leader of an earlier release, a member tells of its tasks alone.
+    // A leader of an earlier release relays only a member's tasks.
     if member.healthy.is_none() && member.tasks.is_empty() {
         return Some(format!("node {id} does not answer"));
     }
@@ -120,7 +121,7 @@ fn draw(session: &mut Session<'_>, seen: &Observation, elapsed: Duration) {
             Observation::Nobody(why) => why.clone(),
             Observation::Cluster(_, lacking) => lacking.join("; "),
         };
-        // One line of a terminal, which is all that the next one is drawn over.
+        // Fit into one terminal line, since a redraw overwrites only one.
         let what: String = what.chars().take(60).collect();
         let elapsed = elapsed.as_secs();
         session.output.redraw(&format!("  {elapsed} s: {what}"));

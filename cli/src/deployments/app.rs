@@ -1,4 +1,4 @@
-//! `onward app`, `release` and `build`: what should run, and what there is to run.
+//! `onward app`, `release` and `build`: declared apps, and their releases and builds.
 
 use super::follow::{Wait, follow};
 use super::reason::failures_view;
@@ -377,7 +377,7 @@ fn published(text: &str) -> std::result::Result<PublishedPort, String> {
     })
 }
 
-/// The declaration that the arguments make; what they do not say is as in a manifest that does not say it.
+/// The app declaration built from the arguments; omitted fields get the same defaults as in a manifest.
 fn spec(arguments: Set) -> Result<Spec> {
     let jobs = arguments.job.chunks(3).filter_map(|job| match job {
         [name, schedule, run] => Some((name.clone(), json!({"schedule": schedule, "run": run}))),

@@ -1,4 +1,4 @@
-//! `onward deploy`, `rollback` and `rollout`: rolling releases out, and looking at how that went.
+//! `onward deploy`, `rollback` and `rollout`: starting rollouts and inspecting them.
 
 use super::follow::{Wait, follow, serving};
 use super::reason::{brief, failures_view};
@@ -116,7 +116,7 @@ pub(crate) async fn deploy(session: &mut Session<'_>, arguments: Deploy) -> Resu
     follow(session, &app, queued, &wait).await
 }
 
-/// Says whether deploys of an app wait after their first copy, and answers with the rollout that is under way.
+/// Sets whether deploys of an app pause after their first copy, and returns the current rollout.
 async fn pause(session: &Session<'_>, app: &str, paused: bool) -> Result<Option<Stamped<Queued>>> {
     let mut found = session.client.app_get(app).await?;
     let (spec, mut revision) = (&mut found.value.spec, found.revision);
@@ -136,7 +136,7 @@ async fn pause(session: &Session<'_>, app: &str, paused: bool) -> Result<Option<
     }))
 }
 
-/// Ends the rollout that is under way.
+/// Cancels the current rollout.
 pub(crate) async fn cancel(session: &mut Session<'_>, app: &str) -> Result {
     let cancelled = session.client.app_cancel(app).await?;
     pause(session, app, false).await?;

@@ -1,4 +1,4 @@
-//! `onward exec` and `onward run`: commands in apps, at the terminal that this runs in.
+//! `onward exec` and `onward run`: commands in apps, attached to the local terminal.
 
 use crate::shell::{Failure, Result, Session};
 use clap::Args;
@@ -9,7 +9,7 @@ use std::io::{self, IsTerminal, Read};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
-/// The size of a terminal that does not say its own.
+/// The default size for a terminal that reports none.
 const SIZE: TerminalSize = TerminalSize {
     columns: 80,
     rows: 24,
@@ -70,7 +70,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Run) -> Result {
     execute(session, &arguments.app, &which, arguments.what).await
 }
 
-/// Runs a command to its end, which is the end of this one, too.
+/// Runs a remote command to completion; this program ends with it.
 async fn execute(session: &mut Session<'_>, app: &str, which: &WhichInstance, what: What) -> Result {
     let terminal = !what.no_terminal && io::stdin().is_terminal() && io::stdout().is_terminal();
     let started = session
@@ -98,10 +98,10 @@ async fn execute(session: &mut Session<'_>, app: &str, which: &WhichInstance, wh
     }
 }
 
-/// Sends what is typed, and how large the terminal is.
+/// Forwards standard input and the terminal size.
 async fn hand_on(mut input: CommandInput, terminal: bool) {
     let (typed, mut keys) = mpsc::channel(1);
-    // A thread of its own: nothing ends a read of standard input but input, and this program does not wait for it.
+    // A separate thread: a read of standard input cannot be cancelled, and this program must not wait for it.
     std::thread::spawn(move || {
         let mut buffer = vec![0; 16 << 10];
         while let Ok(count @ 1..) = io::stdin().read(&mut buffer) {
@@ -125,7 +125,7 @@ async fn hand_on(mut input: CommandInput, terminal: bool) {
                 Some(keys) => input.write(keys).await,
                 None => {
                     let _ = input.end().await;
-                    // The connection has to stay for what the command still says.
+                    // Keep the connection open for the command's remaining output.
                     std::future::pending().await
                 }
             },
@@ -147,8 +147,7 @@ fn size() -> TerminalSize {
     })
 }
 
-/// A terminal that hands on every key as it is, until this is dropped: the terminal of the command is the one that knows
-/// what Ctrl-C means.
+/// Keeps the terminal in raw mode until dropped, so that the remote command's terminal interprets Ctrl-C.
 struct Raw(Termios);
 
 impl Raw {

@@ -20,10 +20,10 @@ pub struct Wait {
     wait: Duration,
 }
 
-/// The time between two looks at a rollout.
+/// The interval between polls of a rollout.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// Follows a rollout to its end: a line for each step that it comes to, and on a terminal what it is at.
+/// Follows a rollout to its end: a line for each step reached, and live progress on a terminal.
 pub(crate) async fn follow(
     session: &mut Session<'_>,
     app: &str,
@@ -40,14 +40,14 @@ pub(crate) async fn follow(
     result
 }
 
-/// Takes away what was drawn of a step.
+/// Clears the progress line.
 fn clear(session: &mut Session<'_>) {
     if session.output.animated() {
         session.output.redraw("");
     }
 }
 
-/// Ends early when the user types Ctrl-C, which ends no rollout: `goes_on` says so.
+/// Returns early on Ctrl-C, which does not cancel the rollout: `goes_on` is the message that says so.
 async fn interruptible(watched: impl Future<Output = Result>, goes_on: String) -> Result {
     tokio::select! {
         result = watched => result,
@@ -58,7 +58,7 @@ async fn interruptible(watched: impl Future<Output = Result>, goes_on: String) -
     }
 }
 
-/// Looks at a rollout until it has ended, or for as long as one waits.
+/// Polls a rollout until it ends or the wait times out.
 async fn watch(session: &mut Session<'_>, app: &str, queued: &Stamped<Queued>, wait: &Wait) -> Result {
     let number = queued.value.rollout;
     if wait.no_wait {
@@ -111,7 +111,7 @@ async fn watch(session: &mut Session<'_>, app: &str, queued: &Stamped<Queued>, w
     }
 }
 
-/// What was printed of a rollout so far.
+/// The progress of a rollout that has been printed so far.
 #[derive(Default)]
 struct PrintedProgress {
     passages: usize,
@@ -119,7 +119,7 @@ struct PrintedProgress {
     step: Option<String>,
     unreachable: bool,
     frame: usize,
-    /// What the last attempt wrote that failed.
+    /// The output of the last failed attempt.
     output: String,
 }
 
@@ -134,7 +134,7 @@ impl PrintedProgress {
         self.step = Some(rollout.step.clone());
     }
 
-    /// Tells of the attempts that failed since the last look and are followed by another.
+    /// Prints the attempts that failed since the last poll and are being retried.
     async fn tell_failures(&mut self, session: &mut Session<'_>, rollout: &Rollout) {
         if rollout.failures > self.failures && !rollout.ended {
             let failure = newest_failure(session, rollout).await;
@@ -181,7 +181,7 @@ impl PrintedProgress {
     }
 }
 
-/// Whether a rollout stands after its first copy, as its app has it.
+/// Whether a rollout is paused after its first copy because its app is set to pause.
 async fn waits(client: &Client, rollout: &Rollout) -> bool {
     let between = rollout.step == "queued" && !next_copies(&rollout.trail).is_empty();
     let paused = async || {
@@ -204,7 +204,7 @@ async fn newest_failure(session: &Session<'_>, rollout: &Rollout) -> Option<Fail
     failures.find(|failure| failure.rollout == rollout.rollout)
 }
 
-/// The places in the trail where the rollout went on with the next copy: queued, once the one before had switched.
+/// The indexes in the trail where the rollout began its next copy: queued, after the previous copy had switched.
 fn next_copies(trail: &[Passage]) -> Vec<usize> {
     let follows = |place: &usize| trail[*place].step == "queued" && trail[place - 1].step == "switching";
     (1..trail.len()).filter(follows).collect()
@@ -309,7 +309,7 @@ async fn ended(session: &mut Session<'_>, rollout: &Stamped<Rollout>, elapsed: D
     result
 }
 
-/// Where the cause of a failure is to be read in full, by the step that failed.
+/// A hint on where to read the full cause of a failure, depending on the failed step.
 fn what_next(rollout: &Rollout) -> Option<String> {
     let failed = rollout.step == "failed";
     let mut steps = rollout.trail.iter().rev().map(|passage| passage.step.as_str());
@@ -326,7 +326,7 @@ fn what_next(rollout: &Rollout) -> Option<String> {
     }
 }
 
-/// What of an app serves now, as far as that can be read.
+/// Describes what an app is serving now, as far as that can be read.
 pub(crate) async fn serving(session: &Session<'_>, app: &str) -> String {
     match session.client.app_get(app).await {
         Ok(app) => match app.value.serving.active {
@@ -337,7 +337,7 @@ pub(crate) async fn serving(session: &Session<'_>, app: &str) -> String {
     }
 }
 
-/// Has apps deployed, all at once, and follows one after the other.
+/// Starts deploys of all apps at once, and follows them one after the other.
 pub(crate) async fn deploy_all(session: &mut Session<'_>, apps: &[String], wait: &Wait) -> Result {
     if apps.is_empty() {
         session
@@ -379,7 +379,7 @@ async fn watch_all(session: &mut Session<'_>, apps: &[String], wait: &Wait) -> R
         failures.len(),
         apps.len()
     );
-    // What the command comes to: a no, if there is one; otherwise that something may have been done.
+    // The overall result: a refusal if there is one; otherwise an unknown outcome takes precedence.
     let kinds: [fn(String) -> Failure; 3] = [Failure::Refused, Failure::Unknown, Failure::Unreachable];
     let is = |kind: &fn(String) -> Failure| {
         let code = kind(String::new()).code();

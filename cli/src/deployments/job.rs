@@ -1,4 +1,4 @@
-//! `onward job`: what apps run at times.
+//! `onward job`: the scheduled jobs of apps.
 
 use super::logs::watch;
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, exact, examples};
@@ -103,7 +103,7 @@ async fn run_now(session: &mut Session<'_>, arguments: RunNow) -> Result {
         "running" => Err(Failure::Unknown(format!("run {run} goes on"))),
         _ => {
             let reason = ended.reason.unwrap_or_default();
-            // What it wrote was just printed.
+            // The job's output was just printed.
             let how = reason.split("; its last output:").next().unwrap_or_default();
             Err(Failure::Refused(format!("run {run} failed: {how}")))
         }

@@ -1,4 +1,4 @@
-//! `onward logs`: what apps and their builds write, from whichever node they are on.
+//! `onward logs`: the output of apps and their builds, from whichever node they are on.
 
 use crate::shell::{Failure, Result, Session, unreadable};
 use clap::Args;
@@ -39,7 +39,7 @@ fn lines(text: &str) -> std::result::Result<String, String> {
     Err("it is a whole number, or `all`".to_owned())
 }
 
-/// One line for programs.
+/// One log line, as structured output.
 #[derive(Debug, Serialize)]
 struct Line<'a> {
     app: &'a str,
@@ -60,7 +60,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Logs) -> Result {
     watch(session, &arguments.app, which).await
 }
 
-/// Prints some output of an app, to its end or for as long as somebody reads.
+/// Prints the selected output of an app, until it ends or the reader is gone.
 pub(super) async fn watch(session: &mut Session<'_>, app: &str, which: WhichLogs) -> Result {
     let follow = which.follow;
     let mut logs = session.client.app_logs(app, which).await?;
@@ -85,7 +85,7 @@ async fn print(
     follow: bool,
 ) -> Result<Vec<String>> {
     let mut missing = Vec::new();
-    // One for the whole time: a signal that comes while a part is printed counts, too.
+    // One listener for the whole loop, so that a signal during printing is not lost.
     let mut interrupted = pin!(tokio::signal::ctrl_c());
     let mut closed = pin!(session.output.closed());
     loop {
@@ -105,14 +105,14 @@ async fn print(
     }
 }
 
-/// Prints parts, and says whose they are where that changes.
+/// Prints log parts, and names their source whenever it changes.
 struct Printer<'a> {
     app: &'a str,
-    /// Whose part was printed last, without what it said.
+    /// The source of the last printed part, without its content.
     speaker: Option<LogPart>,
-    /// What came after the last line end, where lines are for programs.
+    /// The incomplete last line, buffered for structured output.
     begun: Vec<u8>,
-    /// Whether the last line that people see has its end.
+    /// Whether the last line of human-readable output ended with a newline.
     whole: bool,
 }
 
@@ -144,7 +144,7 @@ impl<'a> Printer<'a> {
         }
         if session.output.structured() {
             let mut lines = bytes.split(|byte| *byte == b'\n');
-            // What comes after the last line end begins the next line.
+            // The bytes after the last newline begin the next line.
             let begun = lines.next_back().unwrap_or_default();
             for line in lines {
                 self.begun.extend_from_slice(line);
@@ -173,7 +173,7 @@ impl<'a> Printer<'a> {
         session.output.item(&line, |_| String::new())
     }
 
-    /// Ends a line that was begun, before something else is said.
+    /// Finishes an incomplete line before anything else is printed.
     fn end(&mut self, session: &mut Session<'_>) -> Result {
         if !self.begun.is_empty() {
             let begun = std::mem::take(&mut self.begun);

@@ -1,4 +1,4 @@
-//! Apps: what is declared, what was released and built, how it is rolled out, and what it writes.
+//! Apps: declarations, releases, builds, rollouts and logs.
 
 pub(crate) mod app;
 pub(crate) mod deploy;

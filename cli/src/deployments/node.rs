@@ -1,4 +1,4 @@
-//! `onward node`: nodes as places for apps.
+//! `onward node`: nodes as hosts of apps.
 
 use crate::shell::{
     Cell, LabelChange, Result, Session, Table, changes_of, commands, exact, examples, joined, label_change,

@@ -1,13 +1,12 @@
-//! Why something failed, as people read it: in one line where it is one of many, with the output that it quotes where it
-//! is what they look for.
+//! Formats failure reasons: one line in lists, and with the quoted output where the failure is the main subject.
 
 use crate::shell::{Cell, Table, exact, printable};
 use onward_api::wire::rollouts::Failure;
 
-/// What stands before the output that a reason quotes.
+/// The marker before the output that a reason quotes.
 const QUOTE: &str = "; its last output:\n";
 
-/// A reason in one line: without the output that it quotes, where that has several.
+/// A reason in one line: quoted output of several lines is omitted.
 pub(crate) fn brief(reason: &str) -> String {
     let told = reason.split(QUOTE).next().unwrap_or_default();
     let mut lines = told.lines().map(str::trim).filter(|line| !line.is_empty());
@@ -18,7 +17,7 @@ pub(crate) fn brief(reason: &str) -> String {
     }
 }
 
-/// What [`brief`] leaves out of a reason: a line for each, with `indent` before it.
+/// The output that [`brief`] omits from a reason, each line prefixed with `indent`.
 pub(crate) fn quoted(reason: &str, indent: &str) -> String {
     let rest = match reason.split_once(QUOTE) {
         Some((_, output)) => output,

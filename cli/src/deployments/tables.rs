@@ -138,7 +138,7 @@ pub(super) fn details(app: &App) -> Details {
         .field("modified", app.modified)
 }
 
-/// What few apps say of themselves; empty where this one does not.
+/// The rarely used settings of an app; empty where unset.
 fn special(spec: &Spec) -> [(&'static str, String); 10] {
     let text = |value: &Option<String>| value.clone().unwrap_or_default();
     let port = |port: &PublishedPort| match port.port {
@@ -187,12 +187,12 @@ fn special(spec: &Spec) -> [(&'static str, String); 10] {
     ]
 }
 
-/// The head of a commit id, as people name it.
+/// The abbreviated form of a commit id.
 pub(super) fn short(commit: &str) -> String {
     commit.chars().take(10).collect()
 }
 
-/// A ref as it was asked for, but for the digits that an upload is deployed by.
+/// A ref for display: unchanged, except that the digest of an upload is abbreviated.
 pub(super) fn named(reference: &str) -> String {
     match reference.len() == 64 && reference.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         true => short(reference),

@@ -11,12 +11,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use tar::{EntryType, Header};
 
-/// Whether what stands for an app is a folder: no name of an app has any of these.
+/// Whether the app argument is a folder path: app names cannot contain these characters.
 pub(super) fn is_folder(text: &str) -> bool {
     text.starts_with('.') || text.contains('/')
 }
 
-/// The app that is named as a folder.
+/// The app name derived from a folder's name.
 pub(super) fn named_as(folder: &str) -> Result<String> {
     let path = Path::new(folder).canonicalize();
     let path = path.map_err(|error| unreadable(Path::new(folder), &error))?;
@@ -24,8 +24,7 @@ pub(super) fn named_as(folder: &str) -> Result<String> {
     Ok(name.to_string_lossy().to_lowercase())
 }
 
-/// Uploads the files of a folder, or an archive as it is, to where an app has its source. Answers with the digest that they
-/// are deployed by.
+/// Uploads the files of a folder, or an existing archive, as the source of an app. Returns the digest to deploy.
 pub(super) async fn upload(session: &mut Session<'_>, app: &str, folder: &Path) -> Result<String> {
     let spec = session.client.app_get(app).await?.value.spec;
     let Some(name) = spec.archive else {
@@ -59,8 +58,8 @@ fn unreadable(folder: &Path, error: &io::Error) -> Failure {
     Failure::usage(format!("{} cannot be deployed: {error}", folder.display()))
 }
 
-/// Packs what git would take of a folder, and says how many files that are. The same files make the same archive, whoever
-/// packs them, so that they are built once.
+/// Packs the files of a folder that git would not ignore, and returns their number. The archive is reproducible, so the
+/// same files are built only once.
 fn pack(folder: &Path, archive: &File) -> io::Result<usize> {
     let mut builder = tar::Builder::new(GzEncoder::new(BufWriter::new(archive), Compression::default()));
     let mut files = WalkBuilder::new(folder);
@@ -87,7 +86,7 @@ fn pack(folder: &Path, archive: &File) -> io::Result<usize> {
     Ok(count)
 }
 
-/// Sockets and the like stay, as the folder itself does if it is a link.
+/// Sockets and other special files are skipped, as is the folder itself if it is a link.
 fn is_packed(depth: usize, kind: FileType) -> bool {
     depth > 0 && (kind.is_file() || kind.is_symlink())
 }

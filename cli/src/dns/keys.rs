@@ -229,7 +229,7 @@ pub(super) async fn sign(session: &mut Session<'_>, arguments: SignZone) -> Resu
     })
 }
 
-/// What the operator does next.
+/// The operator's next step.
 fn next(signing: Option<&Signing>) -> String {
     let keys = signing.map_or(&[][..], |signing| &signing.keys);
     let of = |stage: Stage| keys.iter().filter(move |key| key.stage == stage);

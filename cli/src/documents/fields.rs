@@ -1,4 +1,4 @@
-//! Why a document is not what is wanted: which field, on which line, and what to write.
+//! Errors in documents: which field, on which line, and what to write instead.
 
 use super::Document;
 use crate::shell::{Failure, Result};
@@ -70,7 +70,7 @@ fn line(document: &Document, names: &[String]) -> Option<usize> {
             let rest = key.trim_start_matches(['"', '\'']).strip_prefix(name.as_str());
             rest.is_some_and(|rest| rest.trim_start_matches(['"', '\'', ' ']).starts_with(':'))
         };
-        // Fields of one map begin in one column; what begins further right belongs to one of them.
+        // The fields of a map start in the same column; lines indented further are nested in one of them.
         let Some(column) = lines.peek().map(|(_, line)| indent(line)) else {
             break;
         };

@@ -1,4 +1,4 @@
-//! What commands read from files, folders and standard input: text, and documents in YAML or JSON, one or many in a file.
+//! Command input from files, folders and standard input: text, and YAML or JSON documents, one or many per file.
 
 mod fields;
 mod parse;
@@ -27,7 +27,7 @@ pub(crate) struct Location {
 }
 
 impl Location {
-    /// Where paths inside the document start from.
+    /// The base folder for relative paths in the document.
     pub(crate) fn folder(&self) -> &Path {
         match self.file.parent() {
             Some(folder) if self.file != Path::new("-") => folder,
@@ -43,7 +43,7 @@ impl fmt::Display for Location {
     }
 }
 
-/// A file as messages call it.
+/// The name of a file in messages.
 pub(crate) fn name(file: &Path) -> String {
     if file == Path::new("-") {
         "standard input".to_owned()
@@ -59,7 +59,7 @@ pub(crate) struct Document {
     pub(crate) value: Value,
     /// Where its text begins in [`Document::text`], from 1; `None` for an item of a list.
     pub(crate) line: Option<usize>,
-    /// All of the file.
+    /// The text of the whole file.
     pub(crate) text: Arc<str>,
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn only(output: &mut Output, file: &Path) -> Result<Document> {
     }
 }
 
-/// What to do where files have more than the cluster takes at once.
+/// The hint for files that exceed the cluster's limit for one request.
 pub(crate) fn too_much(code: &str) -> &'static str {
     match code {
         "body_too_large" | "command_too_large" | "batch_shape" => {
@@ -124,7 +124,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>> {
             let end = end.to_ascii_lowercase();
             end == "yaml" || end == "yml" || end == "json"
         });
-        // What Emacs and macOS put beside a file: its lock, its attributes.
+        // Emacs lock files and macOS attribute files.
         let beside = file.file_name().is_some_and(|name| {
             let name = name.as_encoded_bytes();
             name.starts_with(b".#") || name.starts_with(b"._")

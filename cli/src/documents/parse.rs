@@ -1,6 +1,6 @@
 //! The documents in a text, in YAML or JSON.
 //!
-//! Never guesses: a key that is there twice, a tag or a key that is no text is an error that names its place.
+//! Never guesses: a duplicate key, a tag or a non-string key is an error that names its location.
 
 use super::written::{self, AsWritten};
 use super::{Document, Location, name};
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// Splits `text` into its documents; a list stands for its items.
 pub(crate) fn parse(file: &Path, text: &str) -> Result<Vec<Document>> {
-    // What begins like JSON and is JSON is read as JSON: YAML is not quite a superset (escaped surrogate pairs).
+    // Valid JSON is parsed as JSON: YAML is not quite a superset (escaped surrogate pairs).
     let json = text.trim_start().starts_with(['{', '[']).then(|| {
         let stream = serde_json::Deserializer::from_str(text).into_iter::<UniqueKeys>();
         stream
@@ -23,7 +23,7 @@ pub(crate) fn parse(file: &Path, text: &str) -> Result<Vec<Document>> {
     });
     let named_json = file.extension().is_some_and(|end| end == "json");
     let values = match json {
-        // JSON does not keep how a number was written; read as YAML, it can be had.
+        // The JSON parser loses how a number was written; the YAML parser can recover it.
         Some(Ok(values)) if values.iter().any(written::lacks_text) => yaml(file, text).unwrap_or(values),
         Some(Ok(values)) => values,
         Some(Err(error)) if named_json || error.is_data() => {
@@ -40,7 +40,7 @@ pub(crate) fn parse(file: &Path, text: &str) -> Result<Vec<Document>> {
             document: index + 1,
         };
         match value {
-            // Between separators, or after the last one, may be nothing.
+            // An empty document, between separators or after the last one.
             Value::Null => {}
             Value::Array(items) => {
                 documents.extend(items.into_iter().map(|value| Document {
@@ -61,7 +61,7 @@ pub(crate) fn parse(file: &Path, text: &str) -> Result<Vec<Document>> {
     Ok(documents)
 }
 
-/// The lines on which the documents of a text begin: each separator begins one, and what stands before the first is one, too.
+/// The first line of each document: each separator starts a document, and so does content before the first separator.
 fn beginnings(text: &str) -> Vec<usize> {
     let mut beginnings = Vec::new();
     for (index, line) in text.lines().enumerate() {
@@ -82,7 +82,7 @@ fn yaml(file: &Path, text: &str) -> Result<Vec<Value>> {
     }
 }
 
-/// Reads documents; with `as_written` twice, to have texts that look like numbers as they were written.
+/// Parses documents; with `as_written` twice, to keep the spelling of strings that look like numbers.
 fn read_yaml(file: &Path, text: &str, as_written: bool) -> Result<Vec<Value>> {
     let mut again = serde_norway::Deserializer::from_str(text);
     let mut values = Vec::new();

@@ -1,5 +1,5 @@
-//! Text as it was written. YAML makes a number of `0.50`, and of `ref: 1.10` another branch; where text is wanted, what
-//! counts is what stands in the file.
+//! Keeps strings as they were written. YAML parses `0.50` as a number, and turns `ref: 1.10` into another branch; where
+//! a string is expected, the spelling in the file counts.
 
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
@@ -7,7 +7,7 @@ use serde_json::Value;
 use serde_norway::Value as Yaml;
 use std::fmt;
 
-/// Fields of which every value is text: maps of texts, lists of them, or one.
+/// Fields whose values are all strings: a map of strings, a list of strings, or a single string.
 const TEXTS: [&str; 32] = [
     "body",
     "build",
@@ -47,7 +47,7 @@ fn is_text(within: bool, key: &str) -> bool {
     within || TEXTS.contains(&key) || key.ends_with("_base64")
 }
 
-/// Whether a number or a boolean stands where text is wanted.
+/// Whether a number or a boolean appears where a string is expected.
 pub(super) fn lacks_text(value: &Value) -> bool {
     fn look(value: &Value, text: bool) -> bool {
         match value {
@@ -60,7 +60,7 @@ pub(super) fn lacks_text(value: &Value) -> bool {
     look(value, false)
 }
 
-/// Reads a document a second time, with what the first reading made of it: the same, but for texts as they were written.
+/// Parses a document again, guided by the first result: the same value, but with strings as they were written.
 pub(super) struct AsWritten<'a> {
     read: &'a Yaml,
     text: bool,

@@ -1,4 +1,4 @@
-//! `onward file get`. A file on this machine has its name once it is whole and checked.
+//! `onward file get`. The local file gets its final name once it is complete and checked.
 
 use crate::shell::{Failure, Result, Session, may_write, size, temporary_for};
 use clap::Args;
@@ -24,7 +24,7 @@ pub struct Get {
     force: bool,
 }
 
-/// What was read.
+/// The summary of a finished download.
 #[derive(Debug, Serialize)]
 struct Done {
     file: String,

@@ -37,7 +37,7 @@ pub(super) async fn run(session: &mut Session<'_>, Put { name, file, expect }: P
     })
 }
 
-/// Standard input as a file, since an upload that breaks off is read again.
+/// Copies standard input to a file, since an interrupted upload must read it again.
 fn input() -> Result<NamedTempFile> {
     let kept = || {
         let mut file = NamedTempFile::new()?;
@@ -49,7 +49,7 @@ fn input() -> Result<NamedTempFile> {
     })
 }
 
-/// Uploads a file, and shows how far that is.
+/// Uploads a file and shows the progress.
 pub(crate) async fn put(
     session: &mut Session<'_>,
     name: &str,

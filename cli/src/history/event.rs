@@ -92,7 +92,7 @@ pub struct Compact {
     yes: bool,
 }
 
-/// A limit that may be none.
+/// An optional limit.
 type Limit = Option<u64>;
 
 fn age(text: &str) -> std::result::Result<Limit, String> {
@@ -165,7 +165,7 @@ async fn list(session: &mut Session<'_>, arguments: List) -> Result {
         client.journal_of(range, &filter, limit).await
     };
     let mut whole = page(&session.client, &range, 0).await?;
-    // A page looks at so much of the journal, and may have found nothing there.
+    // A page scans a bounded part of the journal, and may have no matches.
     while !whole.value.complete && whole.value.items.len() < wanted {
         if range.newest {
             range.before = whole.value.next_before;
@@ -177,7 +177,7 @@ async fn list(session: &mut Session<'_>, arguments: List) -> Result {
             .value;
         let mut items = whole.value.items;
         if range.newest {
-            // What is new comes after the page that was read first.
+            // Newer events follow the page that was read first.
             next.next_after = whole.value.next_after;
             next.items.append(&mut items);
         } else {

@@ -1,4 +1,4 @@
-//! `onward diff` and `onward why`: what changed between two revisions, and what made an object as it is.
+//! `onward diff` and `onward why`: the changes between two revisions, and the events behind an object's state.
 
 pub(crate) mod event;
 
@@ -65,7 +65,7 @@ pub(crate) async fn diff(session: &mut Session<'_>, arguments: Diff) -> Result {
     })
 }
 
-/// `+`, `~` or `-` and the object; of what changed, a line for each field.
+/// `+`, `~` or `-` and the object; for a modified object, a line for each field.
 fn lines(change: &Change, color: bool) -> String {
     let (sign, tone) = match change.became {
         Became::Added => ("+", Tone::Good),

@@ -7,7 +7,7 @@ use onward_api::wire::ipam::{AddressPlan, Pool};
 use serde_json::Value;
 use std::path::PathBuf;
 
-/// What `machine plan --help` says of plans.
+/// The description of plans in `machine plan --help`.
 pub(crate) const HELP: &str = "A plan, as a file:
   kind: address_plan
   index_offset: 3                  the index of the `boot` machine of each rack; the other machines follow

@@ -1,4 +1,4 @@
-//! `onward asset`: what machines boot from, in versions.
+//! `onward asset`: the versioned files that machines boot from.
 
 use crate::files::put::put as upload;
 use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, commands, exact, examples, size};
@@ -156,7 +156,7 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
     })
 }
 
-/// Who tries a version.
+/// Describes the machines in the trial of a version.
 fn trial(trial: &Trial) -> String {
     let whose = match trial.selector.as_str() {
         "" => "all machines",

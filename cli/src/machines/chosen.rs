@@ -15,7 +15,7 @@ pub struct Chosen {
 }
 
 impl Chosen {
-    /// Their serials, of which there is one at least.
+    /// The serials of the selected machines; never empty.
     pub(super) async fn serials(self, session: &mut Session<'_>) -> Result<Vec<String>> {
         let Some(selector) = &self.selector else {
             return Ok(self.serials);

@@ -1,4 +1,4 @@
-//! `onward machine discovered`: who boots here without being registered.
+//! `onward machine discovered`: unregistered machines that boot here.
 
 use crate::shell::{Cell, Result, Session, Table, age, exact};
 use clap::Args;

@@ -1,4 +1,4 @@
-//! `onward machine import`: machines out of a table.
+//! `onward machine import`: registers machines from a table.
 
 use super::inventory::{self, is_table, names_machine};
 use crate::documents::{self, too_much};
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 /// The most machines that one command of the cluster registers.
 const REGISTER_MAX: usize = 4096;
 
-/// What `machine import --help` says of files.
+/// The description of the file format in `machine import --help`.
 pub(crate) const HELP: &str = "The file is a table as spreadsheets save it: with commas, semicolons or tabs, in UTF-8 or UTF-16. Lines above the column titles
 are skipped. The columns are:
   serial, rack                     required
@@ -154,7 +154,7 @@ async fn register_all(
     let done = session.client.batch(&wire::Batch { commands }).await?;
     let mut placements = Vec::new();
     for result in done.value.results {
-        // What the command's own route answers.
+        // The result has the same form as the response of the command's own endpoint.
         let part: Placements = serde_json::from_value(result)
             .map_err(|error| Error::Usage(format!("the answer of the cluster is not understood: {error}")))?;
         placements.extend(part.placements);

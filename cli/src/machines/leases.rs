@@ -1,4 +1,4 @@
-//! `onward machine leases`: who has an address without being registered.
+//! `onward machine leases`: the DHCP leases of unregistered machines.
 
 use crate::shell::{Cell, Result, Session, Table, Tone, exact};
 use clap::Args;

@@ -247,7 +247,7 @@ async fn list(session: &mut Session<'_>, arguments: List) -> Result {
     let now = session.now;
     let (selector, fields) = (arguments.selector.join(","), arguments.field.join(","));
     let wanted = arguments.note.map(|text| text.to_lowercase());
-    // Notes are looked through here, so that all machines are needed.
+    // Notes are searched on the client, so all machines must be fetched.
     let limit = arguments.limit.filter(|_| wanted.is_none());
     let mut machines = session
         .list(limit, async |client, page| {
@@ -383,7 +383,7 @@ fn table(machines: &[Machine], now: Time) -> Table {
     table
 }
 
-/// Its notes on one line.
+/// A machine's notes on one line.
 fn noted(machine: &Machine) -> String {
     let notes = machine.notes.iter();
     let notes: Vec<String> = notes.map(|(title, text)| format!("{title}: {text}")).collect();

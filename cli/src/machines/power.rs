@@ -9,11 +9,11 @@ use onward_api::wire::{Batch, Command};
 use serde::Serialize;
 use std::time::{Duration, Instant};
 
-/// How often to look how far the orders are.
+/// The interval between polls of the power requests.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
-/// How many machines are ordered about in one revision.
+/// The most machines in one revision of power requests.
 const BATCH_MAX: usize = 1000;
-/// How many answers are waited for at once.
+/// The most concurrent requests.
 const ASKED_AT_ONCE: usize = 32;
 
 /// What is to be done.
@@ -88,7 +88,7 @@ pub(super) async fn power(session: &mut Session<'_>, arguments: Switch) -> Resul
     }
 }
 
-/// How the power of machines is.
+/// Reads the power state of machines.
 async fn look(session: &Session<'_>, serials: Vec<String>) -> Result<Vec<Machine>> {
     let get = |serial: String| async {
         let power = match session.client.power_get(&serial).await {
@@ -109,7 +109,7 @@ async fn look(session: &Session<'_>, serials: Vec<String>) -> Result<Vec<Machine
 #[derive(Debug, Serialize)]
 struct Machine {
     serial: String,
-    /// Unless nobody ever asked for anything.
+    /// `None` if no power action was ever requested.
     power: Option<Power>,
 }
 

@@ -8,7 +8,7 @@ use clap::Args;
 use onward_api::wire::reboots::{Round, Start};
 use std::time::Duration;
 
-/// How often to look how a round goes.
+/// The interval between polls of a round.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 commands! {
@@ -116,7 +116,7 @@ async fn begin(session: &mut Session<'_>, arguments: Begin, update: bool) -> Res
     watch(session, round).await
 }
 
-/// Looks at a round until nothing more comes of it.
+/// Polls a round until it no longer advances.
 async fn watch(session: &mut Session<'_>, number: u64) -> Result {
     loop {
         let round = session.client.reboot_get(number).await?;

@@ -1,4 +1,4 @@
-//! A plan as people read it: what comes into being, what changes from what to what, and how much stays.
+//! Formats a plan for people: new objects, changed fields with old and new values, and the count of unchanged objects.
 
 use crate::shell::{Tone, printable};
 use onward_api::wire::manifest::{Action, Difference, Plan};
@@ -7,7 +7,7 @@ use serde_json::Value;
 /// The longest value that is shown whole, in characters.
 const VALUE_CHARS_MAX: usize = 72;
 
-/// `+` and a line for what comes into being, `~` for what changes with a line for each field, `!` for what would not work.
+/// `+` for each new object, `~` for each changed object with a line per field, `!` for what would not work.
 pub(crate) fn steps(plan: &Plan, color: bool) -> String {
     let mut text = String::new();
     for step in &plan.steps {

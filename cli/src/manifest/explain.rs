@@ -1,4 +1,4 @@
-//! What is wrong with the fields of an object, by its kind.
+//! Explains errors in the fields of an object, by its kind.
 
 use crate::documents::told;
 use onward_api::wire::manifest::{App, Pair, ServiceInstance};
@@ -6,7 +6,7 @@ use onward_api::wire::{ipam, latest, netboot, zones};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// What is wrong with `value`, an object of `kind`, and the names of the field that it is about, outermost first.
+/// The error in `value`, an object of `kind`, and the path of the field concerned, outermost name first.
 pub(super) fn field(kind: &str, value: &Value) -> Option<(Vec<String>, String)> {
     let mut value = value.clone();
     value.as_object_mut()?.remove("kind");

@@ -14,7 +14,7 @@ use onward_api::wire::Stamped;
 use onward_api::wire::manifest::{Declaration, KINDS, Manifest, Plan as Planned};
 use std::path::PathBuf;
 
-/// What `apply --help` says of manifests.
+/// The description of manifests in `apply --help`.
 pub(crate) const FORMAT_HELP: &str = "Examples:
   onward apply -f site/
   onward apply -f app.yaml -f settings.yaml --yes
@@ -93,13 +93,13 @@ pub(crate) async fn plan(session: &mut Session<'_>, arguments: Plan) -> Result {
     }
 }
 
-/// The apps that run otherwise than the manifests declare.
+/// The apps whose running release differs from the manifests.
 fn to_deploy(plan: &Planned) -> Vec<String> {
     let apps = plan.steps.iter().filter(|step| step.needs_deploy);
     apps.map(|step| step.name.clone()).collect()
 }
 
-/// Says which apps take a deploy, and how that is done.
+/// Prints which apps need a deploy, and how to start it.
 fn tell_deploys(session: &mut Session<'_>, plan: &Planned) {
     let apps = to_deploy(plan);
     let how = match apps.as_slice() {
@@ -115,7 +115,7 @@ fn tell_deploys(session: &mut Session<'_>, plan: &Planned) {
     ));
 }
 
-/// Applies manifests, and deploys what runs otherwise.
+/// Applies manifests, and deploys the apps whose running release differs.
 pub(crate) async fn apply(session: &mut Session<'_>, arguments: Apply) -> Result {
     let (deploy, wait) = (arguments.deploy, arguments.wait.clone());
     let plan = apply_batch(session, arguments).await?;

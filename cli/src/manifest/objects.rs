@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 pub(super) struct Object {
     origin: String,
     value: Value,
-    /// The document that it is, unless it comes out of a table.
+    /// The object's document; `None` if it comes from a table.
     document: Option<Document>,
 }
 
@@ -72,7 +72,7 @@ pub(super) fn read(session: &mut Session<'_>, files: &[PathBuf]) -> Result<Vec<O
     Ok(objects)
 }
 
-/// Where text was pasted out of a word processor, with its quotation marks.
+/// Warnings about typographic quotation marks, as pasted from a word processor.
 fn quoted_in_vain(documents: &[Document]) -> Vec<String> {
     let files: BTreeMap<&Path, &str> = documents
         .iter()
@@ -177,7 +177,7 @@ fn check(objects: &[Object]) -> Result {
     Ok(())
 }
 
-/// A refusal, with where the machine is declared that it is about.
+/// The message of a refusal, with the location where the machine concerned is declared.
 pub(super) fn refused(problem: &Problem, objects: &[Object]) -> String {
     let detail = &problem.detail;
     let machine = objects.iter().find(|object| {
@@ -190,7 +190,7 @@ pub(super) fn refused(problem: &Problem, objects: &[Object]) -> String {
     )
 }
 
-/// An error of the cluster, with the object that it is about called by where it comes from.
+/// An error of the cluster, naming the object concerned by its location in the manifests.
 pub(super) fn located(error: Error, objects: &[Object]) -> Failure {
     let place = error
         .problem()

@@ -1,7 +1,7 @@
 //! Blobs beside a `Data.fs`, in the folder where ZODB keeps them.
 //!
-//! A file is below the oid and has the name of the tid: with a folder for each byte of the oid (`bushy`), or with one for the whole of
-//! it (`lawn`).
+//! A blob file is named after its tid, in a folder for its oid: one level for each byte of the oid (`bushy`), or a
+//! single level (`lawn`).
 
 use crate::shell::{Failure, Result, Session};
 use futures::stream::{self, StreamExt, TryStreamExt};
@@ -12,7 +12,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// How many are on their way at once.
+/// The number of concurrent blob transfers.
 const AT_ONCE: usize = 8;
 const SUFFIX: &str = ".blob";
 
@@ -20,7 +20,7 @@ fn failed(path: &Path, error: impl std::fmt::Display) -> Failure {
     Failure::Refused(format!("{}: {error}", path.display()))
 }
 
-/// A number as ZODB names files by it: hexadecimal digits, two for each byte, without bytes that are 0 in front.
+/// Parses a number in ZODB's file names: two hexadecimal digits per byte, without leading zero bytes.
 fn digits(text: &str) -> Option<u64> {
     u64::from_str_radix(text.strip_prefix("0x")?, 16).ok()
 }
@@ -69,7 +69,7 @@ fn files(folder: &Path) -> std::io::Result<Vec<(PathBuf, (u64, u64))>> {
     Ok(found)
 }
 
-/// What the cluster has, by object and transaction.
+/// The blobs that the cluster has, by object and transaction.
 async fn known(session: &mut Session<'_>, storage: &str) -> Result<HashMap<(u64, u64), Blob>> {
     let blobs = session
         .list(None, async |client, page| {
@@ -118,7 +118,7 @@ async fn send(client: Client, storage: String, path: PathBuf, (oid, tid): (u64, 
         .await;
     match sent {
         Ok(_) => Ok(true),
-        // Of an object that was packed away, or of a transaction that was never finished.
+        // The blob belongs to an object removed by a pack, or to an unfinished transaction.
         Err(Error::Refused(problem)) if problem.code == "objects_failed" => Ok(false),
         Err(error) => Err(failed(&path, error)),
     }

@@ -1,4 +1,4 @@
-//! `Data.fs`, the file of ZODB's FileStorage: in, out, and looked at.
+//! `Data.fs`, the file of ZODB's FileStorage: import, export and inspection.
 
 use super::blobs;
 use crate::shell::{
@@ -159,7 +159,7 @@ pub(super) async fn export(
     })
 }
 
-/// What is known of a file.
+/// The result of verifying a file.
 #[derive(Debug, Serialize)]
 struct Verified {
     transactions: usize,
@@ -183,7 +183,7 @@ async fn look_at(file: &Path) -> Result<Summary> {
     summary.map_err(|error| failed(file, error))
 }
 
-/// What the revisions of a class take.
+/// The space used by the revisions of a class.
 #[derive(Debug, Serialize)]
 struct Class {
     class: String,

@@ -232,7 +232,7 @@ async fn status(session: &mut Session<'_>, (): ()) -> Result {
     session.output.show(&head, |head| self::head(&head.value))
 }
 
-/// Commits a transaction that writes one object on top of what is there, or of what the user says to have read.
+/// Commits a transaction that writes one object, based on its current serial or on the serial that the user gives.
 async fn commit_one(session: &mut Session<'_>, mut write: Write, about: About) -> Result {
     write.read = match about.read {
         Some(serial) => Some(serial).filter(|serial| serial != "0"),

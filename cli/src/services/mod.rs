@@ -1,4 +1,4 @@
-//! Names that lead to services, and key-value pairs.
+//! The service catalog, and key-value pairs.
 
 pub(crate) mod catalog;
 pub(crate) mod kv;

@@ -8,7 +8,7 @@ pub(crate) fn age(time: Time, now: Time) -> String {
     span((now.0 - time.0).num_seconds())
 }
 
-/// The same of a time in milliseconds.
+/// A duration in milliseconds, in its largest unit.
 pub(crate) fn lasted(ms: u64) -> String {
     span(i64::try_from(ms / 1000).unwrap_or(i64::MAX))
 }

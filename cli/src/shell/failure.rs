@@ -16,19 +16,19 @@ pub const EXIT_CODES: &str = "Exit codes:
 /// Why a command did not do what was asked.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// The cluster said no, or does not have it.
+    /// The cluster refused the request, or the object does not exist.
     Refused(String),
     /// The arguments, or what they point to, make no sense.
     Usage(String),
     /// Nothing was done: no node answered, or the cluster has no majority.
     Unreachable(String),
-    /// It may have been done.
+    /// The outcome is unknown: the request may have taken effect.
     Unknown(String),
-    /// What was shown says that something is wrong, though the cluster serves.
+    /// The output shows an alarm, though the cluster serves.
     Alarmed,
-    /// A command that it ran ended with this status, and has said why.
+    /// A remote command exited with this status, and has printed its own error.
     Exited(u8),
-    /// Standard output did not take it.
+    /// Writing to standard output failed.
     Output(io::Error),
 }
 
@@ -48,7 +48,7 @@ impl Failure {
         }
     }
 
-    /// The same failure, with `more` at the end of what it says.
+    /// The same failure, with `more` appended to its message.
     pub(crate) fn and(mut self, more: &str) -> Self {
         match &mut self {
             Failure::Refused(message)
@@ -86,7 +86,7 @@ impl From<io::Error> for Failure {
     }
 }
 
-/// What a command comes to.
+/// The result of a command.
 pub(crate) type Result<T = ()> = std::result::Result<T, Failure>;
 
 /// Whether a file of this name may be written: there is none yet, or it may be overwritten.

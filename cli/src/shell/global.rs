@@ -47,11 +47,11 @@ pub struct Global {
 
 const HEADING: &str = "Client options";
 
-/// How long a command waits for a server that may just be starting, unless it was told how long.
+/// How long a command waits for a server that may just be starting, unless `--timeout` is given.
 const GRACE: Duration = Duration::from_secs(3);
 
 impl Global {
-    /// The same client, which waits for as long as was asked for.
+    /// The same client, with the requested timeout.
     pub fn patient(&self, client: Client) -> Client {
         match self.timeout {
             Some(timeout) => client.with_deadline(timeout),
@@ -60,8 +60,8 @@ impl Global {
     }
 }
 
-/// The program with these options shown only where they do something: each command of `heeding` heeds those that stand beside
-/// it, by their ids. It takes the others all the same, since scripts may pass them.
+/// Hides the global options from help where they have no effect: `heeding` lists commands with the ids of the options
+/// that they honour. The others are still accepted, since scripts may pass them.
 pub fn shown_where_heeded(program: Command, heeding: &[(&str, &[&str])]) -> Command {
     let options = Global::augment_args(Command::new("onward"));
     program.mut_subcommands(|command| {

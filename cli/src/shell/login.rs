@@ -1,5 +1,5 @@
-//! Which cluster a command talks to, and with whose rights: what was typed, what the environment says, and what `onward login`
-//! keeps. A token comes from the environment, a file or standard input, and never from an argument, which others can see.
+//! Selects the cluster and the credentials of a command: from arguments, the environment and the saved login. A token
+//! comes from the environment, a file or standard input, and never from an argument, which others can see.
 
 use super::failure::{Failure, Result};
 use super::global::Global;
@@ -11,19 +11,19 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// Where a cluster is unless something else is said.
+/// The default server address.
 const SERVER_DEFAULT: &str = "http://127.0.0.1:7400";
 
-/// What the environment of the process says about access.
+/// The access settings from the process environment.
 #[derive(Default)]
 pub(crate) struct Environment {
     /// `ONWARD_TOKEN`.
     pub(crate) token: Option<String>,
-    /// Where programs keep their settings.
+    /// The user's configuration folder.
     pub(crate) settings: Option<PathBuf>,
 }
 
-/// What `onward login` keeps.
+/// The login that `onward login` saves.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Login {
     pub(crate) servers: Vec<String>,
@@ -33,7 +33,7 @@ pub(crate) struct Login {
 }
 
 impl Environment {
-    /// That of this process.
+    /// Reads the environment of this process.
     pub(crate) fn of_process() -> Self {
         let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
         // A relative path there is to be ignored (XDG Base Directory Specification).
@@ -53,7 +53,7 @@ impl Environment {
         Some(self.settings.as_ref()?.join("onward/login.json"))
     }
 
-    /// The login that is kept, if there is one.
+    /// The saved login, if there is one.
     fn login(&self) -> Result<Option<Login>> {
         let Some(file) = self.file() else { return Ok(None) };
         let broken = |why: &dyn Display| {
@@ -63,14 +63,14 @@ impl Environment {
             ))
         };
         match std::fs::read(&file) {
-            // The words of the parser could quote the token.
+            // The parser's error message could quote the token.
             Ok(text) => serde_json::from_slice(&text).map_err(|_| broken(&"it is no login")),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(broken(&error)),
         }
     }
 
-    /// Keeps a login, for its owner's eyes only; the file that has it.
+    /// Saves a login, readable only by its owner; returns the path of the file.
     pub(crate) fn keep(&self, login: &Login) -> Result<PathBuf> {
         let file = self
             .file()
@@ -94,13 +94,13 @@ impl Environment {
         }
     }
 
-    /// A client of the cluster that is asked for. A login counts where all servers are its own.
+    /// A client of the requested cluster. The saved login is used only if it covers all the servers.
     pub(crate) fn client(&self, global: &Global) -> Result<Client> {
         let login = self.login()?;
         let own = login
             .as_ref()
             .map_or(Ok(Vec::new()), |login| urls(&login.servers))?;
-        // One of the login's may be named without its `https://`.
+        // A server of the saved login may be named without its `https://`.
         let is = |own: &&Url, text: &str| {
             let bare = own.as_str().strip_prefix("https://");
             bare.is_some_and(|bare| bare.trim_end_matches('/') == text.trim())
@@ -135,7 +135,7 @@ impl Environment {
     }
 }
 
-/// The certificate in a file, as what to trust.
+/// Reads the certificate to trust from a file.
 pub(crate) fn authority(file: &Path) -> Result<Trust> {
     let wrong = |error: &dyn Display| {
         let file = file.display();
@@ -152,7 +152,7 @@ pub(crate) fn urls(servers: &[String]) -> Result<Vec<Url>> {
     servers.iter().map(|server| url(server, "https")).collect()
 }
 
-/// The URL of a server; `scheme` stands for one that was left out.
+/// The URL of a server; `scheme` is the default if the text has none.
 fn url(text: &str, scheme: &str) -> Result<Url> {
     let text = text.trim();
     let full = if text.contains("://") || text.starts_with("unix:") {

@@ -1,5 +1,5 @@
-//! What all commands share and what knows no domain: the session with the cluster, the standard streams, formats, tables,
-//! failures and their exit codes, and the forms in which people write times, pairs and text.
+//! Domain-independent code that all commands share: the session with the cluster, the standard streams, formats,
+//! tables, failures and their exit codes, and parsers for times, pairs and text.
 
 mod age;
 mod commands;

@@ -7,7 +7,7 @@ use std::fmt::Display;
 /// How a moment may be written, for `--help`.
 const FORMS: &str = "2h, today, yesterday, 14:30, 2026-01-31, \"2026-01-31 14:30\" or 2026-01-31T14:30:00Z";
 
-/// A moment in the past: so long ago, or a time. What names no time zone is in that of this machine.
+/// Parses a moment in the past: an age or a time. A time without a zone is in this machine's time zone.
 pub(crate) fn moment(text: &str) -> Result<DateTime<Local>, String> {
     let now = Local::now();
     match read(text, &now)? {
@@ -21,7 +21,7 @@ fn read<Z: TimeZone<Offset: Display>>(text: &str, now: &DateTime<Z>) -> Result<D
     let today = now.date_naive();
     let zone = now.timezone();
     let local = |moment: NaiveDateTime| {
-        // An hour that a change of clocks leaves out begins where it would have ended.
+        // A local time that a clock change skips is moved one hour later.
         let found = zone.from_local_datetime(&moment).earliest();
         found
             .or_else(|| {

@@ -54,7 +54,7 @@ impl Write for Shared {
 }
 
 impl Streams {
-    /// Those of this process.
+    /// The streams of this process.
     pub(crate) fn standard() -> Self {
         let set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
         let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
@@ -81,7 +81,7 @@ pub(crate) struct Output {
     quiet: bool,
 }
 
-/// What people see of a result.
+/// The human-readable form of a result.
 pub(crate) enum View {
     /// Rows.
     Table(Table),
@@ -153,21 +153,21 @@ impl Output {
         self.streams.color
     }
 
-    /// The same client, which says whom it waits for where a person reads it.
+    /// The same client, which reports what it is waiting for if standard error is a terminal.
     pub(crate) fn telling(&self, client: Client) -> Client {
         if !self.streams.attended || self.quiet {
             return client;
         }
         let error = self.streams.error.clone();
-        // A line that was drawn makes way.
+        // Clear the progress line first.
         let start = if self.streams.animated { "\r\x1b[K" } else { "" };
         client.with_teller(move |line| {
-            // Whoever closed standard error wants none.
+            // If standard error is closed, drop the message.
             let _ = writeln!(error.clone(), "{start}{line}");
         })
     }
 
-    /// A result: `value` for programs, what `view` makes of it for people.
+    /// Prints a result: `value` for programs, its `view` for people.
     pub(crate) fn show<T: Serialize, V: Into<View>>(
         &mut self,
         value: &T,
@@ -185,7 +185,7 @@ impl Output {
         self.bytes(text.as_bytes())
     }
 
-    /// As [`Output::show`], for what nobody else is to read.
+    /// As [`Output::show`], for confidential results.
     pub(crate) fn show_secret<T: Serialize, V: Into<View>>(
         &mut self,
         value: &T,
@@ -195,8 +195,8 @@ impl Output {
         self.show(value, view)
     }
 
-    /// Says so where standard output is a file that others may read: a shell made it, for everybody. It is left as it is, since a
-    /// program of another user may need it.
+    /// Warns if standard output is a file that others may read, as shell redirection creates it. Its mode is left
+    /// unchanged, since a program of another user may need it.
     pub(crate) fn warn_of_readers(&mut self) {
         if self.streams.piped && others_read_output().unwrap_or(false) {
             self.message(
@@ -206,7 +206,7 @@ impl Output {
         }
     }
 
-    /// One result of a stream: a line of JSON or a YAML document for programs, a line for people. Seen at once.
+    /// Prints and flushes one item of a stream: a JSON line or a YAML document for programs, a line for people.
     pub(crate) fn item<T: Serialize>(&mut self, value: &T, line: impl FnOnce(&T) -> String) -> Result {
         let text = match self.format {
             Format::Json => json_line(value)?,
@@ -249,11 +249,11 @@ impl Output {
     /// Bytes to standard error, as they are.
     pub(crate) fn error_bytes(&mut self, bytes: &[u8]) {
         let written = self.streams.error.write_all(bytes);
-        // Whoever closed standard error wants none.
+        // If standard error is closed, drop the bytes.
         let _ = written.and_then(|()| self.streams.error.flush());
     }
 
-    /// What an app wrote: as it is, but on a terminal without anything that would steer it, save colours.
+    /// Prints an app's output unchanged; on a terminal, control sequences other than colours are escaped.
     pub(crate) fn log(&mut self, bytes: &[u8]) -> Result {
         if !self.streams.terminal {
             return self.bytes(bytes);
@@ -262,7 +262,7 @@ impl Output {
         self.bytes(text.as_bytes())
     }
 
-    /// After what an app wrote, whose last line was `whole` or not: a terminal is as it was before.
+    /// Resets the terminal after an app's output; `whole` says whether its last line was complete.
     pub(crate) fn end_log(&mut self, whole: bool) -> Result {
         if self.streams.terminal && self.streams.color {
             self.bytes(b"\x1b[0m")?;
@@ -315,7 +315,7 @@ impl Output {
         Ok(bytes)
     }
 
-    /// A line of standard input that is not for other eyes; on a terminal it is asked for, and not shown while it is typed.
+    /// Reads a confidential line from standard input; on a terminal, with a prompt and without echo.
     pub(crate) fn secret(&mut self, what: &str) -> Result<String> {
         let line = self.hidden_line(what)?;
         match line.trim() {
@@ -383,7 +383,7 @@ fn nothing(what: &str) -> Failure {
     ))
 }
 
-/// A terminal at standard input that does not show what is typed, until this is dropped.
+/// Turns off echo on the terminal at standard input, until dropped.
 struct Hidden(Termios);
 
 impl Hidden {
@@ -421,7 +421,7 @@ fn harmless(text: &str, color: bool) -> String {
         }
         let mut characters = rest.chars();
         match characters.next() {
-            // What would be drawn over stays to be read.
+            // Keep text readable that a carriage return would overwrite.
             Some('\r') if !characters.as_str().starts_with('\n') => safe.push('\n'),
             Some('\r') | None => {}
             Some(control) => safe.extend(control.escape_default()),

@@ -30,8 +30,7 @@ pub(crate) fn label_change(text: &str) -> Result<LabelChange, String> {
     }
 }
 
-/// Pairs as a map; a key that is there twice is an error.
-/// The labels to set and those to remove.
+/// The labels to set and those to remove; a key that is given twice is an error.
 pub(crate) fn changes_of(
     changes: Vec<LabelChange>,
 ) -> super::failure::Result<(BTreeMap<String, String>, BTreeSet<String>)> {
@@ -53,6 +52,7 @@ pub(crate) fn changes_of(
     Ok((set, remove))
 }
 
+/// Pairs as a map; a key that is there twice is an error.
 pub(crate) fn unique<V>(what: &str, pairs: Vec<(String, V)>) -> super::failure::Result<BTreeMap<String, V>> {
     let mut map = BTreeMap::new();
     for (key, value) in pairs {

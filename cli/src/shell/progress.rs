@@ -1,4 +1,4 @@
-//! How far an upload is, drawn where a person looks on.
+//! Shows the progress of an upload on a terminal.
 
 use super::{Output, size};
 use onward_api::client::Progress;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 /// How often the progress is drawn.
 const DRAW_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Waits for an upload, and shows how far it is.
+/// Waits for an upload, and shows its progress.
 pub(crate) async fn shown<T>(
     output: &mut Output,
     progress: &Arc<Progress>,

@@ -1,4 +1,4 @@
-//! What a command works with: the cluster and the streams.
+//! The context of a command: the cluster client and the streams.
 
 use super::failure::{Failure, Result};
 use super::global::{Consistency, Global};
@@ -13,11 +13,11 @@ use std::os::unix::fs::MetadataExt;
 use std::pin::pin;
 use std::time::Duration;
 
-/// What a command works with.
+/// The context of a command.
 pub(crate) struct Session<'a> {
     pub(crate) client: Client,
     pub(crate) output: &'a mut Output,
-    /// How long to wait, if that was said.
+    /// The value of `--timeout`, if given.
     pub(crate) timeout: Option<Duration>,
     /// The moment at which the command began, for ages.
     pub(crate) now: Time,
@@ -27,7 +27,7 @@ pub(crate) struct Session<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub(crate) struct Listed<T> {
     pub(crate) items: Vec<T>,
-    /// Of the first page.
+    /// The revision of the first page.
     pub(crate) revision: u64,
 }
 
@@ -55,7 +55,7 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// Says whose view was shown of what each server knows for itself, where it was not said which one to ask.
+    /// Names the server that answered, for data that differs between servers, if the user did not choose one.
     pub(crate) fn say_whose(&mut self) {
         if let Some(server) = self.client.answered_by() {
             let server = server.as_str().trim_end_matches('/');
@@ -133,7 +133,7 @@ fn actor() -> String {
         "" => format!("cli:{user}"),
         host => format!("cli:{user}@{host}"),
     };
-    // It travels in a header.
+    // The name is sent in an HTTP header.
     name.chars()
         .map(|c| if c.is_ascii_graphic() { c } else { '?' })
         .collect()
@@ -152,10 +152,10 @@ impl From<Error> for Failure {
     }
 }
 
-/// What to do about a no that is about who asks.
+/// The hint for an authentication or authorization error.
 fn remedy(problem: &Problem) -> &'static str {
     match (problem.status, problem.code.as_str()) {
-        // It says so itself.
+        // This error's message already has a hint.
         (_, "not_signed_in") => "",
         (401, _) => "; give another token in ONWARD_TOKEN, or keep one with `onward login`",
         (_, "forbidden") => "; `onward whoami` shows what you may do",
@@ -163,7 +163,7 @@ fn remedy(problem: &Problem) -> &'static str {
     }
 }
 
-/// The problems that are about how something was asked for, not about what is there.
+/// The problem codes that mean a malformed request, not a conflict with the state.
 const MISUSE: [&str; 5] = [
     "body_invalid",
     "field_invalid",
@@ -177,7 +177,7 @@ pub(crate) fn count(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-/// An answer whose parts mean nothing.
+/// The failure for a response with invalid content.
 pub(crate) fn unreadable(invalid: &Invalid) -> Failure {
     Failure::Refused(format!("the answer of the cluster is not understood: {invalid}"))
 }

@@ -4,18 +4,18 @@
 
 use unicode_width::UnicodeWidthStr;
 
-/// What a cell says beyond its text; shown as a colour where colours are on.
+/// The status that a cell conveys; shown as a colour where colours are on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Tone {
     #[default]
     Plain,
     /// As it should be.
     Good,
-    /// On its way, or to be looked at.
+    /// In progress, or needs attention.
     Fair,
     /// Not as it should be.
     Bad,
-    /// Beside the point.
+    /// Unimportant.
     Dim,
 }
 

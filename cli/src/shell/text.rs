@@ -1,8 +1,7 @@
 //! Text as people save it: everything that is read from files and standard input is decoded here.
 //!
-//! What a file says of itself is believed: a byte-order mark, and zero bytes where UTF-16 has them. Nothing else is
-//! guessed: the same bytes are other letters in each of the older encodings, so that whoever reads such a file has to
-//! name its encoding.
+//! Only a byte-order mark and the zero bytes of UTF-16 are used to detect the encoding. Nothing else is guessed: the
+//! same bytes are different letters in each legacy encoding, so the user has to name it.
 
 use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use std::fmt;
@@ -10,19 +9,19 @@ use std::fmt;
 /// The bytes from which UTF-16 without a mark is recognised.
 const SAMPLE_BYTES: usize = 1024;
 
-/// How files begin that hold a table, but no text.
+/// The magic bytes of binary spreadsheet files.
 const WORKBOOKS: [&[u8]; 2] = [b"PK\x03\x04", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"];
 
-/// Why bytes are no text.
+/// Why bytes cannot be decoded as text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NotText {
     /// A spreadsheet's own format.
     Workbook,
-    /// Neither UTF-8 nor what its first bytes say.
+    /// Neither UTF-8 nor the encoding that the first bytes indicate.
     Encoding {
         /// From 1.
         line: usize,
-        /// What the file would have to be.
+        /// The expected encoding.
         expected: &'static str,
         /// The text around the place, as Windows would show it.
         excerpt: String,
@@ -121,7 +120,7 @@ fn malformed(bytes: &[u8], encoding: &'static Encoding) -> NotText {
         DecoderResult::InputEmpty | DecoderResult::OutputFull => read,
     };
     let line = 1 + before.matches('\n').count();
-    // The word that it is in.
+    // The word that contains the invalid byte.
     let ends = |byte: &u8| byte.is_ascii_whitespace() || matches!(byte, b',' | b';' | b'"');
     let start = bytes[..place].iter().rposition(ends).map_or(0, |end| end + 1);
     let end = bytes[place..]
@@ -140,7 +139,7 @@ fn malformed(bytes: &[u8], encoding: &'static Encoding) -> NotText {
     }
 }
 
-/// What looks like a space or a quotation mark in `text` and is none to a program: the first such place, for messages.
+/// Describes the first character in `text` that only looks like a space or a quotation mark, for messages.
 pub fn lookalike(text: &str) -> Option<String> {
     for (index, line) in text.lines().enumerate() {
         for c in line.chars() {

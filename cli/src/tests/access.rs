@@ -1,4 +1,4 @@
-//! Signing in, and what comes of it.
+//! Signing in, and using the saved login.
 
 use super::server::{Answer, Server};
 use super::{Setting, against, problem};
@@ -139,7 +139,7 @@ fn the_secret_of_a_token_is_printed_once_and_not_sent() {
         secret.starts_with("onward_") && !ran.error.contains(secret),
         "{ran:?}"
     );
-    // First it asks what time it is.
+    // The client first asks for the cluster's time.
     let sent = seen[1].json();
     let hash = hash_digits(secret);
     assert_eq!((&sent["name"], &sent["hash"]), (&json!("ci"), &json!(hash)));

@@ -1,4 +1,4 @@
-//! What is seen of the cluster as a whole.
+//! The status of the cluster as a whole.
 
 use super::server::{Answer, Server, absent};
 use super::{Setting, against, problem};
@@ -49,7 +49,7 @@ fn the_cluster_is_shown() {
     );
 }
 
-/// What `node` answers of a cluster that node 2, at `leader`, leads.
+/// The status that `node` reports of a cluster led by node 2, at `leader`.
 fn status_of(node: u64, leader: &str) -> Value {
     let lag = |id: u64| (node == 2 || node == id).then_some(id);
     let member = |id: u64, url: &str| json!({"id": id, "peer_address": "", "http_url": url, "voter": true, "matched": null, "lag": lag(id)});
@@ -199,7 +199,7 @@ fn scheduled_backups_are_those_that_the_leader_knows() {
     let local = setting.run(&["cluster", "backups", "--consistency", "local"]);
     assert!(local.output.contains("failures      0"), "{local:?}");
 
-    // One of the release before takes no `view`.
+    // A server of the previous release does not accept `view`.
     let before = Server::start(move |request| {
         Some(match request.target.contains("view") {
             true => problem(400, "query_invalid", "there is no query parameter `view`"),

@@ -1,6 +1,6 @@
-//! What programs and scripts were written against: the commands and arguments of release 3febde6, in `contract.txt` as its
-//! help named them. Each line is a synopsis: `[-l|--label=]...` is optional, takes a value, and may be repeated;
-//! `$NAME` is the environment variable that stands for an argument.
+//! The interface that scripts rely on: the commands and arguments of release 3febde6, in `contract.txt` as its help
+//! named them. Each line is a synopsis: `[-l|--label=]...` is optional, takes a value, and may be repeated; `$NAME` is
+//! the environment variable that stands for an argument.
 
 use clap::{Arg, ArgAction, Command};
 use std::ffi::OsStr;

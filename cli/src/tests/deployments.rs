@@ -1,4 +1,4 @@
-//! Deploys: followed step by step, to their end or their failure; and what apps write.
+//! Deploys, followed step by step to success or failure; and app logs.
 
 use super::Setting;
 use super::server::{Answer, Server};
@@ -18,7 +18,7 @@ fn rollout(trail: &[&str], ended: bool, reason: Option<&str>) -> Value {
     })
 }
 
-/// A server on which a deploy of `hello` goes through `states`, one a look, and stays in the last.
+/// A server on which a deploy of `hello` goes through `states`, one per poll, and stays in the last.
 fn deploying(states: Vec<Value>) -> Server {
     let looks = AtomicUsize::new(0);
     Server::start(move |request| {

@@ -18,7 +18,7 @@ fn the_command_tree_is_sound() {
 
 #[test]
 fn what_scripts_were_written_against_still_works() {
-    // Those of the server are in the whole program only, which has the same test.
+    // The server commands exist only in the whole program, which has the same test.
     contract::check(Program::command(), &["serve", "dev", "restore", "verify"]);
 }
 

@@ -5,7 +5,7 @@ use super::{Setting, against};
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// What `node` says of a cluster that node 2, at `leader`, leads, and that lets node 4 in.
+/// The status that `node` reports of a cluster that is led by node 2, at `leader`, and is admitting node 4.
 fn status_of(node: u64, leader: &str, voter: bool, under_way: &Value) -> Value {
     let member = |id: u64, url: &str, voter: bool| json!({"id": id, "peer_address": format!("10.0.0.{id}:7401"), "http_url": url, "voter": voter});
     let role = if node == 2 { "leader" } else { "follower" };
@@ -17,7 +17,7 @@ fn status_of(node: u64, leader: &str, voter: bool, under_way: &Value) -> Value {
     })
 }
 
-/// A follower, which knows that node 4 is not there yet, and not how far it is.
+/// A follower, which knows that node 4 is still joining, but not its progress.
 fn follower(leader: String) -> Server {
     Server::start(move |request| {
         if request.method == "POST" {
@@ -74,7 +74,7 @@ fn a_leader_that_cannot_be_asked_of_a_node_on_its_way_is_named_once() {
     assert!(ran.error.contains("node 4 catches up"), "{}", ran.error);
 }
 
-/// The cluster after node 3 has made way for a node at 10.0.0.4, which has this vote and is this far.
+/// The cluster after a node at 10.0.0.4 has replaced node 3, with the given voter flag and progress.
 fn cluster_with(voter: bool, under_way: &Value) -> Value {
     let member = |id: u64, voter: bool| json!({"id": id, "peer_address": format!("10.0.0.{id}:7401"), "http_url": "", "voter": voter});
     json!({

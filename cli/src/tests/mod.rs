@@ -33,7 +33,7 @@ struct Program {
     command: Command,
 }
 
-/// What a command came to.
+/// The result of running a command.
 #[derive(Debug, PartialEq, Eq)]
 struct Ran {
     code: u8,
@@ -118,7 +118,7 @@ impl Setting<'_> {
     }
 }
 
-/// An answer that says no.
+/// An error response.
 fn problem(status: u16, code: &str, detail: &str) -> Answer {
     Answer::json(
         status,

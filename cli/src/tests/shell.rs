@@ -1,4 +1,4 @@
-//! What all commands have in common: exit codes, an unreachable cluster, completions.
+//! Behaviour common to all commands: exit codes, an unreachable cluster, completions.
 
 use super::server::{Server, absent};
 use super::{Ran, Setting, against, problem};

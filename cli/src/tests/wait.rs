@@ -5,7 +5,7 @@ use super::{Setting, problem};
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// What a member says of itself, if it answers.
+/// A member with its self-report, if it answers.
 fn member(id: u64, said: &Value) -> Value {
     let mut member =
         json!({"id": id, "peer_address": "", "http_url": "http://x", "voter": true, "matched": 90, "lag": 0});
@@ -14,7 +14,7 @@ fn member(id: u64, said: &Value) -> Value {
     member
 }
 
-/// What the leader sees of a cluster whose third member says this of itself.
+/// The leader's view of a cluster whose third member reports `third`.
 fn led(committed: u64, third: &Value) -> Value {
     let well = json!({"healthy": true, "applied": 95});
     json!({
@@ -25,7 +25,7 @@ fn led(committed: u64, third: &Value) -> Value {
     })
 }
 
-/// Answers with one after the other, and goes on with the last.
+/// Gives the answers in order, then repeats the last.
 fn answers(all: Vec<Option<Answer>>) -> impl Fn(&super::Request) -> Option<Answer> + Send + 'static {
     let next = AtomicUsize::new(0);
     move |request| {

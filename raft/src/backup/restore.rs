@@ -35,7 +35,7 @@ use uuid::Uuid;
 /// Entries of a fresh file system, which do not count.
 const LOST_FOUND: &str = "lost+found";
 
-/// What to restore, and to where.
+/// The source and target of a restore.
 #[derive(Debug, Clone)]
 pub struct Restore {
     /// The backup.

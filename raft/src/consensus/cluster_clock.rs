@@ -44,7 +44,7 @@ impl Agreement {
     }
 }
 
-/// What a clock showed at an instant.
+/// A clock reading at an instant.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reading {
     pub(super) at: Instant,
@@ -67,7 +67,7 @@ impl ClusterClock {
         }
     }
 
-    /// What this machine's own clock shows, right or wrong.
+    /// The time on this machine's own clock, right or wrong.
     pub(crate) fn own(&self) -> Millis {
         self.own.now()
     }

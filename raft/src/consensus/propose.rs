@@ -31,7 +31,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::Instrument;
 
-/// Between two tries while nobody leads or the leader cannot be reached.
+/// The pause between retries while there is no leader or it cannot be reached.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// Up to this many rows are read one by one, which is as fast as a batch.
 const FEW_ROWS: usize = 2;

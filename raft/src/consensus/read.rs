@@ -24,7 +24,7 @@ use tokio::time::Instant;
 
 /// The longest that a read waits to be fresh.
 const READ_DEADLINE: Duration = Duration::from_secs(5);
-/// Between two tries while nobody leads.
+/// The pause between retries while there is no leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// When a client may retry whose read found too many others waiting.
 const OVERLOADED_RETRY_MS: u64 = 500;

@@ -1,4 +1,5 @@
-//! What keeps a node from voting or answering with less than it acknowledged, or with another state than the majority.
+//! Checks that keep a node from voting or answering with less than it acknowledged, or with a state that differs from
+//! the majority's.
 
 pub(crate) mod generation;
 pub(crate) mod log_loss;

@@ -76,7 +76,7 @@ impl State {
     }
 }
 
-/// What a node that stopped for good wrote down.
+/// The note left by a node that stopped permanently.
 pub(crate) fn note(files: &dyn Files, dir: &Path) -> io::Result<Option<String>> {
     files.read_text(&dir.join(NOTE))
 }

@@ -32,7 +32,7 @@ const INTERVAL: Duration = Duration::from_millis(200);
 /// How long a proposal of the leader itself may take.
 const PROPOSE_DEADLINE_MS: u64 = 2_000;
 
-/// What a leader remembers between rounds.
+/// The leader's state between rounds.
 #[derive(Default)]
 struct Rounds {
     /// When the leader appended its last mark.

@@ -43,7 +43,7 @@ pub(crate) enum Write {
     Purge(LogId),
 }
 
-/// What a log holds when it is opened.
+/// The contents of a log when it is opened.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Recovered {
     pub(crate) vote: Option<Vote>,
@@ -85,7 +85,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What only the writer uses.
+/// The state that only the writer uses.
 #[derive(Default)]
 pub(super) struct Pen {
     pub(super) standing: LogMetadata,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// What is kept for one member.
+/// A hold on log entries for one member.
 #[derive(Debug, Clone, Copy)]
 struct Hold {
     /// The last entry of the snapshot: the member will need those after it.
@@ -14,7 +14,7 @@ struct Hold {
     began: u64,
 }
 
-/// What this leader keeps for all such members.
+/// This leader's holds for all such members.
 #[derive(Default)]
 pub(crate) struct Holds(Mutex<BTreeMap<u64, Hold>>);
 

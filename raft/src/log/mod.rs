@@ -49,7 +49,7 @@ use writer::{Op, Writer};
 /// The most bytes of entries in one message to a peer, unless a single entry is larger.
 const READ_BYTES_MAX: usize = 4 << 20;
 
-/// What to do about a log that lost data.
+/// The advice for a log that lost data.
 const ADVICE: &str = "this node may no longer vote: wipe its data directory and let it join again under a new node id with \
                       `onward serve --join HOST:PORT`";
 

@@ -9,7 +9,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// What the files of a directory amount to.
+/// The log state recovered from the files of a directory.
 pub(super) struct Replay {
     pub(super) files: Arc<dyn Files>,
     pub(super) index: Index,

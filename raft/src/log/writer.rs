@@ -162,7 +162,7 @@ impl Drop for Writer {
     }
 }
 
-/// What to complete once a batch is durable.
+/// The completion to run once a batch is durable.
 enum Done {
     Appended(IOFlushed<TypeConfig>),
     Voted(oneshot::Sender<()>),
@@ -182,7 +182,7 @@ struct Batch {
 }
 
 impl Batch {
-    /// Whether somebody waits for the batch to be durable.
+    /// Whether a caller waits for the batch to be durable.
     fn sync(&self) -> bool {
         !self.done.is_empty() && !mutant::on(Mutant::AckBeforeSync)
     }

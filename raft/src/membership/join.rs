@@ -46,7 +46,7 @@ const JOIN_DEADLINE: Duration = Duration::from_secs(20);
 const JOIN_PAUSE: Duration = Duration::from_millis(500);
 /// How often a member that does not answer, or has no leader, is asked to let this node in.
 const JOIN_TRIES: usize = 20;
-/// Between two messages that say what the node waits for.
+/// The interval between log messages about what the node waits for.
 const SAY_INTERVAL: Duration = Duration::from_secs(5);
 /// How long an initial member waits for the others to say whether they know a log of its id.
 const ASK_DEADLINE: Duration = Duration::from_millis(400);

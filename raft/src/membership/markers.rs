@@ -21,7 +21,7 @@ pub struct Removal {
     pub revision: Revision,
 }
 
-/// What a node knows about its own membership.
+/// A node's knowledge of its own membership.
 pub(crate) struct OwnMembership {
     pub(super) dir: PathBuf,
     pub(super) files: Arc<dyn Files>,

@@ -1,4 +1,4 @@
-//! What the leader does for each request: one bounded step from the present membership.
+//! The leader's handling of each request: one bounded step from the present membership.
 
 use super::RETRY_PAUSE;
 use super::rules::MemberList;

@@ -1,4 +1,4 @@
-//! What an operator has to act on, and what one may want to know, in words.
+//! The texts of alarms, which an operator has to act on, and of informational notes.
 
 use crate::node::core::NodeCore;
 use crate::node::reports::FRESH;

@@ -1,4 +1,4 @@
-//! What all parts of a running node share.
+//! The state shared by all parts of a running node.
 
 use crate::consensus::cluster_clock::ClusterClock;
 use crate::consensus::last_contact::LastContact;

@@ -75,7 +75,7 @@ impl Stage {
     }
 }
 
-/// What a member measured of its disk.
+/// A member's measurement of its disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Measured {
     pub(crate) free_bytes: u64,
@@ -115,7 +115,7 @@ pub(crate) struct Shortage {
     pub(crate) measured: Measured,
 }
 
-/// What a node knows of its own disk and, on the leader, of the others.
+/// The disk space of this node and, on the leader, of the other members.
 #[derive(Default)]
 pub(crate) struct DiskSpace {
     pub(super) own: Mutex<Option<Measured>>,

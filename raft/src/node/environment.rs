@@ -1,4 +1,4 @@
-//! What a node runs on, put together.
+//! Assembles the environment that a node runs on.
 
 use crate::log::disk::Sizes;
 use crate::platform::clock::{Clock, SystemClock};

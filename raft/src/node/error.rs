@@ -20,10 +20,10 @@ pub enum StartError {
         path: PathBuf,
         note: String,
     },
-    /// It is an earlier copy: other members know of a later one.
+    /// The directory is an earlier copy: other members know of a later one.
     #[error("{0}")]
     OldCopy(String),
-    /// It was written by a later release.
+    /// The directory was written by a later release.
     #[error("data directory {path} has format {found}; this release reads up to {known}: upgrade it", path = .path.display())]
     NewerFormat {
         path: PathBuf,
@@ -38,14 +38,14 @@ pub enum StartError {
     /// A restore into it was interrupted.
     #[error("a restore into {path} was broken off: delete what is in it, and restore again", path = .path.display())]
     HalfRestored { path: PathBuf },
-    /// It belongs to another node.
+    /// The directory belongs to another node.
     #[error("data directory {path} belongs to node {found}, not to node {wanted}", path = .path.display())]
     OtherNode {
         path: PathBuf,
         found: NodeId,
         wanted: NodeId,
     },
-    /// It belongs to another cluster.
+    /// The directory belongs to another cluster.
     #[error("data directory {path} belongs to cluster `{found}`, not to `{wanted}`", path = .path.display())]
     OtherCluster {
         path: PathBuf,
@@ -92,7 +92,7 @@ pub enum StartError {
     /// Other members could not reach this address.
     #[error("{address} is not an address that other members can reach: say where they reach this node")]
     NotReachable {
-        /// What it would tell them.
+        /// The address that the node would advertise.
         address: String,
     },
     /// A file could not be read or written.

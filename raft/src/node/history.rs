@@ -27,7 +27,7 @@ const RETRY_AFTER_MS: u64 = 1000;
 const WAITING_MAX: usize = 64;
 /// Between two looks whether there is space to compact the journal.
 const PUT_OFF_INTERVAL: Duration = Duration::from_secs(1);
-/// Between two looks for copies that nobody reads.
+/// The interval between scans for unused copies.
 const TIDY_INTERVAL: Duration = Duration::from_secs(30);
 /// Between two looks of the leader whether retention asks for something.
 const RETENTION_INTERVAL: Duration = Duration::from_secs(1);

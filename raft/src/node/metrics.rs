@@ -303,7 +303,7 @@ fn timed(core: &NodeCore) -> Vec<Metric> {
     steps.chain(rows).collect()
 }
 
-/// What the leader knows of the members.
+/// The leader's metrics about the members.
 fn peers(status: &ClusterStatus) -> Vec<Metric> {
     let lag = status.members.iter().filter_map(|member| {
         let matched = member.matched?;

@@ -1,6 +1,6 @@
-//! What members report about themselves. Once a second, and at once if somebody waits for it, each member sends its
-//! [`Report`] to the leader and gets the reports of all. So every node can show the whole cluster, and the leader
-//! knows the release, the state hash and the disk of each member.
+//! The self-reports of members. Once a second, and at once if a caller waits for it, each member sends its [`Report`]
+//! to the leader and gets the reports of all. So every node can show the whole cluster, and the leader knows the
+//! release, the state hash and the disk of each member.
 //!
 //! Reports are not replicated, and count for [`FRESH`].
 

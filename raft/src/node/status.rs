@@ -1,4 +1,4 @@
-//! What a node says about itself and the cluster.
+//! The status that a node reports about itself and the cluster.
 
 use crate::node::core::NodeCore;
 use crate::node::disk_space::{Measured, Stage};

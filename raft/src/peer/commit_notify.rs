@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// How often a follower is told about commits while entries flow.
+/// How often a follower is notified of commits while entries flow.
 pub(super) const COMMIT_EVERY: Duration = Duration::from_millis(5);
 
 /// Up to which entry a client waits for followers to apply.
@@ -48,7 +48,7 @@ impl Awaited {
     }
 }
 
-/// What one follower was told in one session.
+/// The commit notifications sent to one follower in one session.
 #[derive(Default)]
 pub(super) struct Commits {
     told: Option<(LogId, Instant)>,

@@ -61,7 +61,7 @@ pub(crate) struct Peers {
     /// soon.
     refused_there: LogThrottle,
     pub(crate) refused_here: LogThrottle,
-    /// What the log keeps for members that are being sent a snapshot.
+    /// The holds on log entries for members that are being sent a snapshot.
     pub(crate) holds: Holds,
     services: streams::Services,
 }

@@ -111,7 +111,7 @@ impl InFlight {
 /// the follower. If a client waits for that commit, it is sent at once.
 const COMMIT_WAIT: Duration = Duration::from_millis(1);
 
-/// What the sending side of a session shares with the rest of the node.
+/// The state that the sending side of a session shares with the rest of the node.
 #[derive(Clone)]
 pub(super) struct Follower {
     pub(super) id: u64,
@@ -304,7 +304,7 @@ pub(super) fn index_of(id: &Option<LogId>) -> u64 {
     id.map_or(0, |id| id.index)
 }
 
-/// What a follower has that accepted a request.
+/// The last log id that a follower is known to have once it accepts a request.
 pub(super) fn last_of(request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
     let last = request.entries.last().map(|entry| entry.log_id);
     last.or(request.prev_log_id)

@@ -1,4 +1,4 @@
-//! Byte streams between members for whoever runs beside consensus: requests to apps, and files.
+//! Byte streams between members for services beside consensus: requests to apps, and files.
 //!
 //! A stream has a connection of its own, in the same TLS as all others. The node that connects names a service of the other
 //! one: a byte with the length of the name, and the name. The answer is one byte: whether there is such a service.
@@ -23,7 +23,7 @@ pub type Stream = Join<ReadHalf, WriteHalf>;
 /// Serves the streams that other members open.
 pub type Serve = Arc<dyn Fn(Stream) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// What this node serves, by name.
+/// The stream services of this node, by name.
 #[derive(Default)]
 pub(crate) struct Services(Mutex<BTreeMap<String, Serve>>);
 

@@ -28,7 +28,7 @@ use tokio::time::Instant;
 
 /// Each piece passes four threads, which wait for a processor under load, so pieces must not be small.
 const CHUNK_BYTES: usize = 1 << 20;
-/// What is written of a file between two syncs.
+/// The bytes written to a file between two syncs.
 const SYNC_BYTES: u64 = 1 << 20;
 /// How long one frame may take in either direction.
 pub(super) const FRAME_DEADLINE: Duration = Duration::from_secs(30);

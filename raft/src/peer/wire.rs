@@ -174,7 +174,7 @@ pub(crate) enum BootstrapRequest {
     Members,
 }
 
-/// What is answered to it.
+/// The answer to a bootstrap request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum BootstrapAnswer {
     /// The member has no log; the id of its directory.

@@ -28,7 +28,7 @@ pub(crate) fn leave(what: &str, advice: &str) -> ! {
     signal_hook::low_level::exit(DIVERGED_EXIT_CODE.into())
 }
 
-/// What to do about a disk error, as an addition to its message; empty if nothing is known.
+/// A hint to append to the message of a disk error; empty if none is known.
 ///
 /// Recognised by the texts of the operating system and of RocksDB, since RocksDB's interface passes on nothing else.
 pub(crate) fn hint(error: &impl Display) -> &'static str {

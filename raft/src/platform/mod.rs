@@ -1,4 +1,4 @@
-//! What a node runs on: files, network, clock, threads. In production they are the machine's, in simulation models
+//! The platform of a node: files, network, clock, threads. In production they are the machine's, in simulation models
 //! (`sim`), so that the same code runs on either. No other module names the simulation.
 
 pub(crate) mod clock;

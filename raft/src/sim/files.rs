@@ -39,7 +39,7 @@ enum Entry {
 #[derive(Default)]
 struct Content {
     bytes: Vec<u8>,
-    /// What each write since the last sync overwrote, oldest first.
+    /// The data that each write since the last sync overwrote, oldest first.
     unsynced: Vec<Overwritten>,
 }
 
@@ -240,7 +240,7 @@ fn sync_fault(process: &Process, tree: &Tree, what: &dyn std::fmt::Display) -> i
     Err(io::Error::other("input/output error"))
 }
 
-/// What a write says on a full disk.
+/// The error of a write to a full disk.
 fn no_room(process: &Process, what: &dyn std::fmt::Display) -> io::Error {
     let machine = &process.machine;
     machine

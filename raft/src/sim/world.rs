@@ -1,4 +1,4 @@
-//! What all machines of a simulation share: random numbers, time, the network, and the trace.
+//! The state shared by all machines of a simulation: random numbers, time, the network, and the trace.
 
 use super::hardware::MachineState;
 use super::logs::Logs;

@@ -82,7 +82,7 @@ impl Coming {
     }
 }
 
-/// What a mark says about an earlier one; `None` if the entry is no mark.
+/// The earlier mark that this mark reports as agreed; `None` if the entry is not a mark.
 fn mark_in(envelope: &Envelope) -> Option<Option<Mark>> {
     match &envelope.command {
         Command::System(system::Command::MarkState { agreed }) => Some(*agreed),

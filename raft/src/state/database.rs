@@ -34,7 +34,8 @@ const WRITE_BUFFERS_BYTES: usize = 192 << 20;
 /// so the minimum has to be enough for the busiest node.
 const SYNC_BYTES: u64 = 1 << 20;
 const FLUSH_BYTES_PER_SECOND: i64 = 4 << 30;
-/// What the limit allows in this time is written at once, and a sync waits for all of it: one megabyte at the minimum.
+/// The rate limiter's refill period. One period's allowance is written at once, and a sync waits for all of it: one
+/// megabyte at the minimum.
 const FLUSH_REFILL_US: i64 = 5_000;
 /// How often waiting writes of low priority go first: RocksDB's default.
 const FLUSH_FAIRNESS: i32 = 10;

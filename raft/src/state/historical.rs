@@ -328,7 +328,7 @@ fn bytes_beside(kept: &[SnapshotHandle], newest: &SnapshotHandle) -> u64 {
 
 /// The result of making a copy.
 pub(crate) enum CopyResult {
-    /// It is there.
+    /// The copy is complete.
     Whole(Arc<dyn Past>),
     /// The copy was not made: no client wants it any more, or the base has passed it.
     Stopped,

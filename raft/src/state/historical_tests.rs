@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
-/// What a revision holds: the pairs, and the newest bytes of the object.
+/// The state at a revision: the pairs, and the newest bytes of the object.
 type Then = (BTreeMap<Vec<u8>, Vec<u8>>, Option<Vec<u8>>);
 
 /// Puts, deletions, objects that are large, and entries that do nothing.

@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// The format of snapshot directories that this build writes and reads.
 pub(crate) const FORMAT: u32 = 1;
 const MANIFEST: &str = "snapshot.manifest";
-/// What is read of a file at once.
+/// The bytes read from a file at once.
 const PIECE_BYTES: usize = 1 << 20;
 
 /// One file of a snapshot.
@@ -30,7 +30,7 @@ pub(crate) struct SnapshotFile {
     pub(crate) crc: u32,
 }
 
-/// What a snapshot contains.
+/// The list of a snapshot's contents.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     format: u32,

@@ -1,4 +1,4 @@
-//! A node whose disk is nearly full: what takes room there is put off.
+//! A node whose disk is nearly full defers work that needs space.
 
 use super::site::*;
 use onward_node::{PastError, Proposal, ProposeError};
@@ -41,7 +41,7 @@ async fn a_nearly_full_disk_puts_off_what_takes_room() {
     let compact = Proposal::new(Actor::new("test"), compact);
     let outcome = node.proposer().propose(compact, PROPOSE_MS).await;
     assert!(matches!(outcome, Ok(Outcome::Accepted { .. })), "{outcome:?}");
-    // It let go of what it can, twice.
+    // Wait until the node has tried twice to free space.
     let built = || count(&node, "onward_raft_snapshots_built_total");
     let before = built().expect("a number") + 1;
     until("a snapshot", async || built().filter(|built| *built > before)).await;

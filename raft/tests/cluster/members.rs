@@ -1,4 +1,4 @@
-//! Who belongs to a cluster: it forms, members come without a log or come back without theirs, strangers stay out.
+//! Membership: a cluster forms, members join without a log or return without theirs, strangers stay out.
 
 use crate::site::*;
 use futures::future::join_all;
@@ -80,7 +80,8 @@ async fn a_wiped_follower_joins_again_by_snapshot_under_a_new_id() {
     nodes.remove(0).abandon().await;
 }
 
-/// It takes some seconds for its snapshot; meanwhile others are taken, and more is written than stays behind one.
+/// The member's snapshot takes some seconds; meanwhile more snapshots are taken, and more is written than the log keeps
+/// behind a snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_is_slower_than_the_writes_is_sent_one_snapshot() {
     let mut site = Site::new(1);
@@ -139,7 +140,7 @@ async fn a_member_that_is_slower_than_the_writes_is_sent_one_snapshot() {
     assert!(taken > Some(4), "snapshots are taken meanwhile: {taken:?}");
     assert_eq!(count(&node, "onward_raft_snapshots_sent_total"), Some(1));
     assert_eq!(count(&joined, "onward_raft_snapshots_installed_total"), Some(1));
-    // What was kept for it goes now.
+    // The log entries held for the member are purged now.
     until("the log to be purged", async || {
         write(&node, "after", "x").await;
         let status = node.cluster().status();
@@ -150,7 +151,7 @@ async fn a_member_that_is_slower_than_the_writes_is_sent_one_snapshot() {
     node.shutdown().await;
 }
 
-/// It lacks more entries than are always kept, and none more than are kept as a rule.
+/// The member lacks more entries than are always kept, but no more than are normally kept.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_was_away_is_caught_up_from_the_log() {
     let mut site = Site::new(3);
@@ -230,7 +231,7 @@ async fn only_members_of_its_own_cluster_can_tell_a_node_that_it_was_removed() {
         addresses.push(node.peer_address().to_string());
         node.abandon().await;
     }
-    // Who is there now is ahead, and does not know the node that is left.
+    // The cluster now at that address is ahead, and does not know the remaining node.
     let dir = tempfile::tempdir().expect("temp dir");
     let other = until("another cluster to take an address", async || {
         let mut config = Config::new(dir.path(), "test");
@@ -261,7 +262,7 @@ async fn only_members_of_its_own_cluster_can_tell_a_node_that_it_was_removed() {
     other.abandon().await;
 }
 
-/// It may be sent the change that removes it before its streams end.
+/// A node may receive the change that removes it before its streams end.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_applied_its_own_removal_stops() {
     let mut site = Site::new(3);
@@ -285,7 +286,7 @@ async fn a_node_that_applied_its_own_removal_stops() {
     drop(std::fs::remove_file(
         site.members[left].dir.path().join("removed"),
     ));
-    // What another applied, with its log, is what this one would have.
+    // Another member's state and log stand in for what this member would have applied.
     let (from, to) = (site.members[other].dir.path(), site.members[left].dir.path());
     for name in ["log", "state", "snap"] {
         std::fs::remove_dir_all(to.join(name)).expect("clears");
@@ -377,7 +378,7 @@ async fn a_cluster_forms_once_all_initial_members_were_there() {
             "one of three was never seen"
         );
     }
-    // Whose processes end before the third comes: nobody has to remember anything.
+    // A founder restarts before the third arrives: forming needs no state from the earlier process.
     first.abandon().await;
     let first = site.start(0).await;
     let third = site.start(2).await;
@@ -417,7 +418,8 @@ async fn a_wrong_address_in_the_list_of_members_is_corrected_by_a_start_with_the
     }
 }
 
-/// It may be about to form its cluster. Several stop at once, each a little later than the one before, to meet every step.
+/// A starting node may be about to form its cluster. Several stop at once, each a little later than the one before, to
+/// hit every step.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_stopped_as_it_starts_starts_again() {
     for _ in 0..5 {

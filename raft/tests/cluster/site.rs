@@ -81,7 +81,7 @@ pub async fn read(node: &Node, key: &str) -> Option<String> {
     value(node, key)
 }
 
-/// What a metric of this name counts.
+/// The value of the metric with this name.
 pub fn count(node: &Node, name: &str) -> Option<u64> {
     let metrics = node.cluster().metrics();
     let metric = metrics.into_iter().find(|metric| metric.name == name);

@@ -28,7 +28,7 @@ fn tls(keys: &Keys, takes_plain: &Arc<AtomicBool>) -> PeerTls {
     }
 }
 
-/// What a member answers to whoever says hello without TLS.
+/// A member's answer to a hello without TLS.
 async fn answer_without_tls(address: &str) -> Vec<u8> {
     let mut stream = TcpStream::connect(address).await.expect("connects");
     let hello = [b"ONWD\x01\x00\x05".as_slice(), &[0; 32]].concat();

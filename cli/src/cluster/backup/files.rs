@@ -1,4 +1,4 @@
-//! The content of files beside a backup, each by its digest: what did not change is there once for all backups of a cluster.
+//! File contents beside a backup, named by digest: unchanged content is stored once for all backups of a cluster.
 
 use super::unwritable;
 use crate::shell::{Result, Session, size};

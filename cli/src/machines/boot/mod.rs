@@ -1,4 +1,4 @@
-//! `onward boot`: what machines boot.
+//! `onward boot`: the boot documents of machines.
 
 mod diff;
 mod once;

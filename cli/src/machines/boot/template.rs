@@ -214,7 +214,7 @@ async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
     })
 }
 
-/// For which machines the template would fail: a plan tries it for each that it is for.
+/// Warnings about machines for which the template would fail: a plan renders it for each selected machine.
 async fn warnings(session: &Session<'_>, spec: &Spec) -> Result<Vec<String>> {
     let template =
         serde_json::to_value(Declaration::BootTemplate(spec.clone())).map_err(std::io::Error::from)?;

@@ -1,19 +1,19 @@
-//! What stands in a cell: read as it was meant, or refused where a spreadsheet changed it into something else.
+//! Parses cell values, and refuses those that a spreadsheet has mangled.
 
 use super::table::is_error;
 
 type Result<T> = std::result::Result<T, String>;
 
-/// In English, and where it differs in German.
+/// Month names in English, and in German where they differ.
 const MONTHS: [&str; 16] = [
     "jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec", "mrz", "mai", "okt",
     "dez",
 ];
 
-/// A whole number; `3.0` is one, too, as tools write it that compute with decimals.
+/// A whole number; `3.0` counts too, since tools that use floating point write that.
 pub(super) fn number(cell: &str) -> Result<u32> {
     let whole = match cell.split_once(['.', ',']) {
-        // Three zeros may be thousands.
+        // Three zeros may follow a thousands separator.
         Some((whole, "0" | "00")) => whole,
         _ => cell,
     };
@@ -27,7 +27,7 @@ pub(super) fn number(cell: &str) -> Result<u32> {
         .map_err(|_| format!("`{cell}` is not a whole number from 0 on"))
 }
 
-/// A serial as it stands on the machine, unless a spreadsheet took it for a number or a date.
+/// A machine's serial; refused if a spreadsheet converted it to a number or a date.
 pub(super) fn serial(cell: &str) -> Result<String> {
     let taken_for = if is_scientific(cell) || is_decimal(cell) {
         "a number"
@@ -41,7 +41,7 @@ pub(super) fn serial(cell: &str) -> Result<String> {
 
 /// The hardware addresses in a cell, as they were written. [`canonical`] compares them.
 pub(super) fn macs(cell: &str) -> Result<Vec<String>> {
-    // A decimal comma separates nothing.
+    // A decimal comma is not a list separator.
     if is_scientific(cell) {
         return Err(damaged(cell, "a number", "hardware address"));
     }
@@ -80,7 +80,7 @@ fn hexadecimal(digits: &str) -> Option<String> {
     whole.then(|| digits.to_ascii_lowercase())
 }
 
-/// What a cell lists, separated by spaces, lines or signs that nothing in a list has.
+/// The items in a cell, separated by spaces, newlines or punctuation that no item contains.
 pub(super) fn list(cell: &str) -> Vec<String> {
     cell.split(|c: char| c.is_whitespace() || matches!(c, ';' | ',' | '|'))
         .filter(|item| !item.is_empty())
@@ -101,7 +101,7 @@ pub(super) fn label(key: &str, value: &str) -> Result<String> {
     ))
 }
 
-/// Any cell: what a formula could not compute is no text.
+/// Refuses a cell that holds a formula error.
 pub(super) fn check(cell: &str) -> Result<()> {
     if is_error(cell) {
         return Err(format!("`{cell}` is an error of the spreadsheet"));
@@ -116,7 +116,7 @@ fn damaged(cell: &str, taken_for: &str, meant: &str) -> String {
     )
 }
 
-/// `2.34E+10`, `2,34E+10`: what is too long for a column.
+/// `2.34E+10`, `2,34E+10`: a number that was too long for its column.
 fn is_scientific(cell: &str) -> bool {
     let Some((mantissa, exponent)) = cell.split_once("E+").or_else(|| cell.split_once("e+")) else {
         return false;
@@ -125,13 +125,13 @@ fn is_scientific(cell: &str) -> bool {
     digits(exponent) && mantissa.split(['.', ',']).all(digits)
 }
 
-/// `1234567.0`: what a tool computed with.
+/// `1234567.0`: a value that a tool converted to floating point.
 fn is_decimal(cell: &str) -> bool {
     cell.strip_suffix(".0")
         .is_some_and(|whole| !whole.is_empty() && whole.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// `1-Mar`, `Mar-01`, `01. Mrz`: what was MAR1 or MRZ1.
+/// `1-Mar`, `Mar-01`, `01. Mrz`: MAR1 or MRZ1 converted to a date.
 fn is_date(cell: &str) -> bool {
     let Some((first, second)) = cell.split_once('-').or_else(|| cell.split_once(". ")) else {
         return false;
@@ -146,8 +146,8 @@ fn is_date(cell: &str) -> bool {
     (day(first) && month(second)) || (month(first) && day(second))
 }
 
-/// Of serials that are numbers, those that have fewer digits than the others, none of which begins with a zero: where
-/// a spreadsheet takes serials for numbers, it drops the zeros in front.
+/// The numeric serials that are shorter than the others, if none begins with a zero: a spreadsheet that treats serials
+/// as numbers drops leading zeros.
 pub(super) fn short_numbers<'a>(serials: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let numbers: Vec<&str> = serials
         .filter(|serial| serial.bytes().all(|byte| byte.is_ascii_digit()))

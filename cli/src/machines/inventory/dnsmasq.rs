@@ -1,7 +1,7 @@
 //! Machines as dnsmasq has them: `dhcp-host=` lines of its configuration, or the lines of a `dhcp-hostsfile`.
 //!
-//! They have no serials and no racks. A machine is called as its host there, and stands where the address plan gives it the address
-//! that it has.
+//! These lines have no serials or racks. A machine is named after its host name, and placed where the address plan
+//! yields its address.
 
 use super::cells::canonical;
 use super::{Defaults, Machine};
@@ -23,7 +23,7 @@ pub(super) fn is_hosts(text: &str) -> bool {
     first.is_some_and(begins_with_mac) || lines.any(|line| host(line).is_some())
 }
 
-/// What a `dhcp-host` says.
+/// The value of a `dhcp-host` line.
 fn host(line: &str) -> Option<&str> {
     let line = line.strip_prefix("--").unwrap_or(line);
     line.strip_prefix("dhcp-host")?.trim_start().strip_prefix('=')
@@ -38,7 +38,7 @@ fn hardware_address(cell: &str) -> Option<&str> {
     (cell.contains(':') && canonical(cell).is_some()).then_some(cell)
 }
 
-/// Its machines, and what the author should know.
+/// Reads the machines, and warnings for the file's author.
 pub(super) fn read(text: &str, defaults: &Defaults) -> Result<(Vec<Machine>, Vec<String>), String> {
     let is_configuration = text.lines().any(|line| host(line.trim()).is_some());
     let (mut machines, mut warnings) = (Vec::new(), Vec::new());
@@ -60,9 +60,9 @@ pub(super) fn read(text: &str, defaults: &Defaults) -> Result<(Vec<Machine>, Vec
     Ok((machines, warnings))
 }
 
-/// Why a line is no machine.
+/// Why a line yields no machine.
 enum Out {
-    /// It is none here, and the others are.
+    /// The line is skipped; the other lines are still imported.
     Left(&'static str),
     Wrong(String),
 }
@@ -116,7 +116,7 @@ fn machine(said: &str, line: u64, defaults: &Defaults) -> Result<Machine, Out> {
     })
 }
 
-/// What says nothing of a machine: its client identifier, tags that choose, how long a lease holds, and IPv6.
+/// Whether a field is irrelevant here: a client identifier, a selecting tag, a DHCP lease time, or IPv6.
 fn is_other(cell: &str) -> bool {
     let digits = cell.trim_end_matches(['s', 'm', 'h', 'd', 'w']);
     let is_time = !digits.is_empty()
@@ -129,7 +129,7 @@ fn is_other(cell: &str) -> bool {
         || cell.starts_with('[')
 }
 
-/// The rack and the index at which a machine has an address, its first or another one.
+/// The rack and index at which the plan gives a machine this address, as its first or a further one.
 fn place(plan: &AddressPlan, address: Ipv4Addr) -> Option<(u32, u32)> {
     let (network, length) = plan.machines.cidr.split_once('/')?;
     let network = u32::from(network.parse::<Ipv4Addr>().ok()?);

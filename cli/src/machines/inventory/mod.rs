@@ -1,9 +1,9 @@
 //! Machines out of an inventory, a table that a spreadsheet or another tool wrote: one a line, columns by their titles.
 //!
-//! Columns: `serial` and `rack` must be there; `index`, `role`, `macs`, `bmc_kind`, `bmc_address`, `labels` and
-//! `label.NAME` may be. Whatever else there is becomes notes, by the titles of the columns. Lists in a cell are separated
-//! by `;` or spaces. Empty cells take the [`Defaults`]. [`table`] finds titles and rows, [`cells`] knows what becomes of a
-//! text in a spreadsheet.
+//! Columns: `serial` and `rack` are required; `index`, `role`, `macs`, `bmc_kind`, `bmc_address`, `labels` and
+//! `label.NAME` are optional. Other columns become notes, named by their titles. Lists in a cell are separated by `;`
+//! or spaces. Empty cells take the [`Defaults`]. [`table`] finds titles and rows, [`cells`] detects values that a
+//! spreadsheet mangled.
 
 mod cells;
 mod dnsmasq;
@@ -36,7 +36,7 @@ const COLUMNS: [&str; 8] = [
     "labels",
 ];
 
-/// Other titles that mean a column.
+/// Alternative titles of columns.
 const ALSO: [(&str, &str); 4] = [
     ("serial_number", "serial"),
     ("mac", "macs"),
@@ -47,7 +47,7 @@ const ALSO: [(&str, &str); 4] = [
 /// The role that the cluster knows by name.
 const ROLE_BOOT: &str = "boot";
 
-/// What holds for every machine of an inventory whose line does not say otherwise.
+/// Default values for the machines of an inventory.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Defaults {
     pub(crate) role: Option<String>,
@@ -63,7 +63,7 @@ pub(crate) struct Defaults {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Inventory {
     pub(crate) machines: Vec<Machine>,
-    /// What the author of the file should check.
+    /// Warnings for the author of the file.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -78,7 +78,7 @@ pub(crate) struct Machine {
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) macs: Vec<String>,
     pub(crate) bmc: Option<Bmc>,
-    /// Its cells in columns that mean nothing to the cluster, by title; `None` where there is no such column.
+    /// The cells of unrecognised columns, by title; `None` if there is no such column.
     pub(crate) notes: Option<BTreeMap<String, String>>,
 }
 
@@ -98,7 +98,7 @@ pub(crate) fn read(file: &Path, defaults: &Defaults) -> Result<Inventory> {
     )
 }
 
-/// Whether a file tells where machines are by their addresses, so that it takes a plan to read it.
+/// Whether a file locates machines by address, so that reading it requires an address plan.
 pub(crate) fn has_addresses(bytes: &[u8]) -> bool {
     text::decode(bytes, None).is_ok_and(|text| dnsmasq::is_hosts(&text))
 }
@@ -191,7 +191,7 @@ fn column(title: &str) -> Option<String> {
 
 struct Columns {
     places: BTreeMap<String, usize>,
-    /// The columns that mean nothing here, by their titles.
+    /// The unrecognised columns, by title.
     others: Vec<(String, usize)>,
     count: usize,
 }
@@ -389,7 +389,7 @@ impl Columns {
         let address = self.cell(row, "bmc_address");
         let address = address
             .map(|cell| {
-                // NetBox writes the length of the prefix behind it.
+                // NetBox appends the prefix length.
                 let address = cell.split_once('/').map_or(cell, |(address, _)| address);
                 address
                     .parse()
@@ -438,7 +438,7 @@ pub(crate) fn names_machine(detail: &str, serial: &str) -> bool {
     named.is_some_and(|(named, _)| named == serial)
 }
 
-/// What may be there once only, and on which line it is.
+/// The values that must be unique, each with its line.
 #[derive(Default)]
 struct UniqueValues {
     serials: BTreeMap<String, u64>,
@@ -451,7 +451,7 @@ impl UniqueValues {
         let Machine {
             line, serial, rack, ..
         } = &machine;
-        // Firmware and people write one serial in capitals and small letters.
+        // Firmware and people write the same serial in different letter case.
         if let Some(before) = self.serials.insert(serial.to_ascii_lowercase(), *line) {
             return Err(format!("column serial: `{serial}` is on line {before} already"));
         }

@@ -1,4 +1,4 @@
-//! Devices as NetBox exports them: all that it knows of, machines among them, with racks that have names.
+//! NetBox device exports: they list all devices, not only machines, and their racks have names.
 
 use super::table::{Row, Table};
 use crate::shell::count;
@@ -9,7 +9,7 @@ const RACK_NAME: &str = "Rack name";
 /// How many devices a warning names.
 const NAMED_MAX: usize = 5;
 
-/// Whether a table is such an export: it has what every device of NetBox has.
+/// Whether a table is a NetBox export: it has the columns that every NetBox device has.
 fn is_export(titles: &Row) -> bool {
     let has = |wanted: &[&str]| {
         let mut titles = titles.cells.iter();
@@ -18,7 +18,7 @@ fn is_export(titles: &Row) -> bool {
     has(&["site"]) && has(&["status"]) && has(&["type", "device type", "device_type"])
 }
 
-/// Makes machines of the devices of an export; any other table stays as it is. Answers with what the author should know.
+/// Converts the devices of an export to machines; other tables stay unchanged. Returns warnings for the author.
 pub(super) fn prepare(table: &mut Table) -> Result<Vec<String>, String> {
     let place = |names: &[&str]| {
         let mut titles = table.titles.cells.iter();
@@ -30,7 +30,7 @@ pub(super) fn prepare(table: &mut Table) -> Result<Vec<String>, String> {
     };
     let (role, name) = (place(&["role", "device role", "device_role"]), place(&["name"]));
     let cell = |row: &Row, place: usize| row.cells.get(place).cloned().unwrap_or_default();
-    // Patch panels, switches, and what stands on a shelf.
+    // Skip devices without a serial or a rack: patch panels, switches, spares on a shelf.
     let (machines, others): (Vec<Row>, Vec<Row>) = std::mem::take(&mut table.rows)
         .into_iter()
         .partition(|row| !cell(row, serial).is_empty() && !cell(row, rack).is_empty());
@@ -76,7 +76,7 @@ pub(super) fn prepare(table: &mut Table) -> Result<Vec<String>, String> {
     )])
 }
 
-/// The numbers of racks: what they are called, or the number at the end of that.
+/// The number of each rack: its name if that is numeric, or the number at the end of its name.
 fn numbers(names: impl Iterator<Item = String>) -> Result<BTreeMap<String, u32>, String> {
     let (mut numbers, mut taken) = (BTreeMap::new(), BTreeMap::new());
     for name in names {

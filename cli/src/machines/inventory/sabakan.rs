@@ -35,11 +35,11 @@ pub(super) fn is_dump(text: &str) -> bool {
     text.trim_start().starts_with('[')
 }
 
-/// Its machines. They keep their places in the racks, and the addresses of their controllers.
+/// Reads the machines, keeping their rack positions and controller addresses.
 pub(super) fn read(text: &str) -> Result<Vec<Machine>, String> {
     let found: Vec<Dumped> = serde_json::from_str(text)
         .map_err(|error| format!("it is neither a table nor what `sabactl machines get` prints: {error}"))?;
-    // Where each machine stands, for messages.
+    // The line of each machine, for messages.
     let lines = text.lines().zip(1..);
     let mut lines = lines.filter_map(|(line, number)| line.contains("\"serial\"").then_some(number));
     let machine = |Dumped { spec }: Dumped| {

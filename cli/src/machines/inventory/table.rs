@@ -1,11 +1,11 @@
 //! The table in a text that a spreadsheet or another tool wrote: which sign separates its columns, where its titles are,
 //! and its rows.
 
-/// What separates columns: by the standard, where the comma is a decimal sign, in Excel's "Unicode text", in databases.
+/// Column separators: standard CSV, locales with a decimal comma, Excel's "Unicode text", and databases.
 const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
 /// The column titles are among this many first lines; a heading may stand above them.
 const LINES_ABOVE_MAX: usize = 100;
-/// Stands after the last row; a quotation mark that is never closed takes it in.
+/// A sentinel after the last row; an unclosed quotation mark swallows it.
 const END: &str = "\u{1}end";
 
 /// A line of a table.
@@ -13,7 +13,7 @@ const END: &str = "\u{1}end";
 pub(super) struct Row {
     /// Where it begins, from 1.
     pub(super) line: u64,
-    /// Without space around them.
+    /// The cells, trimmed.
     pub(super) cells: Vec<String>,
 }
 
@@ -24,7 +24,7 @@ pub(super) struct Table {
     pub(super) rows: Vec<Row>,
 }
 
-/// Something that is wrong in a line; 0 where it is about the whole text.
+/// An error in a line; line 0 means the whole text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Wrong {
     pub(super) line: u64,
@@ -39,7 +39,7 @@ impl Wrong {
 }
 
 impl Table {
-    /// Reads the table whose titles are `needed` and others. `column` is the name of a column by its title.
+    /// Reads the table whose titles include `needed`. `column` maps a title to a column name.
     pub(super) fn read(
         text: &str,
         needed: &[&str],
@@ -49,7 +49,7 @@ impl Table {
         let (above, text) = text.split_at(start);
         let above = above.matches('\n').count() as u64;
         check_errors(text, separator, above)?;
-        // A first column called `#` makes no comment of the titles.
+        // A first column called `#` must not turn the title row into a comment.
         let space = if text.starts_with('#') { " " } else { "" };
         let body = format!("{space}{text}\n{END}");
         let mut reader = csv::ReaderBuilder::new()
@@ -85,14 +85,14 @@ impl Table {
         let titles = rows.remove(0);
         rows.retain(|row| {
             let comment = row.cells[0].starts_with("# ");
-            // Where files were joined, the titles are there again.
+            // Concatenated files repeat the title row.
             !comment && row.cells != titles.cells && row.cells.iter().any(|cell| !cell.is_empty())
         });
         Ok(Table { titles, rows })
     }
 }
 
-/// What separates the columns, and where the titles begin.
+/// Finds the column separator and the start of the title row.
 fn find_titles(
     text: &str,
     needed: &[&str],
@@ -172,12 +172,12 @@ fn quoted_late(cell: &str) -> Option<&str> {
     late.filter(|cell| cell.starts_with('"'))
 }
 
-/// What stands between the quotation marks of a cell.
+/// The text between the quotation marks of a cell.
 fn inside(cell: &str) -> Option<&str> {
     cell.strip_prefix('"')?.strip_suffix('"')
 }
 
-/// No row begins with the error of a formula: the `#` would make it a comment, and a machine would be missing.
+/// Refuses rows that begin with a formula error: the `#` would make the row a comment, and a machine would be missing.
 fn check_errors(text: &str, separator: u8, above: u64) -> Result<(), Wrong> {
     for (index, line) in text.lines().enumerate() {
         let first = line

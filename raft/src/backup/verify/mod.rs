@@ -29,12 +29,12 @@ const FINDINGS_MAX: usize = 20;
 /// its log has grown by that much.
 const REPLAY_BYTES_MAX: usize = 512 << 20;
 
-/// What is wrong, and where.
+/// A defect and its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// The part: a file, a directory, a table, an entry.
     pub place: String,
-    /// What is wrong with it.
+    /// The description of the defect.
     pub what: String,
 }
 
@@ -59,9 +59,9 @@ pub struct Verdict {
     pub revision: Option<u64>,
     pub state_hash: Option<u64>,
     pub looked: Vec<Looked>,
-    /// What could not be checked, and why; it may be sound.
+    /// The parts that could not be checked, and why; they may be sound.
     pub not_compared: Vec<Finding>,
-    /// What is wrong; empty if all that was checked is sound.
+    /// The defects found; empty if all that was checked is sound.
     pub findings: Vec<Finding>,
 }
 

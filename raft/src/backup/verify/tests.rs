@@ -1,4 +1,4 @@
-//! What is found in the directories of nodes that ran, sound and damaged.
+//! Verification of the data directories of nodes that ran, both sound and damaged.
 
 use super::*;
 use crate::node::Node;

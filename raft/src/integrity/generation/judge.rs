@@ -1,4 +1,4 @@
-//! What the answers of the other members prove. Pure.
+//! Draws conclusions from the answers of the other members. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ pub(super) fn is_away(confirmed: u64, own: u64) -> bool {
     confirmed + AWAY_AFTER < own
 }
 
-/// What is known about a directory while its node asks the other members.
+/// The evidence about a directory while its node asks the other members.
 pub(super) struct Evidence<'a> {
     pub(super) me: u64,
     /// The generation of its directory.

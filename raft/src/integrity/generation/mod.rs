@@ -46,7 +46,7 @@ const MEMBER_BYTES: usize = 3 * NUMBER_BYTES;
 const MEMBERS_MAX: usize = (BODY_BYTES_MAX - NUMBER_BYTES) / MEMBER_BYTES;
 const BODY_BYTES: usize = NUMBER_BYTES + MEMBERS_MAX * MEMBER_BYTES;
 
-/// What this node may do, given what is known of its directory.
+/// The actions allowed to this node, given what is known of its directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) enum DirectoryCheck {
     /// Nothing yet: the other members are being asked.
@@ -60,7 +60,7 @@ pub(crate) enum DirectoryCheck {
     OldCopy(String),
 }
 
-/// What this node and another member know of each other's directories.
+/// The knowledge that this node and another member have of each other's directories.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct PeerGenerations {
     /// The highest generation that the other member told.

@@ -93,7 +93,7 @@ impl StateQuorum {
         self.lock().asking.insert(member)
     }
 
-    /// What to ask a member next. If there is nothing, it no longer counts as being asked.
+    /// The revisions to ask a member about next. If there are none, it no longer counts as being asked.
     fn next(&self, member: u64) -> Vec<Revision> {
         let mut open = self.lock();
         // Clients that gave up need no answer.
