@@ -1,9 +1,8 @@
 //! One client: one request at a time, of either system's own protocol, over a connection of its own or a shared one.
 //!
-//! Both speak through hyper, so that what the load generator costs is the same: for ours HTTP/1.1, or HTTP/2 where
-//! clients share a connection; for etcd gRPC over HTTP/2 (its JSON gateway is slower, and would flatter us). The few
-//! gRPC messages that are needed are encoded in [`crate::grpc`], so that no protobuf compiler is a dependency of the
-//! workspace.
+//! Both use hyper, so that the load generator's cost is the same: for Onward HTTP/1.1, or HTTP/2 where clients share a
+//! connection; for etcd gRPC over HTTP/2 (its JSON gateway is slower, and would flatter us). The few gRPC messages that
+//! are needed are encoded in [`crate::grpc`], so that no protobuf compiler is a dependency of the workspace.
 
 use crate::grpc;
 use crate::system::{Kind, System};
@@ -24,16 +23,16 @@ use tokio::net::TcpStream;
 pub struct Client {
     kind: Kind,
     sender: Sender,
-    /// Whom it is connected to.
+    /// The address of that node.
     address: SocketAddr,
-    /// What it signs in with, where it has to.
+    /// The access token, where one is required.
     token: Option<String>,
 }
 
 enum Sender {
     /// One request after the other.
     Http1(http1::SendRequest<Full<Bytes>>),
-    /// Several at a time, of all who share the connection.
+    /// Several requests at a time, from all clients that share the connection.
     Http2(http2::SendRequest<Full<Bytes>>),
 }
 
@@ -55,7 +54,7 @@ impl Sender {
 /// etcd's answer without a pair is its header, shorter than this; every value that is read is longer.
 const LEAST_FOUND: usize = 100;
 
-/// A transaction of ours: `POST /v1/kv/txn`.
+/// The body of an Onward transaction: `POST /v1/kv/txn`.
 #[derive(Serialize)]
 struct Txn<'a> {
     then: Vec<Op<'a>>,
@@ -72,7 +71,7 @@ struct Pair<'a> {
     value: &'a str,
 }
 
-/// What became of a write.
+/// The result of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Put {
     /// It is durable on a majority.
@@ -82,7 +81,7 @@ pub enum Put {
 }
 
 impl Client {
-    /// Connects to a node of a system, as it wants it.
+    /// Connects to a node of a system, in the way that the system requires.
     pub async fn of(system: &System, address: SocketAddr) -> Result<Self> {
         let Some(access) = &system.access else {
             return Client::connect(system.kind, address).await;
@@ -99,7 +98,7 @@ impl Client {
         })
     }
 
-    /// Connects to a node that takes everybody.
+    /// Connects to a node that requires no authentication.
     pub async fn connect(kind: Kind, address: SocketAddr) -> Result<Self> {
         let stream = reach(address).await?;
         let sender = if kind == Kind::Onward {
@@ -141,7 +140,7 @@ impl Client {
         Ok(())
     }
 
-    /// As [`Client::put`], to ours, which may turn it away.
+    /// As [`Client::put`], for Onward, which may reject the write under load.
     pub async fn try_put(&mut self, key: &str, value: &Bytes) -> Result<Put> {
         let kind = "application/octet-stream";
         let (status, body) = self
@@ -209,7 +208,7 @@ impl Client {
         grpc::message(self.sender.send(request).await?).await
     }
 
-    /// Sends a request to ours and returns the body of the answer, which must be a success.
+    /// Sends a request to Onward and returns the body of the answer, which must be a success.
     pub async fn send(
         &mut self,
         method: Method,

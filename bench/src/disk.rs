@@ -1,4 +1,4 @@
-//! What a sync costs: of files that grow, that are allocated, and that were written before; and of the log of a node.
+//! The cost of a sync: of files that grow, that are allocated, and that were written before; and of the log of a node.
 //!
 //! A sync of a file that grew has the file system write down its new length, too, and waits for whatever else is in that
 //! transaction. One whose blocks were written before needs none of that, which is why the log recycles its files.
@@ -19,23 +19,23 @@ use std::time::{Duration, Instant};
 const PAGE_BYTES: usize = 4096;
 /// How many syncs of each kind make a turn; the kinds take turns.
 const TURN: usize = 250;
-/// What another process writes meanwhile, between two syncs of its own.
+/// The bytes that the competing writer writes between two of its syncs.
 const OTHERS_BYTES: usize = 256 << 10;
-/// How long its file becomes before it begins a new one.
+/// The file size at which the competing writer begins a new file.
 const OTHERS_FILE_BYTES: usize = 256 << 20;
 
-/// The disk, and what a node makes of it.
+/// The sync measurements of the disk, and of a node's log on it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Disk {
     /// Syncs of files.
     pub syncs: Vec<Syncs>,
-    /// The log of one node of ours under load.
+    /// The log of one Onward node under load.
     pub logs: Vec<NodeLog>,
 }
 
 impl Disk {
-    /// Syncs of files that were written before, each beside those of a file that grows, in the same company: where there is
-    /// a journal, for it is what makes files that grow dear.
+    /// Pairs the syncs of overwritten files with those of a growing file under the same conditions. Only with a file
+    /// system journal, since the journal makes growing files expensive.
     pub fn recycled_beside_growing(&self) -> impl Iterator<Item = (&Syncs, &Syncs)> {
         let journaled = self.syncs.iter().any(|syncs| syncs.journaled);
         let rows = self
@@ -54,16 +54,16 @@ impl Disk {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Syncs {
     pub file: String,
-    /// Whether somebody else wrote to the same disk and synced.
+    /// Whether a competing writer wrote to the same disk and synced.
     pub others_write: bool,
     /// Whether it was on a file system that was made for it, with a journal, since that of the machine has none.
     #[serde(default)]
     pub journaled: bool,
-    /// Half of them took less, in microseconds.
+    /// The median latency, in microseconds.
     pub p50_us: u64,
-    /// 99 % took less.
+    /// The 99th percentile.
     pub p99_us: u64,
-    /// 99.9 % took less.
+    /// The 99.9th percentile.
     pub p999_us: u64,
 }
 
@@ -94,7 +94,7 @@ impl Layout {
     }
 }
 
-/// Measures so many syncs of each file, alone and beside another writer, and then one node, for so long each.
+/// Measures `syncs` syncs of each file, alone and beside another writer, and then one node, for `measured` each.
 pub async fn measure(programs: &Programs, dir: &Path, syncs: usize, measured: Duration) -> Result<Disk> {
     std::fs::create_dir_all(dir)?;
     let found = {

@@ -15,7 +15,7 @@ const BOTTOM: f64 = 52.0;
 const HEAD: f64 = 34.0;
 /// Names at the ends of lines are no closer than this.
 const NAME_HEIGHT: f64 = 15.0;
-/// About so many numbers stand at an axis.
+/// The approximate number of ticks on an axis.
 const TICKS: f64 = 5.0;
 
 const STYLE: &str = "
@@ -65,10 +65,10 @@ impl Ink {
 
 #[derive(Debug, Clone)]
 pub struct Line {
-    /// Stands at its end.
+    /// The label at the end of the line.
     pub name: String,
     pub ink: Ink,
-    /// Whether it is broken.
+    /// Whether the line is dashed.
     pub dashed: bool,
     /// In order of x.
     pub points: Vec<(f64, f64)>,
@@ -77,7 +77,7 @@ pub struct Line {
 /// One plot.
 #[derive(Debug, Clone)]
 pub struct Panel {
-    /// What its y axis counts, with the unit.
+    /// The quantity on the y axis, with its unit.
     pub title: String,
     pub spread: Spread,
     pub lines: Vec<Line>,
@@ -88,10 +88,10 @@ pub struct Panel {
 pub struct Figure {
     /// Says what is shown.
     pub title: String,
-    /// What the x axis counts, with the unit.
+    /// The quantity on the x axis, with its unit.
     pub x_label: String,
     pub x_spread: Spread,
-    /// What stands at the x axis, and where.
+    /// The positions and labels of the ticks on the x axis.
     pub x_ticks: Vec<(f64, String)>,
     /// Side by side.
     pub panels: Vec<Panel>,
@@ -329,7 +329,7 @@ fn lines(svg: &mut String, lines: &[Line], place: impl Fn(&(f64, f64)) -> (f64, 
     }
 }
 
-/// Places near those that are wanted, which rise, no closer to each other than a name is high, and none below the plot.
+/// Label positions near the ascending `wanted` ones, at least a label's height apart, and none below the plot.
 fn apart(wanted: &[f64]) -> Vec<f64> {
     let mut places = wanted.to_vec();
     for index in 1..places.len() {

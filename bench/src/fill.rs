@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 /// How many puts a transaction of a bulk load holds; etcd takes 128.
 pub const BULK_PUTS: u64 = 100;
 
-/// How a load in bulk goes about it.
+/// The settings of a bulk load.
 #[derive(Debug, Clone, Copy)]
 pub struct Bulk {
     /// How many puts each transaction holds.

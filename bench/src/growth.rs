@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 /// How many nodes there are while values grow.
 pub const NODES: usize = 3;
-/// How many there are while keys are stored: millions of them, three times, would want three times the disk, and no node
-/// does anything else with more of them.
+/// The number of nodes while the key count grows: three copies of millions of keys would need three times the disk, and
+/// a node works the same in a larger cluster.
 pub const KEYS_NODES: usize = 1;
 pub const CLIENTS: usize = 64;
 /// How long a system may take to come to rest once pairs are stored.
@@ -23,9 +23,9 @@ const SETTLE: Duration = Duration::from_secs(60);
 pub struct Sizes {
     /// Pairs that are stored, rising.
     pub keys: Vec<u64>,
-    /// Nodes of ours.
+    /// Node counts of Onward.
     pub nodes: Vec<usize>,
-    /// Of the peer, which is not run with an even number.
+    /// Node counts of etcd, which is not run with an even number.
     pub peer_nodes: Vec<usize>,
     /// Bytes of each value.
     pub value_bytes: Vec<usize>,
@@ -47,7 +47,7 @@ pub enum Grown {
     ValueBytes,
 }
 
-/// What was measured at one size.
+/// The measurement at one size.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Point {
     pub kind: Kind,
@@ -56,14 +56,14 @@ pub struct Point {
     pub load: Summary,
     /// Memory of the largest node then.
     pub resident_mib: u64,
-    /// What a node holds on the disk then.
+    /// The disk usage of a node at that size.
     pub disk_mib: u64,
 }
 
 /// Measures everything. The systems take turns at each size: a virtual machine's speed may change within minutes, and is to
 /// change for all of them.
 pub async fn measure(sizes: &Sizes, kinds: &[Kind], programs: &Programs, dir: &Path) -> Result<Vec<Point>> {
-    // Each by one way of asking it; of etcd's two by the faster one.
+    // One client mode for each system; for etcd the faster of its two.
     let chosen = |kind: &Kind| !matches!(kind, Kind::OnwardShared | Kind::Etcd);
     let growing = Growing {
         sizes,
@@ -102,7 +102,8 @@ impl Growing<'_> {
         }
     }
 
-    /// One node of each system that is stored more and more in; stored pairs are put again, so that their number stays.
+    /// Fills one node of each system with more and more pairs; the load overwrites stored pairs, so that their number
+    /// stays.
     async fn keys(&self) -> Result<Vec<Point>> {
         let dir = self.dir.join("keys");
         std::fs::create_dir(&dir)?;
@@ -144,7 +145,7 @@ impl Growing<'_> {
         Ok(points)
     }
 
-    /// An empty cluster of so many nodes for each round, and new pairs of so many bytes.
+    /// Measures an empty cluster of `nodes` nodes in each round, with new values of `value_bytes` bytes.
     async fn fresh(&self, grown: Grown, nodes: usize, value_bytes: usize) -> Result<Vec<Point>> {
         let at = match grown {
             Grown::Keys | Grown::Nodes => nodes,

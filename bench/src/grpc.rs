@@ -32,7 +32,7 @@ pub fn txn(pairs: &[(String, Bytes)]) -> Bytes {
     message.freeze()
 }
 
-/// Whether who sent a `StatusResponse { header = 1 { member_id = 2 }, leader = 4 }` leads.
+/// Whether the sender of a `StatusResponse { header = 1 { member_id = 2 }, leader = 4 }` is the leader.
 pub fn leads(status: &[u8]) -> Result<bool> {
     let header = fields(status)?
         .into_iter()

@@ -29,7 +29,7 @@ const POLL: Duration = Duration::from_millis(20);
 /// How long it is calm before the next change.
 const CALM: Duration = Duration::from_millis(500);
 
-/// What happened how often, and what it cost.
+/// The measured cost of one kind of leader change.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Handover {
     pub what: String,
@@ -48,7 +48,7 @@ impl Handover {
     }
 }
 
-/// How another node comes to lead.
+/// The cause of a leader change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum HandoverMethod {
     Nothing,
@@ -56,7 +56,7 @@ enum HandoverMethod {
     Signal(Signal),
 }
 
-/// What is measured: in which way, under which name, for how long it is watched, below what the median must stay.
+/// The cases to measure: method, name, observation time, and the limit for the median.
 const WAYS: [(HandoverMethod, &str, u64, Option<u64>); 4] = [
     (HandoverMethod::Nothing, "nothing", 1_000, None),
     (HandoverMethod::Transfer, "`cluster transfer`", 1_000, Some(50)),
@@ -109,7 +109,7 @@ pub async fn measure(programs: &Programs, dir: &Path, rounds: u32) -> Result<Vec
     Ok(measured)
 }
 
-/// Has another node lead; says which one has ended over it.
+/// Causes a leader change; returns the node that it stopped, if any.
 async fn bring_about(way: HandoverMethod, system: &System) -> Result<Option<usize>> {
     match way {
         HandoverMethod::Nothing => Ok(None),

@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Command;
 
-/// Room for what is measured and for what is written beside it.
+/// Room for the measured files and those of the competing writer.
 const IMAGE_BYTES: u64 = 1 << 30;
 
 /// Whether `dir` is on an ext4 that has no journal.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-/// The size of a value where none is told, in bytes.
+/// The default size of a value, in bytes.
 pub const VALUE_BYTES: usize = 256;
 
 /// How many keys are there to be read.
@@ -20,7 +20,7 @@ const READ_KEYS: u64 = 10_000;
 /// How many puts a batch holds.
 pub const BATCH_PUTS: u64 = 100;
 
-/// What clients ask for.
+/// The kind of request that clients send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Work {
@@ -35,7 +35,7 @@ pub enum Work {
 }
 
 impl Work {
-    /// What is counted.
+    /// The name of the counted unit.
     pub fn unit(self) -> &'static str {
         match self {
             Work::Put | Work::Batch => "puts",
@@ -43,7 +43,7 @@ impl Work {
         }
     }
 
-    /// How much of it one request is.
+    /// The number of units in one request.
     fn units(self) -> u64 {
         if self == Work::Batch { BATCH_PUTS } else { 1 }
     }
@@ -52,7 +52,7 @@ impl Work {
 /// How to load a system.
 #[derive(Debug, Clone, Copy)]
 pub struct Load {
-    /// What clients ask for.
+    /// The kind of request that clients send.
     pub work: Work,
     /// Clients at a time, spread evenly over the nodes.
     pub clients: usize,
@@ -62,7 +62,7 @@ pub struct Load {
     pub keys: Keys,
     /// Ahead of the measurement.
     pub warm_up: Duration,
-    /// How long is measured.
+    /// The duration of the measurement.
     pub measured: Duration,
 }
 
@@ -71,14 +71,14 @@ pub struct Load {
 pub enum Keys {
     /// New ones, counted by each client; this number tells one run from the others.
     New(u32),
-    /// Any of so many that are stored.
+    /// Any of this many stored keys.
     Stored(u64),
 }
 
-/// What one or more runs came to.
+/// The raw measurements of one or more runs.
 #[derive(Debug, Clone, Default)]
 pub struct Sample {
-    /// What was answered in a second, one number a run: puts, however many a request holds, or reads.
+    /// The throughput per second of each run: puts, however many a request holds, or reads.
     rates: Vec<u64>,
     /// How long each request took, in microseconds.
     latencies_us: Vec<u32>,
@@ -86,22 +86,22 @@ pub struct Sample {
     units: u64,
     /// CPU time of all servers in the measured time.
     cpu: Duration,
-    /// What the leader's log did for it, of ours.
+    /// The counters of the leader's log; Onward only.
     log: LogCount,
 }
 
-/// What runs came to, for the report.
+/// The summary of several runs, for the report.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
-    /// What was answered in a second, one number a run.
+    /// The throughput per second of each run.
     pub rates: Vec<u64>,
-    /// Half of all requests took less, in ms.
+    /// The median latency, in ms.
     pub p50_ms: f64,
-    /// 99 % of all requests took less, in ms.
+    /// The 99th percentile of latency, in ms.
     pub p99_ms: f64,
-    /// What one put or read costs all servers together, in microseconds of CPU time.
+    /// The CPU time of all servers per put or read, in microseconds.
     pub cpu_us: f64,
-    /// What the leader's log did for it; of ours alone, and of puts.
+    /// The sync statistics of the leader's log; only for puts to Onward.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<LogWork>,
 }
@@ -114,8 +114,8 @@ impl Summary {
         rates.get(rates.len() / 2).copied().unwrap_or(0)
     }
 
-    /// How many times the rate of `other` this is: each run beside the other's of the same round, and of those the median. What
-    /// the machine does from one round to the next is left out.
+    /// The median ratio of this rate to that of `other`, compared round by round, so that changes in the machine's
+    /// speed between rounds cancel out.
     pub fn times(&self, other: &Summary) -> f64 {
         let rounds = self.rates.iter().zip(&other.rates);
         let mut times: Vec<f64> = rounds
@@ -142,7 +142,7 @@ impl Sample {
         self.cpu += cpu;
     }
 
-    /// What it comes to.
+    /// Summarizes the runs.
     pub fn summary(&self) -> Summary {
         Summary {
             rates: self.rates.clone(),
@@ -160,7 +160,7 @@ impl Sample {
         f64::from(self.latencies_us.get(index).copied().unwrap_or(0)) / 1000.0
     }
 
-    /// What a put or a read costs all servers together, in microseconds of CPU time.
+    /// The CPU time of all servers per put or read, in microseconds.
     fn cpu_us(&self) -> f64 {
         self.cpu.as_micros() as f64 / self.units.max(1) as f64
     }
@@ -229,7 +229,7 @@ async fn connect(system: &System, endpoints: &[SocketAddr], count: usize) -> Res
     Ok(clients)
 }
 
-/// The log of the leader of ours, whose counters are read where puts are measured.
+/// The log of Onward's leader, whose counters are read where puts are measured.
 struct Log(Option<Client>);
 
 impl Log {
@@ -254,7 +254,7 @@ impl Log {
     }
 }
 
-/// What a client calls its keys.
+/// The naming scheme of a client's keys.
 enum Name {
     New(String),
     Stored(u64),
@@ -299,7 +299,7 @@ fn read_key(number: u64) -> String {
     format!("read-{:05}", number % READ_KEYS)
 }
 
-/// Writes what is read.
+/// Writes the keys that the load reads.
 async fn fill(system: &System) -> Result<()> {
     let endpoint = system.endpoints.first().context("a system without nodes")?;
     let mut client = Client::of(system, *endpoint).await?;
@@ -325,7 +325,7 @@ struct Worker {
 }
 
 impl Worker {
-    /// Asks for one thing after the other; the latencies of what was answered between `begin` and `end`.
+    /// Sends one request after the other; returns the latencies of those answered between `begin` and `end`.
     async fn work(mut self, begin: Instant, end: Instant) -> Result<Vec<u32>> {
         let mut latencies_us = Vec::new();
         for sequence in 0_u64.. {

@@ -1,4 +1,4 @@
-//! What the numbers were measured on, and what a process costs: read from `/proc`, Linux only.
+//! The benchmark machine and the resource usage of processes: read from `/proc`, Linux only.
 
 use anyhow::{Context, Result};
 use std::collections::BTreeSet;
@@ -52,19 +52,19 @@ pub struct ProcessorTime {
 }
 
 impl ProcessorTime {
-    /// As of now: the first line of `/proc/stat`, whose eighth number is what the host gave to others while there was
-    /// work (`proc_stat(5)`).
+    /// Reads the first line of `/proc/stat`, whose eighth number is the steal time: the host ran other guests while
+    /// there was work (`proc_stat(5)`).
     pub fn now() -> Result<Self> {
         let stat = fs::read_to_string("/proc/stat")?;
         let times = stat.lines().next().unwrap_or_default().split_whitespace().skip(1);
         let times: Vec<u64> = times.map(str::parse).collect::<Result<_, _>>()?;
-        // What follows is counted in the first two already.
+        // The later fields are already included in the first two.
         let all = times.iter().take(8).sum();
         let stolen = *times.get(7).context("malformed stat")?;
         Ok(ProcessorTime { all, stolen })
     }
 
-    /// What was stolen since then, for people.
+    /// The steal time since this sample, as text.
     pub fn steal_since(self) -> Result<String> {
         let now = ProcessorTime::now()?;
         let percent = (now.stolen - self.stolen) as f64 * 100.0 / (now.all - self.all).max(1) as f64;
@@ -119,13 +119,13 @@ pub fn resident_mib(pids: &[u32]) -> Result<Vec<u64>> {
     pids.iter().map(resident).collect()
 }
 
-/// What the files below a directory take on the disk, each counted once however many names it has.
+/// The disk usage of the files below a directory; hard links count once.
 pub fn disk_bytes(dir: &Path) -> Result<u64> {
     let mut seen = BTreeSet::new();
     let mut folders = vec![dir.to_owned()];
     let mut bytes = 0;
     while let Some(folder) = folders.pop() {
-        // What is deleted meanwhile takes nothing.
+        // A directory that is deleted meanwhile counts as empty.
         let Ok(entries) = fs::read_dir(&folder) else {
             continue;
         };
@@ -142,7 +142,7 @@ pub fn disk_bytes(dir: &Path) -> Result<u64> {
     Ok(bytes)
 }
 
-/// Replaces what stands between the markers of the file at `path`.
+/// Replaces the text between the markers of the file at `path`.
 pub fn write_between_markers(path: &Path, text: &str) -> Result<()> {
     const BEGIN: &str = "<!-- bench: begin -->\n";
     const END: &str = "<!-- bench: end -->\n";

@@ -1,4 +1,4 @@
-//! `make bench`: what ours does beside etcd, in one run on one machine, and what it promises besides.
+//! `make bench`: compares Onward with etcd in one run on one machine, and measures its other performance targets.
 
 mod client;
 mod disk;
@@ -32,8 +32,8 @@ use std::process::ExitCode;
 use system::{Kind, Programs};
 use tokio::signal::unix::{SignalKind, signal};
 
-// The generator shares the cores with those whom it loads; with glibc's allocator it took a third of them at 36,000
-// writers. It is one generator for all systems.
+// The load generator shares the cores with the servers; with glibc's allocator it took a third of them at 36,000
+// writers. All systems get the same generator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -68,13 +68,13 @@ struct Options {
     /// A few minutes instead of forty; shows that it runs, compares nothing
     #[arg(long)]
     quick: bool,
-    /// Of the load, measure clusters of these sizes alone
+    /// In the load part, measure only clusters of these sizes
     #[arg(long, value_name = "N,N", value_delimiter = ',', conflicts_with_all = ["write", "only"])]
     nodes: Vec<usize>,
-    /// Of the load, measure so many clients alone
+    /// In the load part, measure only these client counts
     #[arg(long, value_name = "N,N", value_delimiter = ',', conflicts_with_all = ["write", "only"])]
     clients: Vec<usize>,
-    /// Of the load, measure this work alone
+    /// In the load part, measure only this work
     #[arg(long, value_name = "WORK,WORK", value_delimiter = ',', conflicts_with_all = ["write", "only"])]
     work: Vec<Work>,
 }
@@ -96,7 +96,7 @@ impl Options {
         plan
     }
 
-    /// Everything, or what is named.
+    /// The named parts, or all if none is named.
     fn parts(&self) -> Vec<Part> {
         if !(self.nodes.is_empty() && self.clients.is_empty() && self.work.is_empty()) {
             vec![Part::Load]
@@ -160,12 +160,12 @@ async fn run(options: &Options) -> Result<()> {
     for part in parts {
         let found = tokio::select! {
             found = bench.measure(part) => found?,
-            // What was started is stopped as the measurement is dropped.
+            // Dropping the measurement stops the processes that it started.
             _ = tokio::signal::ctrl_c() => bail!("interrupted"),
             _ = terminate.recv() => bail!("asked to stop"),
         };
         report.renew(found);
-        // Part by part: what was measured stays where a later one fails.
+        // Written part by part, so that results survive the failure of a later part.
         if let Some(page) = &options.write {
             let mut whole = Report::read(page)?;
             whole.renew(report.clone());

@@ -11,19 +11,19 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// How long a system may take to finish what a load left it to do, before the next one has the machine.
+/// How long a system may take to finish its background work after a load, before the next system runs.
 const SETTLE_MAX: Duration = Duration::from_secs(5);
 
-/// What is measured, of whom, and where.
+/// The settings of a benchmark run: plan, systems and directory.
 pub struct Bench<'a> {
     pub plan: &'a Plan,
-    /// Whether that is too little to compare anything.
+    /// Whether the plan is too short to compare anything.
     pub quick: bool,
     pub kinds: &'a [Kind],
     pub programs: &'a Programs,
     /// Where the systems keep their data.
     pub dir: &'a Path,
-    /// What ours was built from.
+    /// The commit that Onward was built from.
     pub commit: &'a str,
 }
 
@@ -228,7 +228,7 @@ impl Bench<'_> {
     }
 }
 
-/// What a part is measured on.
+/// The environment in which a part is measured.
 struct Testbed {
     run: Run,
     processors: ProcessorTime,
@@ -242,7 +242,7 @@ impl Testbed {
     }
 }
 
-/// What is checked out here.
+/// The commit that is checked out here.
 pub fn commit() -> String {
     first_line_of(Command::new("git").args(["describe", "--always", "--dirty"]))
 }

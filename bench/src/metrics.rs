@@ -1,4 +1,4 @@
-//! What a node of ours counts, read from its `/metrics`.
+//! The metrics of an Onward node, read from its `/metrics`.
 
 use crate::client::Client;
 use anyhow::{Context, Result};
@@ -10,11 +10,11 @@ use std::time::Duration;
 
 const SYNC_BUCKET: &str = "onward_raft_log_sync_seconds_bucket{le=\"";
 
-/// What stood there at a moment.
+/// The values of all metrics at one moment.
 pub struct Metrics(BTreeMap<String, f64>);
 
 impl Metrics {
-    /// Asks a node of ours.
+    /// Fetches the metrics of an Onward node.
     pub async fn of(client: &mut Client) -> Result<Self> {
         let page = client
             .send(Method::GET, "/metrics", "text/plain", Bytes::new())
@@ -41,7 +41,7 @@ impl Metrics {
         number.with_context(|| format!("the node shows no `{name}`"))
     }
 
-    /// What the log was asked to do so far.
+    /// The log's counters so far.
     fn log(&self) -> Result<LogCount> {
         let buckets = self
             .0
@@ -62,7 +62,7 @@ impl Metrics {
         })
     }
 
-    /// What the log was asked to do from `before` to now.
+    /// The increase of the log's counters from `before` to now.
     pub fn log_since(&self, before: &Metrics, time: Duration) -> Result<LogCount> {
         let (mut now, before) = (self.log()?, before.log()?);
         now.merge(&before, -1.0);
@@ -70,21 +70,21 @@ impl Metrics {
     }
 }
 
-/// What a log was asked to do.
+/// The counters of a log.
 #[derive(Debug, Clone, Default)]
 pub struct LogCount {
     time: Duration,
     syncs: f64,
     entries: f64,
     bytes: f64,
-    /// All syncs together took so long.
+    /// The total duration of all syncs.
     seconds: f64,
     /// By upper bound in microseconds: how many syncs took no longer.
     buckets: BTreeMap<u64, f64>,
 }
 
 impl LogCount {
-    /// Adds what was counted elsewhere, or takes it off.
+    /// Adds or subtracts other counters, by `sign`.
     fn merge(&mut self, other: &LogCount, sign: f64) {
         self.syncs += sign * other.syncs;
         self.entries += sign * other.entries;
@@ -101,7 +101,7 @@ impl LogCount {
         self.merge(other, 1.0);
     }
 
-    /// What it comes to; `None` where nothing was synced.
+    /// The sync statistics; `None` where nothing was synced.
     pub fn work(&self) -> Option<LogWork> {
         if self.syncs < 1.0 {
             return None;
@@ -136,7 +136,7 @@ pub struct LogWork {
     pub entries_per_sync: f64,
     /// Bytes of entries made durable by each.
     pub bytes_per_sync: f64,
-    /// How long one takes on average, with the write before it.
+    /// The mean duration of a sync, with the write before it.
     pub mean_us: f64,
     /// The bound of the node's histogram that 99 % stay under; `None` above all bounds.
     pub p99_under_us: Option<u64>,

@@ -1,6 +1,6 @@
-//! More than it can take: four times the writes a second of its peak, offered on a timetable and not when there is an
-//! answer, by more writers than it has room for. What is wanted: what is too much is turned away, no collapse, and every
-//! write that was acknowledged is there.
+//! Overload: four times the peak write rate, offered on a schedule regardless of answers, by more writers than the
+//! cluster has room for. Expected: the excess is rejected, throughput does not collapse, and every acknowledged write
+//! is stored.
 
 use crate::client::{Client, Put};
 use crate::load::{self, Keys, Load, Work};
@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-/// So many times the peak is offered.
+/// The offered load, as a multiple of the peak.
 const TIMES: u64 = 4;
 /// The numbers of clients in which the peak is looked for.
 const PEAK_CLIENTS: [usize; 4] = [64, 256, 1000, 3000];
@@ -28,9 +28,9 @@ const CONNECTIONS: usize = 12;
 /// Writers that share a connection, with one write each under way: as many as it takes. On a node that is more than
 /// `peer.proposals_max`.
 const SHARERS: usize = 1000;
-/// What it takes to have all writers connected.
+/// The time allowed for all writers to connect.
 const CONNECTED: Duration = Duration::from_secs(2);
-/// A write that is so late is given up before it is sent: who offers it has gone.
+/// A write that is this late is dropped unsent: its client would have given up.
 const LATE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -41,26 +41,26 @@ pub struct Overload {
     pub offered: u64,
     /// Writes that were acknowledged, each second.
     pub acknowledged: u64,
-    /// Writes that were answered 429 or 503, each second: none, and it was not too much.
+    /// Writes answered with 429 or 503, each second; zero means that there was no overload.
     pub turned_away: u64,
     /// Writes that were acknowledged and are not there.
     pub lost: u64,
-    /// What a write cost all nodes together at the peak, in microseconds of CPU time.
+    /// The CPU time of all nodes per write at the peak, in microseconds.
     #[serde(default)]
     pub peak_cpu_us: f64,
-    /// The same while it was too much, with what it costs to turn the others away.
+    /// The same under overload, including the cost of rejecting other writes.
     #[serde(default)]
     pub cpu_us: f64,
 }
 
 impl Overload {
-    /// What is left of the peak, in percent.
+    /// The throughput under overload, in percent of the peak.
     pub fn left_percent(&self) -> u64 {
         self.acknowledged * 100 / self.peak.max(1)
     }
 }
 
-/// Loads three nodes of ours with more than they take, for so long.
+/// Overloads three Onward nodes for the given time.
 pub async fn measure(
     programs: &Programs,
     dir: &Path,
@@ -136,20 +136,20 @@ pub async fn measure(
 struct Offer {
     tickets: AtomicU64,
     values: Values,
-    /// Acknowledged while it was measured: what was done before, or is under way after, counts for nothing.
+    /// Writes acknowledged during the measurement; earlier and later ones do not count.
     in_time: AtomicU64,
     /// Turned away while it was measured.
     turned_away: AtomicU64,
     begin: Instant,
     a_second: u64,
-    /// It is measured from here on, since the beginning.
+    /// The start of the measurement, as an offset from the beginning.
     from: Duration,
     until: Duration,
 }
 
 impl Offer {
-    /// What is next due, and when; those that are too late by now are given up in one step, since it is not the work of the
-    /// generator that is measured.
+    /// The next write that is due, and its time. Writes that are too late are skipped in one step, since the
+    /// generator's own work is not being measured.
     fn next(&self) -> (u64, Duration) {
         let given_up = self.begin.elapsed().saturating_sub(LATE);
         let given_up = (given_up.as_secs_f64() * self.a_second as f64) as u64;
@@ -167,7 +167,7 @@ impl Offer {
         }
     }
 
-    /// Writes what is next due, over and over; the tickets that were acknowledged.
+    /// Sends each write as it is due; returns the tickets that were acknowledged.
     async fn write(self: Arc<Self>, mut client: Client) -> Result<Vec<u64>> {
         let mut acknowledged = Vec::new();
         loop {

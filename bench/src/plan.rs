@@ -4,24 +4,24 @@ use crate::growth::Sizes;
 use crate::load::Work;
 use std::time::Duration;
 
-/// A part of what is measured, which can be measured alone.
+/// A part of the benchmark that can be run alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Part {
     /// Durable writes and linearizable reads, beside etcd
     Load,
-    /// What access costs: writes and reads with it and without
+    /// The cost of access control: writes and reads with it and without
     Access,
     /// The same writes with more keys, more nodes, longer values, beside etcd
     Growth,
-    /// What a sync costs, and what the log makes of it
+    /// The cost of a sync, for files and for the log
     Disk,
-    /// More than three nodes take
+    /// More writes than three nodes can take
     Overload,
     /// How long writes stand still when another node leads
     Handover,
     /// A wiped node comes back by snapshot while writes go on
     Rejoin,
-    /// Nodes that nobody uses
+    /// Idle nodes
     Rest,
     /// One node starts with many keys
     Restart,
@@ -29,11 +29,11 @@ pub enum Part {
 
 /// How much is done of each part.
 pub struct Plan {
-    /// Of the load: how often each system is measured, in turn.
+    /// For the load part: how often each system is measured, in turn.
     pub rounds: u32,
-    /// Of the load: numbers of nodes.
+    /// For the load part: the node counts.
     pub nodes: Vec<usize>,
-    /// Of the load: what clients ask for, and how many of them.
+    /// For the load part: the kinds of request, each with its client counts.
     pub work: Vec<(Work, Vec<usize>)>,
     /// Ahead of each measurement.
     pub warm_up: Duration,
@@ -43,8 +43,8 @@ pub struct Plan {
     pub growth: Sizes,
     /// Syncs of each kind of file.
     pub syncs: usize,
-    /// Of the overload, and of the peak before it: so long that memtables are written out in each, as they are all the
-    /// time.
+    /// The duration of the overload, and of the peak before it: long enough for memtables to be flushed in each, as in
+    /// steady operation.
     pub overload: Duration,
     /// How often leadership changes, in each way.
     pub handovers: u32,
@@ -54,12 +54,12 @@ pub struct Plan {
     pub rejoin_keys: u64,
     /// How often a node loses its disk and comes back.
     pub returns: u32,
-    /// How long nobody uses the nodes at rest, and how long the others are not disturbed before one loses its disk.
+    /// How long idle nodes are observed, and the quiet time before a node loses its disk.
     pub rest: Duration,
 }
 
 impl Plan {
-    /// What docs/benchmarks.md shows.
+    /// The plan behind docs/benchmarks.md.
     pub fn full() -> Plan {
         let (warm_up, measured) = (Duration::from_secs(1), Duration::from_secs(5));
         Plan {

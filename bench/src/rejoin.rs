@@ -20,14 +20,14 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-/// Of what three nodes take, so much is put while it is measured: latencies are not to be those of a queue.
+/// The write load during the measurement, as a fraction of the three nodes' peak: latencies must not include queueing.
 const PART_OF_PEAK: u64 = 10;
 const PEAK_CLIENTS: usize = 64;
 const PEAK_WARM_UP: Duration = Duration::from_secs(1);
 const PEAK_MEASURED: Duration = Duration::from_secs(5);
 const WRITERS: usize = 16;
-/// The state is stored in so many entries at least, more than lie between two snapshots: behind a snapshot the log is
-/// purged, and a node that lacks what is gone needs the snapshot.
+/// The least number of log entries that store the state, more than lie between two snapshots: behind a snapshot the log
+/// is purged, and a node that lacks purged entries needs the snapshot.
 const ENTRIES: u64 = 220_000;
 const LOADERS: u64 = 64;
 /// How long a node may take to be back, and how often it is looked at.
@@ -42,7 +42,7 @@ pub struct Rejoin {
     /// How often a node lost its disk and came back.
     #[serde(default = "once")]
     pub returns: u32,
-    /// What was sent of snapshots, for all returns together.
+    /// The snapshot data sent, for all returns together.
     pub snapshot_mib: f64,
     /// From the start of the wiped node until the snapshot was installed, all returns together.
     pub installed_after_ms: u64,
@@ -72,8 +72,8 @@ impl Rejoin {
     }
 }
 
-/// Stores so many pairs in three nodes, then takes the disk of a follower away and has it come back, so often, after a
-/// quiet time each. A return takes seconds, in which one wait for the disk is more than 1 % of all puts: hence several.
+/// Stores pairs in three nodes, then repeatedly wipes a follower and has it rejoin, each time after a quiet period. A
+/// return takes seconds, in which one wait for the disk is more than 1 % of all puts: hence several.
 pub async fn measure(
     programs: &Programs,
     dir: &Path,
@@ -113,7 +113,7 @@ pub async fn measure(
         meanwhile_ms: (0.0, 0.0),
     };
     for _ in 0..returns {
-        // What the last return left to do is no part of the quiet.
+        // Background work from the last return must not fall into the quiet period.
         tokio::time::sleep(quiet).await;
         let quiet_from = Instant::now();
         tokio::time::sleep(quiet).await;
@@ -136,7 +136,7 @@ pub async fn measure(
     Ok(rejoin)
 }
 
-/// What the three nodes take, now: a virtual machine may be several times slower than an hour ago.
+/// Measures the current peak rate of the three nodes: a virtual machine may be several times slower than an hour ago.
 async fn peak(system: &System) -> Result<u64> {
     let load = Load {
         work: Work::Put,
@@ -158,7 +158,7 @@ async fn leader(system: &System) -> Result<usize> {
     bail!("nobody leads")
 }
 
-/// The snapshot is the only way to what the log no longer has.
+/// Waits until the log is purged, so that only a snapshot can catch a node up.
 async fn wait_for_purge(leader: SocketAddr) -> Result<()> {
     let mut client = Client::connect(Kind::Onward, leader).await?;
     let began = Instant::now();
@@ -199,7 +199,7 @@ async fn wait_for_snapshot(node: SocketAddr, started: Instant) -> Result<(Instan
     }
 }
 
-/// Another node at this peer's address takes its place as a voter once it has all that the leader has: its id.
+/// Waits until a new node at this peer's address has caught up and replaced it as a voter; returns its id.
 async fn wait_for_vote(leader: SocketAddr, (address, lost): &(String, u64), started: Instant) -> Result<u64> {
     let mut client = Client::connect(Kind::Onward, leader).await?;
     loop {
@@ -221,7 +221,7 @@ async fn wait_for_vote(leader: SocketAddr, (address, lost): &(String, u64), star
     }
 }
 
-/// Puts on a timetable, whatever becomes of those before.
+/// Sends puts on a schedule, without waiting for earlier ones.
 struct Pace {
     stop: Arc<AtomicBool>,
     writers: JoinSet<Result<Vec<(Instant, Duration)>>>,
@@ -255,7 +255,7 @@ impl Pace {
     }
 }
 
-/// When the next put is due, whoever has time for it.
+/// The schedule of puts, shared by all writers.
 struct Timetable {
     begin: Instant,
     tickets: AtomicU64,
@@ -292,7 +292,7 @@ async fn write(
     Ok(puts)
 }
 
-/// The median and the p99 of what was due in one of these times, in ms.
+/// The median and p99 latency of the puts that were due in one of `times`, in ms.
 fn within(puts: &[(Instant, Duration)], times: &[Range<Instant>]) -> (f64, f64) {
     let mut took: Vec<u64> = puts
         .iter()

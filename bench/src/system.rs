@@ -24,7 +24,7 @@ const START_DEADLINE: Duration = Duration::from_secs(60);
 /// How long a process may take to stop when asked to; then it is killed.
 const STOP_DEADLINE: Duration = Duration::from_secs(15);
 
-/// What etcd may store; it takes no more writes past 2 GiB without, and serves them no other way with.
+/// etcd's storage quota; without it etcd refuses writes past 2 GiB, and it changes nothing else about them.
 const ETCD_QUOTA_BYTES: &str = "8589934592";
 /// How many lines of each node's log go into a failure.
 const LAST_LINES: usize = 10;
@@ -33,19 +33,19 @@ const LAST_LINES: usize = 10;
 const SETTLED_SHARE: u32 = 10;
 const SETTLE_LOOK: Duration = Duration::from_millis(500);
 
-/// Who is measured.
+/// A system under test, with the way in which clients connect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// Ours, through its HTTP API, with one connection for each client.
+    /// Onward, through its HTTP API, with one connection for each client.
     Onward,
-    /// Ours, where access is required: over TLS, with a token.
+    /// Onward with access required: over TLS, with a token.
     OnwardSecure,
-    /// Ours, with one connection to each node that all clients share.
+    /// Onward, with one connection to each node that all clients share.
     OnwardShared,
-    /// The peer, through its own protocol, with one connection for each client.
+    /// etcd, through its own protocol, with one connection for each client.
     Etcd,
-    /// The peer, with one connection to each node that all clients share, as its client library does it.
+    /// etcd, with one connection to each node that all clients share, as its client library does it.
     EtcdShared,
 }
 
@@ -61,7 +61,7 @@ impl Kind {
         }
     }
 
-    /// Whether it is ours.
+    /// Whether the system is Onward.
     pub fn is_ours(self) -> bool {
         matches!(self, Kind::Onward | Kind::OnwardSecure | Kind::OnwardShared)
     }
@@ -72,12 +72,12 @@ impl Kind {
     }
 }
 
-/// What to start.
+/// The binaries to start.
 #[derive(Debug, Clone)]
 pub struct Programs {
-    /// The binary of ours.
+    /// The Onward binary.
     pub onward: PathBuf,
-    /// The peer's, where it is installed.
+    /// The etcd binary, where it is installed.
     pub etcd: Option<PathBuf>,
 }
 
@@ -89,15 +89,15 @@ impl Programs {
 
 /// A running cluster. Dropping it stops its processes.
 pub struct System {
-    /// Who it is.
+    /// The kind of system.
     pub kind: Kind,
     /// Where its nodes take client connections.
     pub endpoints: Vec<SocketAddr>,
-    /// What clients need beside that.
+    /// The credentials that clients need, if any.
     pub access: Option<Access>,
     /// Its server processes, one a node.
     pub pids: Vec<u32>,
-    /// Where nodes of ours take connections of their peers, and their ids.
+    /// The peer addresses and ids of Onward's nodes.
     pub peers: Vec<(String, u64)>,
     dirs: Vec<PathBuf>,
     logs: Vec<PathBuf>,
@@ -137,7 +137,7 @@ impl System {
         words.join("\n")
     }
 
-    /// Waits until the nodes have done what they do after a load, and the disk has all of it; no longer than `at_most`.
+    /// Waits until the nodes have finished their background work and the disk has all of it; no longer than `at_most`.
     pub async fn settle(&self, at_most: Duration) -> Result<()> {
         let until = Instant::now() + at_most;
         tokio::task::spawn_blocking(nix::unistd::sync).await?;
@@ -151,7 +151,7 @@ impl System {
         Ok(())
     }
 
-    /// What the directories of the nodes hold on the disk, each on average, in MiB.
+    /// The mean disk usage of the nodes' directories, in MiB.
     pub fn disk_mib(&self) -> Result<u64> {
         let dirs = self.dirs.iter().map(|dir| machine::disk_bytes(dir));
         let bytes: u64 = dirs.sum::<Result<u64>>()?;
@@ -164,7 +164,7 @@ impl System {
         Ok(())
     }
 
-    /// Starts one of our nodes again, once the process that it had has let go of its directory.
+    /// Restarts an Onward node, once its old process has released its directory.
     pub fn start_again(&mut self, index: usize, programs: &Programs) -> Result<()> {
         self.wait_for_end(index)?;
         self.serve(index, programs, &[])
@@ -248,11 +248,11 @@ impl Drop for Process {
     }
 }
 
-/// What a client needs where access is required.
+/// A client's credentials where access is required.
 #[derive(Clone)]
 pub struct Access {
     pub tls: TlsConnector,
-    /// What it sends as `Authorization`.
+    /// The value of the `Authorization` header.
     pub token: String,
 }
 
@@ -344,7 +344,7 @@ fn first_line(stdout: std::process::ChildStdout) -> Result<String> {
     std::thread::spawn(move || {
         let mut line = String::new();
         let read = BufReader::new(stdout).read_line(&mut line);
-        // Nobody listens any more when the deadline has passed.
+        // The receiver is gone once the deadline has passed.
         let _late = sender.send(read.map(|_| line));
     });
     let line = receiver

@@ -1,8 +1,8 @@
-//! What is written: values that differ from each other and do not compress, and keys that fall anywhere among each other.
+//! The test data: distinct values that do not compress, and keys in scattered order.
 
 use bytes::Bytes;
 
-/// Values are windows into so many bytes more than one is long.
+/// Values are windows into a buffer that is this many bytes longer than a value.
 const SPREAD: usize = 1 << 20;
 /// 2^64 divided by the golden ratio, made odd: multiplying by it is one-to-one, and spreads neighbours.
 const SPREADER: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -29,14 +29,14 @@ impl Values {
         Values { letters, size }
     }
 
-    /// One of them, the same for the same number.
+    /// The value for a number; always the same one.
     pub fn of(&self, number: u64) -> Bytes {
         let start = (spread(number) >> 32) as usize % SPREAD;
         self.letters.slice(start..start + self.size)
     }
 }
 
-/// Another number for each, far from those of its neighbours.
+/// Maps each number to a distinct one, far from those of its neighbours.
 pub fn spread(number: u64) -> u64 {
     number.wrapping_mul(SPREADER)
 }

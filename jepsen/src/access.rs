@@ -1,4 +1,4 @@
-//! Clusters that require access. All of this process have the same keys, and all its clients the same token.
+//! Clusters that require access. All clusters of this process have the same keys, and all its clients the same token.
 
 use crate::cluster::Node;
 use crate::final_state::HARNESS;
@@ -37,13 +37,13 @@ pub fn is_required() -> bool {
     ACCESS.get().is_some()
 }
 
-/// What a server is told by which it knows the cluster that invites it.
+/// The key fingerprint by which an invited server recognizes the inviting cluster.
 pub(crate) fn authority() -> anyhow::Result<String> {
     let access = ACCESS.get().context("this cluster has no keys")?;
     Ok(access.keys.fingerprint())
 }
 
-/// How the API is reached.
+/// The URL scheme of the API.
 pub(crate) fn scheme() -> &'static str {
     if is_required() { "https" } else { "http" }
 }
@@ -56,7 +56,7 @@ pub(crate) fn give_keys(data: &Path) -> anyhow::Result<()> {
     access.keys.save(data).context("a node cannot be given its keys")
 }
 
-/// Has a client trust the cluster alone, and sign in.
+/// Makes a client trust only the cluster, and send the token.
 pub(crate) fn fit(client: ClientBuilder) -> ClientBuilder {
     let Some(Access { keys, secret }) = ACCESS.get() else {
         // Without this it would read the certificates of the system, and fail where there are none.
@@ -109,7 +109,7 @@ pub(crate) async fn turn_on(nodes: &[Node]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What a client says of itself, whatever it signed in with.
+/// The name that a client gave itself, without the identity that it signed in with.
 pub fn who(actor: &str) -> &str {
     let noted = actor
         .strip_prefix("token:")

@@ -1,17 +1,17 @@
-//! What clients of each workload claim, in the words of the log-index checker.
+//! Translates the calls of each workload into claims for the log-index checker.
 //!
-//! Every call that writes is held against the journals, whichever the workload; what it must have done, and what reads
-//! were told, is known for those workloads that write it down in a form that the checker's models answer in, too.
+//! Every write is checked against the journals, whichever the workload. Its expected effects, and the answers to reads,
+//! are known only for workloads that record them in the form of the checker's models.
 
 use crate::checker::log_index::{Claim, Demand, Level, Query, Statement};
 use crate::history::{Call, Outcome};
 use serde_json::{Value, json};
 
-/// What a call of this workload claims; nothing where it reads and does not say at which revision.
+/// The claim of a call of this workload; `None` for a read without a revision.
 pub fn of(workload: &str, call: &Call) -> Option<Claim> {
     let complete = call.complete.as_ref();
     let said = match (call.invoke.command, call.outcome(), call.revision()) {
-        // What the log refused took place as a refusal, and must not have changed anything.
+        // A command that the log refused took place as a refusal, and must not have changed anything.
         (Some(command), Outcome::Ok, _)
             if (workload, call.invoke.f.as_str()) == ("idempotency", "refuse") =>
         {
@@ -26,7 +26,7 @@ pub fn of(workload: &str, call: &Call) -> Option<Claim> {
                 answer,
             }
         }
-        // It was done, and no revision says where: that much is known of one whose outcome is not.
+        // A success without a revision says no more than an unknown outcome.
         (Some(command), Outcome::Ok | Outcome::Info, _) => Statement::Unknown { command },
         (Some(command), Outcome::Fail, _) => Statement::Failed { command },
         (None, Outcome::Ok, Some(revision)) => Statement::Read {
@@ -44,7 +44,7 @@ pub fn of(workload: &str, call: &Call) -> Option<Claim> {
     })
 }
 
-/// What was promised of a read.
+/// The consistency level of a read.
 fn level(f: &str, asked: &Value) -> Level {
     match (f, asked["at_least"].as_u64()) {
         (_, Some(revision)) => Level::AtLeast(revision),
@@ -53,7 +53,7 @@ fn level(f: &str, asked: &Value) -> Level {
     }
 }
 
-/// What a call must have done: the events, and what it must have been answered.
+/// The expected events and answer of a call.
 fn done(workload: &str, call: &Call) -> Option<(Vec<Value>, Option<Demand>)> {
     let asked = &call.invoke.value;
     let answer = &call.complete.as_ref()?.value;
@@ -154,7 +154,7 @@ fn machine(f: &str, asked: &Value, answer: &Value) -> Option<Value> {
     Some(event)
 }
 
-/// What a read asked, and what it was told.
+/// The queries of a read, with their answers.
 fn read(workload: &str, call: &Call) -> Option<Vec<(Query, Value)>> {
     let asked = &call.invoke.value;
     let answer = &call.complete.as_ref()?.value;

@@ -1,4 +1,4 @@
-//! What every node has once all is over: its whole journal, its pairs, and the hash of its state, at one revision.
+//! The final state of every node: its whole journal, its pairs, and the hash of its state, at one revision.
 //!
 //! The end is marked by a write of the harness's own. Each node is read until the mark has come through its stream of
 //! events, so that a journal is known to be whole.
@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
-/// Who the harness says that it is; clients call themselves otherwise.
+/// The actor name of the harness; clients use other names.
 pub const HARNESS: &str = "jepsen";
 /// How long the nodes may take to come to one revision and to be read.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -40,7 +40,7 @@ pub struct Node {
     pub revision: u64,
     /// The hash of its state.
     pub hash: String,
-    /// What it says of the cluster.
+    /// Its view of the cluster's status.
     pub status: Value,
     /// The items of each list that it was asked for, by path.
     pub reads: BTreeMap<String, Vec<Value>>,
@@ -87,7 +87,7 @@ impl Finals {
                     .nodes
                     .push(read_node(&client, mark, paths, deadline).await?);
             }
-            // Appliers may have been at work meanwhile: only what stands still can be compared.
+            // Appliers may have written meanwhile: only an unchanged state can be compared.
             let still = finals
                 .nodes
                 .iter()
@@ -155,7 +155,7 @@ impl Finals {
         Ok(finals)
     }
 
-    /// Whether all nodes came to the same: state, journal, and what was read of them.
+    /// Whether all nodes agree in state, journal, and final reads.
     pub fn replicas(&self) -> Verdict {
         let Some((first, others)) = self.nodes.split_first() else {
             return Verdict::new(Kind::Property, "replicas", Finding::Unknown, "no node was read");
@@ -203,7 +203,7 @@ fn revisions(finals: &Finals) -> String {
     each.join(", ")
 }
 
-/// The first revision that one journal has otherwise than the other.
+/// The first revision at which two journals differ.
 fn difference(one: &[Entry], other: &[Entry]) -> Option<u64> {
     let parted = one.iter().zip(other).find(|(one, other)| one != other);
     match parted {

@@ -1,4 +1,4 @@
-//! What happened in a run: one line of JSON for each thing that a client asked, each answer, each fault.
+//! The history of a run: one line of JSON for each request, each answer, each fault.
 //!
 //! Clients are sequential: a process has one operation under way at a time. One whose outcome stays unknown never
 //! completes; the client goes on under a new process number, as in Jepsen's histories.
@@ -37,7 +37,7 @@ pub struct Invoke {
     pub process: u64,
     /// The node that was asked.
     pub node: u64,
-    /// What kind of operation, in the workload's own words: `read`, `write`, `cas`, `txn`.
+    /// The kind of operation, as the workload names it: `read`, `write`, `cas`, `txn`.
     pub f: String,
     /// Its arguments, as the workload wrote them.
     pub value: Value,
@@ -46,24 +46,24 @@ pub struct Invoke {
     pub command: Option<Uuid>,
 }
 
-/// What a client was told.
+/// The answer to a client's request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Complete {
     pub time_ns: TimeNs,
     pub process: u64,
-    /// What is known of the operation.
+    /// The outcome of the operation.
     pub outcome: Outcome,
-    /// What was answered, as the workload wrote it; null where nothing was.
+    /// The answer, as the workload wrote it; null where there was none.
     pub value: Value,
     /// Of a write, the revision that it made; of a read, the revision of the state that it saw.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
-    /// The problem's code, or what the transport said.
+    /// The problem's code, or the transport error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
-/// What a client knows of its operation.
+/// The outcome of an operation, as its client knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
@@ -134,7 +134,7 @@ pub struct Call {
 }
 
 impl Call {
-    /// What is known of it: [`Outcome::Info`] without an end.
+    /// The outcome: [`Outcome::Info`] without a completion.
     pub fn outcome(&self) -> Outcome {
         self.complete
             .as_ref()

@@ -1,4 +1,4 @@
-//! What a run shows, from the files that it left: the workload's own verdicts, and those that hold for every workload.
+//! Judges a run from the files that it left: the workload's own verdicts, and those that hold for every workload.
 
 use crate::checker::log_index;
 use crate::final_state::Finals;
@@ -14,7 +14,8 @@ use std::time::Duration;
 /// How soon after the healing every node serves again and every kind of operation takes place.
 const RECOVERY: Duration = Duration::from_secs(10);
 
-/// Judges a run, and leaves its history as Jepsen's checkers read it. What cannot be judged is a failure of the harness.
+/// Judges a run, and writes its history in the format of Jepsen's checkers. A run that cannot be judged is a failure of
+/// the harness.
 pub fn judge(directory: &Directory) -> Vec<Verdict> {
     match verdicts(directory) {
         Ok(verdicts) => verdicts,
@@ -66,7 +67,7 @@ fn verdicts(directory: &Directory) -> anyhow::Result<Vec<Verdict>> {
     Ok(verdicts)
 }
 
-/// What clients were told, against the journals of all nodes.
+/// Checks the clients' answers against the journals of all nodes.
 fn log_index(workload: &str, calls: &[Call], finals: &Finals) -> Verdict {
     let claims: Vec<_> = calls
         .iter()
@@ -80,8 +81,8 @@ fn log_index(workload: &str, calls: &[Call], finals: &Finals) -> Verdict {
     log_index::check(&claims, &journals).verdict("log-index")
 }
 
-/// Whether the harness did its work: it came to the end, and its clients were served. Where it was kept from the end by nodes
-/// that cannot be read, that is their failure.
+/// Whether the harness did its work: it finished, and its clients were served. If unreadable nodes kept it from
+/// finishing, the failure is theirs.
 fn harness(run: &RunFile, records: &[Record], calls: &[Call]) -> Verdict {
     let ended = records
         .iter()
@@ -110,7 +111,8 @@ fn harness(run: &RunFile, records: &[Record], calls: &[Call]) -> Verdict {
     }
 }
 
-/// Whether a node left a note that its state was not the others': such a one stops, and has nothing to read at the end.
+/// Whether a node left a note that its state diverged from the others': such a node stops, and cannot be read at the
+/// end.
 fn state_hash(nodes: &Path) -> anyhow::Result<Verdict> {
     let mut notes = Vec::new();
     if nodes.exists() {
@@ -169,7 +171,7 @@ fn liveness(records: &[Record], calls: &[Call], finals: &Finals, workload: &dyn 
     let mut kinds: BTreeMap<&str, TimeNs> = BTreeMap::new();
     for call in calls {
         let Some(complete) = &call.complete else { continue };
-        // Asked after the healing, too: an answer to what was asked before may come from before.
+        // Also invoked after the healing: the answer to an earlier request may predate it.
         if call.outcome() == Outcome::Ok && call.invoke.time_ns >= healed {
             let after = complete.time_ns - healed;
             for first in [

@@ -1,4 +1,4 @@
-//! `onward-jepsen`: runs a workload under faults and judges what came of it.
+//! `onward-jepsen`: runs a workload under faults and judges the result.
 
 use anyhow::Context;
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -72,11 +72,10 @@ enum Demand {
 
 #[derive(Debug, Args)]
 struct Run {
-    /// What clients ask; `onward-jepsen workloads` lists them
+    /// The workload of the clients; `onward-jepsen workloads` lists them
     #[arg(long)]
     workload: String,
-    /// What is done to the cluster meanwhile, comma-separated; `onward-jepsen nemeses` lists it, `random` draws two or
-    /// three
+    /// The faults to inject, comma-separated; `onward-jepsen nemeses` lists them, `random` draws two or three
     #[arg(long, value_delimiter = ',', value_name = "A,B")]
     nemesis: Vec<String>,
     #[command(flatten)]
@@ -84,7 +83,7 @@ struct Run {
     /// How long clients and faults go on together, in seconds
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=86_400), value_name = "S")]
     time: u64,
-    /// What everything is drawn from
+    /// The seed of all random choices
     #[arg(long, default_value_t = 1)]
     seed: u64,
 }
@@ -169,7 +168,7 @@ struct Matrix {
     /// How long each run goes on, in seconds, instead
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=86_400), value_name = "S")]
     time: Option<u64>,
-    /// What the first run is drawn from; the next ones from the numbers that follow
+    /// The seed of the first run; later runs take the numbers that follow
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Only every N-th run, beginning with the K-th: for processes or machines that share a matrix; once they are through,
@@ -280,8 +279,8 @@ async fn main() -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Goes on until this program is told to stop. What is dropped with a run takes its processes, its network and its
-/// mounts along.
+/// Runs `work` until this program gets a signal to stop. Dropping a run removes its processes, its network and its
+/// mounts.
 async fn unless_told<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -292,7 +291,7 @@ async fn unless_told<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow
     }
 }
 
-/// Writes the page of a judged run, and says what came of it.
+/// Writes the page of a judged run, and prints its result.
 fn tell(ran: &Ran) -> anyhow::Result<ExitCode> {
     let page = report::write(ran.directory.path())?;
     print::verdicts(ran, &page);

@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-/// What is run together, by name.
+/// A workload and its nemeses, by name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Combination {
     pub workload: String,
     pub nemeses: Vec<String>,
-    /// What it is drawn from.
+    /// The seed of the run.
     pub seed: u64,
 }
 
@@ -42,8 +42,8 @@ const NIGHTLY: [&[&str]; 11] = [
     &["empty-disk", "invite"],
 ];
 
-/// Every so-manieth of the combinations, for one of the processes or machines that share a matrix. Once all are through,
-/// the whole matrix over their directories is the table of all.
+/// Every n-th combination, for one of the processes or machines that share a matrix. Once all are through, running the
+/// whole matrix over their directories gives the full table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shard {
     /// Which one: from 1 to `of`.
@@ -52,7 +52,7 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// Those of `combinations` that are this one's.
+    /// The `combinations` that belong to this shard.
     pub fn share(self, combinations: Vec<Combination>) -> Vec<Combination> {
         let mine = combinations.into_iter().skip(self.number - 1);
         mine.step_by(self.of).collect()
@@ -80,7 +80,7 @@ pub fn smoke(seed: u64) -> Vec<Combination> {
     each.collect()
 }
 
-/// The combinations of the whole one.
+/// The combinations of the full matrix.
 pub fn nightly(seed: u64) -> Vec<Combination> {
     let each = workload::NAMES
         .iter()
@@ -110,19 +110,19 @@ impl Combination {
     }
 }
 
-/// What one run came to.
+/// The result of one run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Row {
     /// The name of the run, and of its directory.
     pub run: String,
-    /// Operations by what is known of them: ok, fail, info.
+    /// Operation counts by outcome: ok, fail, info.
     pub operations: [u64; 3],
     /// How often each nemesis struck.
     pub faults: BTreeMap<String, u64>,
     /// The worst finding of each kind of verdict.
     pub findings: BTreeMap<Kind, Finding>,
     pub overall: Finding,
-    /// What is wrong, a line each.
+    /// The problems found, a line each.
     pub wrong: Vec<String>,
 }
 
@@ -188,7 +188,7 @@ pub async fn run(
         let next = Row::of(&ran)?;
         row(&next);
         rows.push(next);
-        // As far as it is, for whoever looks while it goes on.
+        // Written after each run, so that progress can be watched.
         let text = serde_json::to_string_pretty(&rows)?;
         std::fs::write(base.dir.join("matrix.json"), text)?;
     }

@@ -118,7 +118,7 @@ pub const HUNTS: &[Hunt] = &[
         Mutant::PromiseForgotten,
         &["log-index", "linearizable", "append", "real-time"],
     ),
-    // What `local` reads tell of another state shows in other checks, and breaks no promise.
+    // `local` reads of a diverged state show in other checks, and break no promise.
     simulate(Mutant::OddAnswers, &["linearizable", "append"]),
     simulate(
         Mutant::OldCopyServes,
@@ -136,14 +136,14 @@ pub struct Catch {
     pub seed: u64,
     /// The check that found it.
     pub check: String,
-    /// What that said.
+    /// The message of that check.
     pub said: String,
 }
 
-/// What a hunt came to.
+/// The result of a hunt.
 #[derive(Debug, Clone)]
 pub struct Hunted {
-    /// Which.
+    /// The hunt.
     pub hunt: Hunt,
     /// How the bug was found; `None` where it survived.
     pub caught: Option<Catch>,
@@ -152,7 +152,7 @@ pub struct Hunted {
 }
 
 impl Hunt {
-    /// Hunts, with seeds from `first` on. What runs leave behind is below `dir`.
+    /// Hunts, with seeds from `first` on. Runs keep their files below `dir`.
     ///
     /// # Errors
     /// Where this program or `binary` cannot be started.
@@ -174,7 +174,7 @@ impl Hunt {
         })
     }
 
-    /// What is done, as a command line without seed.
+    /// The hunt as a command line, without a seed.
     pub fn how(self) -> String {
         match self.ground {
             Ground::Simulator => "sim".to_owned(),
@@ -269,7 +269,7 @@ fn found_in_simulation(said: &str, checks: &[&str]) -> Option<Catch> {
     None
 }
 
-/// What is hunted, with what, and where its runs are kept.
+/// The bugs to hunt, the binary to use, and where runs are kept.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {
     /// Only these bugs, comma-separated

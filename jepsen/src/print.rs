@@ -1,4 +1,4 @@
-//! What is told to people on standard output.
+//! The human-readable output on standard output.
 #![expect(clippy::print_stdout, reason = "what is printed is the answer of the command")]
 
 use crate::matrix::Row;
@@ -6,7 +6,7 @@ use crate::run::Ran;
 use crate::verdict::{Finding, Verdict, overall};
 use std::path::Path;
 
-/// How many lines of what is wrong are shown; all are in the files.
+/// How many detail lines are shown; all are in the files.
 const DETAILS_MAX: usize = 10;
 
 /// A table of verdicts, where the run and its page are, and how to repeat it.
@@ -64,13 +64,13 @@ pub fn matrix_row(row: &Row) {
     }
 }
 
-/// What all runs of a matrix come to, and where they are.
+/// The overall result of a matrix, and where its runs are.
 pub fn matrix_end(rows: &[Row], page: &Path) {
     let passed = rows.iter().filter(|row| row.overall == Finding::Pass).count();
     println!("\n{passed} of {} runs pass: {}", rows.len(), page.display());
 }
 
-/// How much of what a check said stands in the table of planted bugs.
+/// How much of a check's message is shown in the table of planted bugs.
 #[cfg(feature = "mutants")]
 const SAID_MAX: usize = 110;
 

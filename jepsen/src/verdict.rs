@@ -1,4 +1,4 @@
-//! What a run is found to show. Unknown is never a pass.
+//! The verdicts on a run. Unknown is never a pass.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ pub struct Verdict {
     pub finding: Finding,
     /// One line: how much was looked at, or what is wrong.
     pub summary: String,
-    /// What is wrong, at length; a line each.
+    /// The details of the violations, a line each.
     #[serde(default)]
     pub details: Vec<String>,
     /// The calls that show it, by [`crate::history::Call::id`].
@@ -37,7 +37,7 @@ pub enum Kind {
 pub enum Finding {
     /// It holds.
     Pass,
-    /// It could not be told.
+    /// It could not be decided.
     Unknown,
     /// It does not hold.
     Fail,
@@ -57,7 +57,7 @@ impl Verdict {
     }
 }
 
-/// What all verdicts of a run come to: the worst of them, and unknown where there is none.
+/// The overall finding of a run: the worst of its verdicts, and unknown where there is none.
 pub fn overall(verdicts: &[Verdict]) -> Finding {
     verdicts
         .iter()

@@ -366,7 +366,8 @@ async fn a_failed_sync_stops_the_node_and_takes_nothing() {
             !status.success() && said.contains("the disk failed: look into"),
             "{said}"
         );
-        // What the sync dropped is at first in the page cache still, then lost in a power cut, or read back from the disk.
+        // The data that the sync dropped is at first still in the page cache, then lost in a power cut, or read back
+        // from the disk.
         match round {
             0 => {}
             1 => drop(node.disk.power_cut(Loss::All).expect("cuts")),
@@ -424,7 +425,7 @@ async fn flipped_bits_are_never_served() {
         assert_eq!(flips.len(), 1, "nothing is stored in {folder}");
         node.launch();
         if node.ready_or_ended().await {
-            // What is damaged may be found as late as somebody asks for it.
+            // Damage may be found only when the data is read.
             if let Ok(missing) = node.try_missing(&acknowledged).await {
                 assert_eq!(missing, [""; 0], "{flips:?}");
                 continue;

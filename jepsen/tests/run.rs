@@ -93,7 +93,7 @@ fn a_run_against_nothing_is_a_failure_of_the_harness() {
     }
 }
 
-/// A directory of a run that is told and not made.
+/// The directory of a made-up run that is never executed.
 fn directory(dir: &Path, name: &str) -> Directory {
     Directory::create(&Options {
         workload: "register".to_owned(),
@@ -112,7 +112,7 @@ fn directory(dir: &Path, name: &str) -> Directory {
     .expect("a directory")
 }
 
-/// A run whose clients were told `outcome` of all that they asked.
+/// Judges a run in which every operation ended with `outcome`.
 fn told(dir: &Path, outcome: Outcome) -> Finding {
     let directory = directory(dir, &format!("{outcome:?}"));
     let recorder = Recorder::create(directory.path()).expect("a history");

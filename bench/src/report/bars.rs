@@ -1,4 +1,4 @@
-//! What the project promises, and whether it was measured so.
+//! The project's performance targets, and whether the measurements meet them.
 
 use super::page::in_percent;
 use super::{Cell, Report};
@@ -12,20 +12,20 @@ const RESTART_MS: u64 = 2000;
 /// An idle node must use less than this, in thousandths of one core, and hold less than this.
 const IDLE_PERMILLE: u64 = 10;
 const IDLE_MIB: u64 = 64;
-/// Of the peak, so much is left at four times the load.
+/// The percentage of the peak rate that must remain at four times the load.
 const OVERLOAD_PERCENT: u64 = 80;
-/// A wiped node must come back faster, and with the p99 of writes below so many times the quiet one.
+/// The least speed of a rejoin, and the limit for the p99 of writes meanwhile, as a multiple of the quiet p99.
 const REJOIN_MB_PER_SECOND: f64 = 100.0;
 const REJOIN_P99_RATIO: f64 = 3.0;
 /// There is a cliff where a rate falls below this part of the one before, though work grew ten times at most.
 const CLIFF: f64 = 0.5;
 
-/// Half of the syncs of a file that was written before take less than this part of what half of those of a growing file
-/// take, and 99.9 % of them less than that part of what 99.9 % take.
+/// The limits for syncs of an overwritten file, as fractions of those of a growing file: this one for the median, the
+/// next for the 99.9th percentile.
 const RECYCLED: f64 = 0.5;
 const RECYCLED_TAIL: f64 = 0.1;
 
-/// One promise.
+/// One performance target.
 pub(super) struct Bar {
     pub(super) what: String,
     pub(super) measured: String,
@@ -42,7 +42,7 @@ impl Bar {
     }
 }
 
-/// All bars of what was measured.
+/// All targets for which the report has measurements.
 pub(super) fn of(report: &Report) -> Vec<Bar> {
     let mut bars = Vec::new();
     if let Some(part) = &report.load {
@@ -81,7 +81,7 @@ pub(super) fn of(report: &Report) -> Vec<Bar> {
     bars
 }
 
-/// Ours beside etcd with as many connections.
+/// Compares Onward with etcd at the same number of connections.
 fn load(cells: &[Cell]) -> Vec<Bar> {
     let mut bars = Vec::new();
     for cell in cells.iter().filter(|cell| cell.kind.is_ours()) {
@@ -165,7 +165,7 @@ fn growth(points: &[Point]) -> Vec<Bar> {
             .iter()
             .filter(|point| point.kind == Kind::Onward && point.grown == grown)
             .collect();
-        // What counts of long values is how many of their bytes a second are written.
+        // For long values, the rate is compared in bytes per second.
         let rate = |point: &Point| {
             let each = if grown == Grown::ValueBytes { point.at } else { 1 };
             (point.load.rate() * each) as f64
@@ -211,7 +211,7 @@ fn recycled((recycled, growing): (&Syncs, &Syncs)) -> [Bar; 2] {
     ]
 }
 
-/// Restart, return, rest.
+/// The targets for restart, rejoin and idle nodes.
 fn standing(report: &Report) -> Vec<Bar> {
     let mut bars = Vec::new();
     let restarts = report.restart.iter().flat_map(|part| &part.found);

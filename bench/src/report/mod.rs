@@ -1,5 +1,5 @@
-//! What was measured, kept as JSON beside the page that is made of it: a run renews the parts that it measured, and the
-//! page is made of all of them.
+//! The results, kept as JSON beside the page that is generated from them: a run renews the parts that it measured, and
+//! the page shows all parts.
 
 mod bars;
 mod page;
@@ -26,17 +26,17 @@ const DATA: &str = "report.json";
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Cell {
     pub kind: Kind,
-    /// What its clients asked for.
+    /// The kind of request that clients sent.
     pub work: Work,
     /// How many nodes it had.
     pub nodes: usize,
     /// How many clients there were.
     pub clients: usize,
-    /// What came of it, over all rounds.
+    /// The result over all rounds.
     pub load: Summary,
 }
 
-/// What a part was measured on.
+/// The environment in which a part was measured.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
     pub date: String,
@@ -44,13 +44,13 @@ pub struct Run {
     pub machine: String,
     /// How busy it was before.
     pub load_before: String,
-    /// How much of its processors the host gave to others meanwhile, where that was measured.
+    /// The CPU steal time during the run, where it was measured.
     pub steal: Option<String>,
     /// The file system of the data.
     pub file_system: String,
-    /// Version and commit of ours.
+    /// The version and commit of Onward.
     pub onward: String,
-    /// Version of the peer, where it was there.
+    /// The version of etcd, where it was installed.
     pub etcd: Option<String>,
     /// Whether it was shortened, so that its numbers say little.
     pub quick: bool,
@@ -74,15 +74,15 @@ pub struct Report {
     /// Cost as work grows.
     pub growth: Option<Part<Vec<Point>>>,
     pub disk: Option<Part<Disk>>,
-    /// Restarts of one node of ours with many keys.
+    /// Restarts of one Onward node with many keys.
     pub restart: Option<Part<Vec<Restart>>>,
     /// A node that lost its disk comes back.
     pub rejoin: Option<Part<Rejoin>>,
     /// Nodes at rest.
     pub rest: Option<Part<Vec<Idle>>>,
-    /// Changes of who leads.
+    /// Leader changes.
     pub handover: Option<Part<Vec<Handover>>>,
-    /// More than it can take.
+    /// Behavior under overload.
     pub overload: Option<Part<Overload>>,
 }
 
@@ -136,7 +136,7 @@ impl Report {
         page::markdown(self, folder)
     }
 
-    /// What the newest part was measured on.
+    /// The environment of the newest part.
     fn newest(&self) -> Option<&Run> {
         self.runs().max_by(|one, other| one.date.cmp(&other.date))
     }

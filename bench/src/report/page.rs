@@ -190,7 +190,7 @@ impl Page {
         }
     }
 
-    /// What the leader's log did meanwhile, where it was counted.
+    /// The sync statistics of the leader's log under load, where they were collected.
     fn logs_under_load(&mut self, cells: &[&Cell]) {
         let counted: Vec<(&&Cell, LogWork)> = cells
             .iter()

@@ -7,7 +7,7 @@ use crate::load::VALUE_BYTES;
 use crate::system::Kind;
 use std::collections::BTreeSet;
 
-/// What is plotted, in the order of the page.
+/// The plots, in the order of the page.
 pub(super) const ALL: [Grown; 3] = [Grown::Keys, Grown::Nodes, Grown::ValueBytes];
 
 /// The name of its file.
@@ -104,7 +104,7 @@ fn figure(points: &[Point], grown: Grown) -> Option<Figure> {
     })
 }
 
-/// What a line shows: its name besides the system's, whether it is dashed, and what is read.
+/// A plotted series: its name besides the system's, whether it is dashed, and its value at a point.
 type Reading<'a> = (&'a str, bool, fn(&Point) -> f64);
 
 /// A line of each system for each reading.

@@ -1,20 +1,20 @@
-//! The words for faults: what can be asked for, what happened, what was lost.
+//! The types of disk faults: settings, counts, and losses.
 
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What a disk does wrong from now on; the default is nothing.
+/// The faults that a disk injects from now on; none by default.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Faults {
-    /// Syncs of files and directories fail with EIO. What a file's sync should have written counts as clean from then
-    /// on, as on Linux: readers still see it, a later sync succeeds without writing it, a power cut takes it.
+    /// Syncs of files and directories fail with EIO. The pages of a failed file sync count as clean from then on, as on
+    /// Linux: readers still see them, a later sync succeeds without writing them, a power cut loses them.
     pub sync_errors: Errors,
     /// Reads of files fail with EIO.
     pub read_errors: Errors,
     /// Writes to files fail with EIO, and write nothing.
     pub write_errors: Errors,
-    /// Syncs succeed and do nothing: what no honest disk does. It proves that the harness would notice.
+    /// Syncs succeed and do nothing, unlike on any honest disk. It proves that the harness would notice.
     pub lying_sync: bool,
     /// Bytes left on the disk, from this call on; `None`: as many as the backing disk has. Writing over what is there
     /// takes none, removing and cutting give back.
@@ -31,13 +31,13 @@ pub struct Faults {
 pub enum Errors {
     #[default]
     Never,
-    /// The next so many.
+    /// This many of the next calls.
     Next(u32),
     Always,
 }
 
 impl Errors {
-    /// Whether the call that is asked for fails.
+    /// Whether the current call fails.
     pub(super) fn strike(&mut self) -> bool {
         match self {
             Errors::Never | Errors::Next(0) => false,
@@ -50,7 +50,7 @@ impl Errors {
     }
 }
 
-/// What a power cut leaves of what was not durable.
+/// How much unsynced data survives a power cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Loss {
@@ -61,10 +61,10 @@ pub enum Loss {
     Sectors,
 }
 
-/// What a power cut took.
+/// The data lost in a power cut.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lost {
-    /// Files that still are, with how many unsynced bytes each lost.
+    /// Surviving files, with how many unsynced bytes each lost.
     pub files: Vec<(PathBuf, u64)>,
     /// All unsynced bytes that were lost, those of files that are gone with their name too.
     pub bytes: u64,
@@ -82,7 +82,7 @@ pub struct Flip {
     pub bit: u8,
 }
 
-/// How often what happened since the disk was mounted, faults above all: proof that they did.
+/// Counts of operations and faults since the disk was mounted: proof that the faults happened.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
     /// Reads that were served.

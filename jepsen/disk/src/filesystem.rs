@@ -1,4 +1,4 @@
-//! What the kernel asks, answered from the [`Store`], with the faults in between.
+//! The kernel's FUSE requests, answered from the [`Store`], with faults injected.
 //!
 //! Files are opened for direct I/O and nothing is cached by the kernel: every read and write comes here, so that a fault
 //! strikes at once and a power cut leaves nothing behind in memory. Locks are the kernel's own; extended attributes are
@@ -23,13 +23,13 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-/// Nothing is remembered by the kernel: a power cut changes it all.
+/// The kernel must cache nothing: a power cut may change everything.
 const FOREVER_NEW: Duration = Duration::ZERO;
 const GENERATION: Generation = Generation(0);
 const BLOCK: u32 = 4096;
 const NAME_BYTES_MAX: u32 = 255;
 
-/// All that the disk is; shared by the kernel's requests and the harness.
+/// The whole state of the disk; shared by the kernel's requests and the harness.
 pub(super) struct State {
     pub(super) store: Store,
     pub(super) faults: Faults,
@@ -40,7 +40,7 @@ pub(super) struct State {
 #[derive(Clone)]
 pub(super) struct Disk(Arc<Mutex<State>>);
 
-/// What a request did to be held up.
+/// The kind of request, which selects its delay.
 enum Kind {
     Read,
     Write,
@@ -173,7 +173,7 @@ impl Disk {
     }
 }
 
-/// What `setattr` asks for.
+/// The arguments of `setattr`.
 struct SetAttributes {
     size: Option<u64>,
     mode: Option<u32>,
@@ -307,7 +307,7 @@ impl Filesystem for Disk {
         reply_entry(reply, made);
     }
 
-    /// Of what is no file, a node makes its socket alone.
+    /// Only sockets are supported: a node makes no other special file.
     fn mknod(
         &self,
         _: &Request,

@@ -106,14 +106,14 @@ impl FaultyDisk {
         &self.mount_point
     }
 
-    /// Sets what the disk does wrong from now on, and takes everything else back; `Faults::default()` heals.
+    /// Replaces the active faults; `Faults::default()` heals.
     pub fn set(&self, faults: Faults) {
         let mut state = self.disk.lock();
         state.store.space_left = faults.space_left;
         state.faults = faults;
     }
 
-    /// What the disk does wrong, with what is left of counted errors and of space.
+    /// The active faults, with the remaining error counts and space.
     pub fn faults(&self) -> Faults {
         let state = self.disk.lock();
         let mut faults = state.faults.clone();
@@ -135,8 +135,9 @@ impl FaultyDisk {
         Ok(lost)
     }
 
-    /// What failed syncs dropped leaves the page cache, so that readers see what is really on the disk. Returns how
-    /// many bytes that concerns. Linux may do so at any time after such an error; call it to restart a node without a cut.
+    /// Evicts the pages that failed syncs dropped from the page cache, so that readers see the disk's real content.
+    /// Returns the number of bytes affected. Linux may do so at any time after such an error; call it to restart a node
+    /// without a cut.
     ///
     /// # Errors
     /// Where the backing directory cannot be written: the run is void.

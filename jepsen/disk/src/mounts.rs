@@ -10,10 +10,10 @@ use std::io;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
-/// What the table of mounts shows as the source of our mounts, with the process that answers for it behind.
+/// The source of our mounts in the mount table; the id of the serving process follows it.
 const SOURCE: &str = "onward-faulty-disk:";
 
-/// The source of a mount that this process answers for.
+/// The source of a mount that this process serves.
 pub(super) fn source() -> String {
     format!("{SOURCE}{}", std::process::id())
 }
@@ -32,8 +32,8 @@ pub fn usable() -> Result<(), &'static str> {
     Ok(())
 }
 
-/// Unmounts every disk below `dir` that a killed harness left mounted; those of one that runs are left alone. Returns where.
-/// No mount is asked for anything: who asks one that nobody answers for may wait for good.
+/// Unmounts every disk below `dir` that a killed harness left mounted, but none of a running harness. Returns their
+/// paths. No mount is accessed: a request to one that no process serves may block forever.
 ///
 /// # Errors
 /// Where the table of mounts cannot be read, or one cannot be unmounted.
@@ -57,10 +57,10 @@ pub fn unmount_stale(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(unmounted)
 }
 
-/// Takes a mount away, whoever uses it, and ends the session behind it.
+/// Unmounts even a busy mount, and ends the session behind it.
 pub(super) fn force_unmount(mount_point: &Path) -> anyhow::Result<()> {
     match umount2(mount_point, MntFlags::MNT_FORCE | MntFlags::MNT_DETACH) {
-        // Somebody was faster.
+        // It may have been unmounted already.
         Ok(()) | Err(Errno::EINVAL) => Ok(()),
         Err(error) => Err(error).with_context(|| format!("cannot unmount {}", mount_point.display())),
     }

@@ -1,9 +1,9 @@
 //! The names of a file system: which file each entry of each directory is, and which changes a power cut may take back.
 //!
-//! A change to a directory is durable once that directory is synced; syncing the file does nothing for its name. What
-//! hangs together stays together, as a file system's journal sees to: a rename is never half done, a name that changed
-//! twice does not lose the first change alone, and no file that was moved goes missing, be it with the directory that
-//! it came from or with the one that it went to.
+//! A change to a directory is durable once that directory is synced; syncing the file does nothing for its name.
+//! Dependent changes stay together, as a file system's journal ensures: a rename is never half done, a name that
+//! changed twice does not lose the first change alone, and no moved file goes missing, whether with its old directory
+//! or with its new one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -30,7 +30,7 @@ impl Slot {
     }
 }
 
-/// What a slot held and holds.
+/// The old and new content of a slot.
 #[derive(Debug, Clone)]
 struct Change {
     slot: Slot,
@@ -134,7 +134,7 @@ impl Names {
         self.pending.insert(self.steps, step);
     }
 
-    /// Makes the entries of `dir` durable, with what they hang on.
+    /// Makes the entries of `dir` durable, with the steps that they depend on.
     pub(super) fn sync(&mut self, dir: Ino) {
         let touching = self.pending.iter().filter(|(_, step)| step.touches(dir));
         let mut due: Vec<u64> = touching.map(|(id, _)| *id).collect();
@@ -207,7 +207,7 @@ impl Names {
         }
     }
 
-    /// The pending steps without which `step` would leave what no file system leaves.
+    /// The pending steps without which `step` would leave a state that no real file system leaves.
     fn needed_before(&self, step: &Step) -> BTreeSet<u64> {
         let mut needed = BTreeSet::new();
         for change in &step.changes {

@@ -1,4 +1,4 @@
-//! What of one file a power cut may take back: its size and its pages as they were when they were last durable.
+//! The undo data of one file for a power cut: its size and its pages as they were when they were last durable.
 
 use super::faults::Loss;
 use rand::RngExt;
@@ -35,7 +35,7 @@ pub(super) struct Unsynced {
 /// Which of the units of a file that may be lost are on the disk after all.
 enum Survival {
     None,
-    /// Those that begin before this offset.
+    /// The units that begin before this offset.
     Prefix(u64),
     /// Each with this probability.
     Each(f64),
@@ -106,7 +106,8 @@ impl Unsynced {
         self.pages.values().any(|page| page.dropped)
     }
 
-    /// What a failed sync dropped is read again from the disk, as when memory ran short. Returns the bytes lost.
+    /// Reads the pages that a failed sync dropped from the disk again, as under memory pressure. Returns the bytes
+    /// lost.
     pub(super) fn evict_dropped(&mut self, file: &File) -> io::Result<u64> {
         let size = file.metadata()?.len();
         let mut lost = 0;
@@ -178,7 +179,7 @@ impl Unsynced {
         Ok(lost)
     }
 
-    /// A cut has reached the disk: nothing behind it is there to come back.
+    /// A truncation has reached the disk: the bytes behind it cannot come back.
     fn keep_cut(&mut self) {
         let Some(cut) = self.cut_to.take() else { return };
         self.durable_bytes = cut;

@@ -15,7 +15,7 @@ const LOSSES: [Loss; 3] = [Loss::All, Loss::Pages, Loss::Sectors];
 /// `FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE`.
 const PUNCH: i32 = 3;
 
-/// What is done to one file.
+/// An operation on one file.
 #[derive(Debug, Clone)]
 enum FileOp {
     Write { range: Range<u64>, durable: bool },
@@ -203,7 +203,7 @@ proptest! {
 const DIRS: [Ino; 3] = [ROOT, Ino(2), Ino(3)];
 const NAMES: [&str; 3] = ["x", "y", "z"];
 
-/// What is done to names, each by its place among [`slots`].
+/// An operation on names, each given by its index in [`slots`].
 #[derive(Debug, Clone)]
 enum NameOp {
     Create(usize),

@@ -33,7 +33,7 @@ pub fn check(snapshots: &[Snapshot], accounts: usize, total: u64) -> Findings {
     let mut report = |kind, summary, calls: &[u64]| {
         findings.violations.push(Violation::new(kind, summary, calls));
     };
-    // What was read at a snapshot, and what a transaction wrote, with the call that says so.
+    // The balances read at each snapshot and written by each transaction, with the call that shows them.
     let mut at: BTreeMap<(&str, u64), (&Account, u64)> = BTreeMap::new();
     let mut wrote: BTreeMap<(&str, u64), (u64, u64)> = BTreeMap::new();
     for snapshot in snapshots {

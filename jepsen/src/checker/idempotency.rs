@@ -5,17 +5,17 @@ use crate::history::Outcome;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// One time that a command was sent.
+/// One attempt to send a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
     /// Which call it is part of, by [`crate::history::Call::id`].
     pub call: u64,
     pub command: Uuid,
-    /// What is known of it after this attempt. A refusal that the log took is an answer, and so `Ok`.
+    /// The outcome of this attempt. A refusal that the log took is an answer, and so `Ok`.
     pub outcome: Outcome,
     /// The revision that was answered.
     pub revision: Option<u64>,
-    /// All else that was answered.
+    /// The rest of the answer.
     pub said: String,
     /// Whether it changed something, if it was done: then the journal has it.
     pub changes: bool,

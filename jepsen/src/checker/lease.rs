@@ -1,22 +1,22 @@
-//! What somebody holds for a time: it is not taken away before its time, and its fencing tokens rise, so that whoever
-//! held it before is told from whoever holds it now.
+//! Leases: none expires early, and fencing tokens rise, so that a former holder can be distinguished from the current
+//! one.
 
 use super::{Findings, Violation};
 use crate::history::TimeNs;
 use std::collections::BTreeMap;
 
-/// Somebody was granted something, or renewed it, and was told so.
+/// An acknowledged grant or renewal of a lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Renewal {
     /// Which call it is, by [`crate::history::Call::id`].
     pub call: u64,
-    /// What: the same through all renewals of one grant.
+    /// The lease: the same through all renewals of one grant.
     pub lease: String,
     /// When it was asked for: it lasts from then at least.
     pub invoked_ns: TimeNs,
 }
 
-/// Somebody was told that it is over.
+/// An answer that showed a lease as expired.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expiry {
     pub call: u64,
@@ -57,7 +57,7 @@ pub fn ttl(renewals: &[Renewal], expiries: &[Expiry], lasts_ns: TimeNs, slack_ns
     findings
 }
 
-/// A token that somebody was given.
+/// A fencing token that was granted to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {
     /// Which call it is, by [`crate::history::Call::id`].
@@ -78,8 +78,8 @@ pub struct Guarded {
     pub token: u64,
 }
 
-/// Whether tokens rise, each has one holder, and no write got through under a token that another had followed on.
-/// `writes` are in the order in which they took place.
+/// Whether tokens rise, each has one holder, and no write succeeded under a superseded token. `writes` are in the order
+/// in which they took place.
 pub fn fencing(grants: &[Grant], writes: &[Guarded]) -> Findings {
     let looked_at = format!("{} grants and {} guarded writes", grants.len(), writes.len());
     let mut findings = Findings::new(looked_at, grants.len() + writes.len());

@@ -1,14 +1,14 @@
-//! Effects on the world, as the world wrote them down: each once, under its key, and only those that were asked for.
+//! External effects, as a ledger recorded them: each once, under its key, and only those that were requested.
 
 use super::{Findings, Violation};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Something that was done to the world.
+/// One external effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Effect {
-    /// What may be done once: `app 7, rollout 3, start`.
+    /// The action that may be done only once: `app 7, rollout 3, start`.
     pub key: String,
-    /// Who did it, and what else the ledger says, for people.
+    /// The actor and the rest of the ledger's line, for people.
     pub note: String,
 }
 

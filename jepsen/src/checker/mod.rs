@@ -1,4 +1,4 @@
-//! The checkers: pure functions from what clients were told to what is wrong with it.
+//! The checkers: pure functions from the clients' answers to violations.
 //!
 //! They are independent of each other and of the code that they judge: no clock, no file, no type of the state machine.
 //! Each takes input of its own, which a workload makes from its calls, and finds [`Findings`]. A checker that could not
@@ -33,21 +33,21 @@ const SPELLED_OUT_MAX: usize = 20;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Findings {
-    /// What it looked at, in words: `1200 operations on 50 keys`.
+    /// A description of the checked input: `1200 operations on 50 keys`.
     pub looked_at: String,
-    /// How many things it could judge. None of them, and there is no pass.
+    /// How many items it could judge. With none there is no pass.
     pub judged: usize,
     pub violations: Vec<Violation>,
-    /// What it could not tell, and why.
+    /// The cases that it could not decide, and why.
     pub undecided: Vec<String>,
 }
 
-/// Something that is wrong.
+/// A violation of a checked property.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The stable name of what is broken: `G-single`, `lost-write`.
+    /// The stable name of the violation: `G-single`, `lost-write`.
     pub kind: &'static str,
-    /// One line of what is wrong.
+    /// A summary in one line.
     pub summary: String,
     /// The same at length; a line each.
     pub lines: Vec<String>,
@@ -56,7 +56,7 @@ pub struct Violation {
 }
 
 impl Violation {
-    /// A violation that one line says all of.
+    /// A violation with only a summary.
     pub fn new(kind: &'static str, summary: impl Into<String>, calls: impl Into<Vec<u64>>) -> Self {
         Violation {
             kind,
@@ -88,7 +88,7 @@ impl Findings {
         }
     }
 
-    /// The names of what is broken, each once, in order.
+    /// The kinds of the violations, each once, in order.
     pub fn kinds(&self) -> Vec<&'static str> {
         let mut kinds: Vec<_> = self.violations.iter().map(|violation| violation.kind).collect();
         kinds.sort_unstable();

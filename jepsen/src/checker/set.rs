@@ -18,11 +18,11 @@ pub struct Add {
     pub invoked_ns: TimeNs,
     /// When it was answered; of no meaning unless it took place.
     pub completed_ns: Option<TimeNs>,
-    /// What is known of it.
+    /// The outcome, as the client knows it.
     pub outcome: Outcome,
 }
 
-/// Somebody looked at a whole set.
+/// A read of a whole set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Look {
     /// Which call it is; none for the last look of all.
@@ -43,7 +43,7 @@ impl Look {
     }
 }
 
-/// What is known of an element.
+/// The known history of an element.
 struct Element {
     /// Since when it must be there, and the call that says so.
     since: Option<(TimeNs, Option<u64>)>,

@@ -32,7 +32,7 @@ impl Rng {
         self.next() % bound
     }
 
-    /// Whether something happens that does so this often.
+    /// True with a probability of `percent`.
     pub fn percent(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
@@ -56,7 +56,7 @@ enum Stage<O> {
     Applied(O),
     /// It will be refused.
     Refused,
-    /// It may be applied, and nobody will hear of it.
+    /// It may be applied, and will never be answered.
     Abandoned,
 }
 

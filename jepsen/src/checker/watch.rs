@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// All that one watcher was sent, leg by leg: each leg is one stream from one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watch {
-    /// Who, for people: `client 3, watch-kv`.
+    /// The watcher's name, for people: `client 3, watch-kv`.
     pub watcher: String,
     pub legs: Vec<Leg>,
 }
@@ -18,15 +18,15 @@ pub struct Leg {
     pub call: u64,
     /// The position that it was asked to go on after.
     pub after: u64,
-    /// The position that it came to: all up to here was sent.
+    /// The position that it reached: all up to here was sent.
     pub to: u64,
-    /// What it sent: revisions, with what happened.
+    /// The messages sent: revisions, with their changes.
     pub seen: Vec<(u64, String)>,
     /// The first revision that is kept, where the node said that history does not reach back to `after`.
     pub compacted: Option<u64>,
 }
 
-/// Whether all watchers saw what happened. `truth` is all that they are to be sent: revisions, with what happened.
+/// Whether all watchers saw every change. `truth` is all that they must be sent: revisions, with their changes.
 pub fn check(watches: &[Watch], truth: &[(u64, String)]) -> Findings {
     let legs: usize = watches.iter().map(|watch| watch.legs.len()).sum();
     let messages: usize = watches

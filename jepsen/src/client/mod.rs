@@ -1,4 +1,4 @@
-//! One client of the cluster: plain HTTP with deadlines, and an honest word on what came of each demand.
+//! One client of the cluster: plain HTTP with deadlines, and an exact outcome for each request.
 //!
 //! It is not Onward's own client library, which tries again and moves on by itself: a bug in there must not hide one in
 //! the cluster. A client asks one node; that it could not be served there is for its owner to see, who may then
@@ -51,11 +51,11 @@ pub enum Level {
     Linearizable,
     /// Sees this revision at least.
     AtLeast(u64),
-    /// Whatever the node has.
+    /// Sees the node's local state, however old.
     Local,
 }
 
-/// What every HTTP client here is built from: no proxy of the environment knows these addresses.
+/// The builder for every HTTP client here; it ignores the environment's proxies, which cannot reach these addresses.
 pub fn http() -> reqwest::ClientBuilder {
     onward_access::use_ring();
     crate::access::fit(reqwest::Client::builder().no_proxy())
@@ -72,10 +72,10 @@ pub struct Client {
     pub deadline: Duration,
 }
 
-/// What a client was told.
+/// The answer to a request.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Answer {
-    /// What that means for the demand.
+    /// The outcome that the answer implies.
     pub outcome: Outcome,
     /// The HTTP status; `None` where no answer came.
     pub status: Option<u16>,
@@ -83,7 +83,7 @@ pub struct Answer {
     pub body: Value,
     /// The revision that it carries.
     pub revision: Option<u64>,
-    /// The problem's code, or what the transport said.
+    /// The problem's code, or the transport error.
     pub error: Option<String>,
 }
 
@@ -162,7 +162,7 @@ impl Client {
     /// The answer, where it is none.
     pub async fn stream(&self, path: &str) -> Result<Stream, Answer> {
         let url = format!("{}{path}", self.node().http);
-        // No deadline over the whole: whoever reads has one for each message.
+        // No overall deadline: the reader has one for each message.
         let opened = tokio::time::timeout(self.deadline, self.http.get(url).send()).await;
         match opened {
             Ok(Ok(response)) if response.status().is_success() => Ok(Stream::new(response)),
@@ -267,7 +267,7 @@ impl Answer {
         }
     }
 
-    /// Of a demand that `why` came in between: unknown where it writes.
+    /// The answer to a request that failed because of `why`: of unknown outcome if it writes.
     pub fn none(why: impl Into<String>, writes: bool) -> Self {
         Answer {
             // A read that is not answered changed nothing, so it never took place.
@@ -279,7 +279,7 @@ impl Answer {
         }
     }
 
-    /// What the transport says. A connection that never stood carried nothing.
+    /// Classifies a transport error. A connection that was never established carried nothing.
     fn transport(error: &reqwest::Error, writes: bool) -> Self {
         let mut why = error.to_string();
         let mut source = std::error::Error::source(error);
@@ -291,8 +291,8 @@ impl Answer {
         Answer::none(why, writes && !unsent)
     }
 
-    /// What an HTTP answer says. Only a problem document with a known meaning tells that a write was not done: 4xx are
-    /// refusals, of the log or of the edge before it; 429, 503 and 507 say that nothing was done (docs/api.md).
+    /// Classifies an HTTP response. Only a problem document with a known meaning proves that a write was not done: 4xx
+    /// are refusals, of the log or of the edge before it; 429, 503 and 507 say that nothing was done (docs/api.md).
     fn answered(status: StatusCode, body: Value, writes: bool) -> Self {
         let code = body["code"].as_str().map(str::to_owned);
         let outcome = match (status, code.as_deref()) {
@@ -324,7 +324,7 @@ impl Answer {
         self.outcome == Outcome::Ok
     }
 
-    /// Reads of what does not exist take place too: their value is null.
+    /// Treats a read of something missing as a success with the value null.
     pub fn or_missing(mut self) -> Self {
         if self.is("not_found") {
             self.outcome = Outcome::Ok;
@@ -334,7 +334,7 @@ impl Answer {
         self
     }
 
-    /// With what the workload makes of the body, where the demand took place.
+    /// Maps the body with `value`, if the request took place.
     pub fn map(mut self, value: impl FnOnce(&Value) -> Value) -> Self {
         self.body = match self.outcome {
             Outcome::Ok => value(&self.body),
@@ -343,7 +343,7 @@ impl Answer {
         self
     }
 
-    /// Whether the node itself is why it did not take place, so that another one may do better.
+    /// Whether the request failed because of this node, so that another node may do better.
     pub fn blames_node(&self) -> bool {
         !self.is_ok() && self.status.is_none_or(|status| status >= 500)
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 /// One message of a stream.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Message {
-    /// What it is: `revision`, `change`, `progress`, `compacted`.
+    /// The event type: `revision`, `change`, `progress`, `compacted`.
     pub event: String,
     /// The position to go on after.
     pub id: Option<u64>,
@@ -15,7 +15,7 @@ pub struct Message {
 }
 
 impl Message {
-    /// Takes the first message off what has come in, if all of it is there.
+    /// Removes the first message from `pending`, if it is complete.
     ///
     /// # Errors
     /// Where it is no message.
@@ -65,7 +65,7 @@ impl Stream {
         }
     }
 
-    /// The next message; `None` where the stream ended or said nothing for so long.
+    /// The next message; `None` where the stream ended or was silent for `patience`.
     ///
     /// # Errors
     /// Where the stream broke, or what it says is no message.

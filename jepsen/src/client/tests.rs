@@ -1,4 +1,4 @@
-//! What each kind of answer, or the lack of one, means for a demand.
+//! The outcome of a request for each kind of answer, or the lack of one.
 
 use super::*;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! What nodes say of themselves.
+//! Status and change requests to nodes.
 
 use anyhow::Context;
 use serde::Deserialize;
@@ -54,7 +54,7 @@ pub(super) struct Change {
     pub(super) body: Option<serde_json::Value>,
 }
 
-/// What came of a request to change the cluster.
+/// The result of a request to change the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChangeResult<T> {
     /// It was done.
@@ -65,7 +65,7 @@ pub enum ChangeResult<T> {
     Lost(String),
 }
 
-/// Asks nodes.
+/// An HTTP client for these requests.
 #[derive(Debug, Clone)]
 pub(super) struct Ask(reqwest::Client);
 

@@ -1,5 +1,5 @@
-//! The clock of a node, as libfaketime shows it: the real one, moved and stretched as a file says that it reads anew each
-//! time. Monotonic clocks stay honest.
+//! The clock of a node under libfaketime: the real clock, with the offset and rate from a file that is read anew each
+//! time. Monotonic clocks are unchanged.
 
 use anyhow::{Context, ensure};
 use std::fmt;
@@ -78,7 +78,7 @@ impl Clock {
         Ok(shown - chrono::Utc::now().timestamp_millis())
     }
 
-    /// What a process needs in its environment to follow the file.
+    /// The environment variables that make a process follow the file.
     pub(super) fn environment(&self, library: &Path) -> Vec<(&'static str, String)> {
         vec![
             ("LD_PRELOAD", library.display().to_string()),
@@ -92,14 +92,14 @@ impl Clock {
     }
 }
 
-/// That a process has libfaketime loaded, or loads it now: it may just have been started. The next process of a node that
-/// ended loads it, too.
+/// Checks that a process has libfaketime loaded, or loads it now: it may just have been started. The next process of a
+/// node that ended loads it, too.
 pub(super) async fn follows(pid: u32) -> anyhow::Result<()> {
     let until = Instant::now() + LOADING;
     loop {
         let maps =
             std::fs::read_to_string(format!("/proc/{pid}/maps")).context("cannot look at a process")?;
-        // One that ended by itself, as a node does whose disk is full, maps nothing any more.
+        // A process that exited by itself, as a node with a full disk does, has no mappings.
         if maps.is_empty() || maps.contains("libfaketime") {
             return Ok(());
         }
@@ -111,7 +111,7 @@ pub(super) async fn follows(pid: u32) -> anyhow::Result<()> {
     }
 }
 
-/// As faketime(1) takes it.
+/// Formats a skew for faketime(1).
 fn text(skew: Skew) -> String {
     let sign = if skew.ahead_ms < 0 { '-' } else { '+' };
     let ahead = Duration::from_millis(skew.ahead_ms.unsigned_abs());
@@ -135,7 +135,7 @@ pub(super) fn library() -> anyhow::Result<PathBuf> {
         .context("libfaketime is missing: see scripts/install-deps")
 }
 
-/// Takes away what libfaketime leaves in shared memory when its process is killed.
+/// Removes the shared memory that libfaketime leaves when its process is killed.
 pub(super) fn forget(pid: u32) {
     for name in ["sem.faketime_sem", "faketime_shm"] {
         // Not there where the process ended by itself.

@@ -1,4 +1,4 @@
-//! What can be done to a node.
+//! Operations on a node.
 
 use super::clock::{self, Skew};
 use super::config::{self, Membership};
@@ -59,8 +59,8 @@ impl Cluster {
         Ok(config)
     }
 
-    /// A node that is still to join takes the place of whoever votes there now, which may be one that was not seen to
-    /// settle.
+    /// Makes a node that has yet to join replace the current voter in its place, which may be a member that was not
+    /// seen to settle.
     async fn name_predecessor(&self, id: u64) {
         if self.node(id).dir.join("data").join("identity").exists() {
             return;
@@ -148,7 +148,7 @@ impl Cluster {
         Ok(process)
     }
 
-    /// Stops a node's clockwork (SIGSTOP), and sees that it stands.
+    /// Pauses a node (SIGSTOP), and checks that it has stopped.
     ///
     /// # Errors
     /// Where it does not run.
@@ -185,7 +185,7 @@ impl Cluster {
         }
     }
 
-    /// Whether a node has a process that goes on.
+    /// Whether a node has a process that is not paused.
     ///
     /// # Errors
     /// Where that cannot be told.
@@ -196,7 +196,7 @@ impl Cluster {
         }
     }
 
-    /// The nodes whose processes ended without having been told to.
+    /// The nodes whose processes exited unexpectedly.
     ///
     /// # Errors
     /// Where that cannot be told.
@@ -291,8 +291,7 @@ impl Cluster {
         (dir.join("data"), dir.join("copy"))
     }
 
-    /// Wipes a node that does not run, and starts it as a new member: in the place of the one that it was, as long as that
-    /// votes.
+    /// Wipes a stopped node and starts it as a new member, which replaces its former member if that still votes.
     ///
     /// # Errors
     /// Where it runs, no other node does, or it cannot be started.
@@ -305,7 +304,7 @@ impl Cluster {
         self.begin_anew(id, Some(last)).await
     }
 
-    /// Wipes a node that does not run, and starts it as a new member, in the place of one if that is given.
+    /// Wipes a stopped node and starts it as a new member, which replaces the member `replaces` if given.
     pub(super) async fn begin_anew(&self, id: u64, replaces: Option<u64>) -> anyhow::Result<()> {
         let through = self.through(id).await?;
         self.wipe(id).await?;
@@ -357,7 +356,7 @@ impl Cluster {
             disk.set(Faults::default());
         }
         let deadline = Instant::now() + WIPE_TIMEOUT;
-        // What was working in it may still be writing its last.
+        // Processes that worked in the directory may still be writing.
         while let Err(error) = wipe(&data) {
             if Instant::now() > deadline {
                 return Err(error).with_context(|| format!("cannot wipe {}", data.display()));

@@ -8,7 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::path::{Path, PathBuf};
 
-/// Says whose the directory of a cluster is.
+/// The file that names the harness which owns a cluster's directory.
 const MARK: &str = "harness";
 
 /// Claims the directory of a cluster for this process.
@@ -18,14 +18,14 @@ pub(super) fn claim(nodes: &Path) -> anyhow::Result<()> {
     std::fs::write(nodes.join(MARK), mark).with_context(|| format!("cannot write to {}", nodes.display()))
 }
 
-/// Kills what works below `nodes`.
+/// Kills the processes whose working directory is below `nodes`.
 pub(super) fn end(nodes: &Path) {
     for (pid, _) in workers().filter(|(_, folder)| folder.starts_with(nodes)) {
         end_process(pid);
     }
 }
 
-/// Kills what harnesses left behind that are gone; how many processes that were.
+/// Kills the processes that dead harnesses left behind; returns their number.
 pub(super) fn end_orphans() -> usize {
     let orphaned = |folder: &Path| {
         folder
@@ -51,7 +51,7 @@ fn is_gone(mark: &str) -> bool {
     pid.is_some_and(|pid| started(pid).as_deref() != Some(start))
 }
 
-/// When a process was started, in ticks since the machine was: with its id, the only one ever.
+/// The start time of a process, in ticks since boot: unique together with its id.
 fn started(pid: u32) -> Option<String> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let (_, fields) = stat.rsplit_once(") ")?;

@@ -1,4 +1,4 @@
-//! What is asked of the cluster about its members: to let one go, to let one in, to hand over.
+//! Membership requests to the cluster: remove a member, admit one, transfer leadership.
 
 use super::Cluster;
 use super::ask::{Change, ChangeResult};
@@ -42,7 +42,7 @@ impl Cluster {
         }
     }
 
-    /// Who serves in a place, by its id in the cluster, as it says itself.
+    /// The member id of the node in a place, as that node reports it.
     ///
     /// # Errors
     /// Where it does not answer.
@@ -50,7 +50,7 @@ impl Cluster {
         Ok(self.status(id).await?.node)
     }
 
-    /// Hands leadership over: to whom is in this place, or to the best. Who leads then, by its id in the cluster.
+    /// Transfers leadership to the member in this place, or to the best one. Returns the new leader's member id.
     ///
     /// # Errors
     /// Where who is in that place does not say who it is.
@@ -74,7 +74,7 @@ impl Cluster {
         })
     }
 
-    /// Lets go of the member in a place, whose id in the cluster that is.
+    /// Removes `member`, the member id of the node in place `id`.
     pub async fn remove(&self, id: u64, member: u64) -> ChangeResult<()> {
         let path = format!("/v1/cluster/members/{member}");
         match self.ask_for(Some(id), Method::DELETE, &path, None).await {
@@ -84,7 +84,7 @@ impl Cluster {
         }
     }
 
-    /// Whether the leader counts who is in a place among the members; `None` where nobody says.
+    /// Whether the leader lists `member` as a member; `None` without an answer.
     pub async fn is_member(&self, member: u64) -> Option<bool> {
         let known = self.status(self.leader().await?).await.ok()?;
         Some(known.members.iter().any(|known| known.id == member))

@@ -4,7 +4,7 @@
 //! number at first, and another one once it was replaced. Everything below the directory of the cluster is its own;
 //! nothing of it runs any more once the cluster is dropped, or the harness is killed.
 //!
-//! It does what it is told and checks that it came about. What to do, and when, is for [`crate::nemesis`].
+//! It performs each operation and checks its effect. [`crate::nemesis`] decides what to do, and when.
 
 mod ask;
 mod clock;
@@ -41,27 +41,27 @@ const POLL: Duration = Duration::from_millis(25);
 pub struct Options {
     /// The binary under test.
     pub binary: PathBuf,
-    /// The one that nodes are upgraded to and back from.
+    /// The binary that nodes are upgraded to and back from.
     pub other_binary: Option<PathBuf>,
     pub nodes: u64,
     /// Each node has a folder below it, by its number.
     pub dir: PathBuf,
-    /// How they are kept apart.
+    /// How the nodes are isolated from each other.
     pub isolation: Isolation,
-    /// What they are fitted with.
+    /// The nodes' support for fault injection.
     pub fittings: Fittings,
 }
 
-/// What nodes are fitted with so that some faults can be done to them. Each costs some speed.
+/// The support that nodes need for some faults to be injected. Each option costs some speed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Fittings {
     /// Peers reach each other through proxies: see [`Network::shape`].
     pub proxies: bool,
     /// Clocks can be set: see [`Cluster::set_clock`].
     pub clocks: bool,
-    /// The log is compacted all the time, so that whoever lags needs a snapshot.
+    /// The log is compacted all the time, so that a lagging node needs a snapshot.
     pub snapshots: bool,
-    /// Disks lose, tear, fail, fill and flip: see [`Cluster::disk`]. What a fault leaves open is drawn from this seed.
+    /// Disks lose, tear, fail, fill and flip: see [`Cluster::disk`]. This seed decides the random details of a fault.
     pub disks: Option<u64>,
 }
 
@@ -97,10 +97,10 @@ pub struct Cluster {
     network: Network,
 }
 
-/// What is in a place now.
+/// The current occupant of a place.
 struct Slot {
     process: Option<Process>,
-    /// Who serves here, by its id in the cluster.
+    /// The member id of the node that serves here.
     member: u64,
     membership: Membership,
     build: Build,
@@ -181,12 +181,12 @@ impl Cluster {
         self.nodes.iter().map(|node| node.id).collect()
     }
 
-    /// What it was started with.
+    /// The options that the cluster was started with.
     pub fn options(&self) -> &Options {
         &self.options
     }
 
-    /// What is between the nodes.
+    /// The network between the nodes.
     pub fn network(&self) -> &Network {
         &self.network
     }
@@ -203,8 +203,8 @@ impl Cluster {
         self.slots[place_of(id)].lock().await
     }
 
-    /// Takes back what can be done to a cluster: the network is whole, clocks are right, everybody runs the binary under
-    /// test and goes on.
+    /// Undoes all faults: the network is whole, clocks are right, every node runs the binary under test and is not
+    /// paused.
     ///
     /// # Errors
     /// Where something could not be taken back.

@@ -27,9 +27,9 @@ pub(super) struct Process {
 pub(super) struct Order<'a> {
     pub(super) binary: &'a Path,
     pub(super) config: &'a Path,
-    /// What it says goes to the end of this file.
+    /// The file that its output is appended to.
     pub(super) log: &'a Path,
-    /// What its environment has besides the harness's own.
+    /// Environment variables besides the harness's own.
     pub(super) environment: Vec<(&'static str, String)>,
 }
 
@@ -90,21 +90,21 @@ impl Process {
     /// Asks it to stop and waits until it has.
     pub(super) async fn stop(&mut self) -> anyhow::Result<()> {
         self.signal(Signal::SIGTERM)?;
-        // Only one that stands has to be let go on, and one that does not may be gone by now.
+        // Only a paused process must be resumed; a running one may be gone by now.
         if self.paused {
             self.resume().await?;
         }
         self.gone_within(STOP_TIMEOUT).await
     }
 
-    /// Stops its clockwork: it does nothing more, and does not know.
+    /// Pauses the process, which cannot notice.
     pub(super) async fn pause(&mut self) -> anyhow::Result<()> {
         self.signal(Signal::SIGSTOP)?;
         self.paused = true;
         self.in_state(|state| state == 'T').await
     }
 
-    /// Lets it go on.
+    /// Resumes the process.
     pub(super) async fn resume(&mut self) -> anyhow::Result<()> {
         self.signal(Signal::SIGCONT)?;
         self.paused = false;
@@ -153,7 +153,7 @@ impl Drop for Process {
     }
 }
 
-/// What a process is at, as proc_pid_stat(5) has it; `None` if there is none.
+/// The state of a process, as in proc_pid_stat(5); `None` if there is no such process.
 fn state(pid: u32) -> anyhow::Result<Option<char>> {
     match std::fs::read_to_string(format!("/proc/{pid}/stat")) {
         // The name of the program is in parentheses, and may have some itself.

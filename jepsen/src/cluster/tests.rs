@@ -1,4 +1,4 @@
-//! What can be done to a node is done to it, and shows.
+//! Each operation on a node has its visible effect.
 //!
 //! The binary is the one beside this program, which a build of the workspace puts there, or what `ONWARD_BINARY` names.
 

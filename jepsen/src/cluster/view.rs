@@ -1,4 +1,4 @@
-//! What is to be seen of nodes.
+//! Observations of the nodes' state.
 
 use super::ask::Status;
 use super::config::Membership;
@@ -39,7 +39,7 @@ impl Cluster {
         seen.is_ok_and(|status| status.members.len() == 1 && status.role == "leader")
     }
 
-    /// Who votes in a place, by its id in the cluster, as the leader sees it.
+    /// The member id of the voter in a place, as the leader sees it.
     pub async fn voter_in(&self, id: u64) -> Option<u64> {
         let front = self.network.addresses(id).front.to_string();
         let known = self.status(self.leader().await?).await.ok()?;
@@ -58,7 +58,7 @@ impl Cluster {
     /// The node that leads, as it says itself; the one of the highest term where two say so.
     pub async fn leader(&self) -> Option<u64> {
         let asked = self.ids().into_iter().map(|id| async move {
-            // One that is paused would be waited for in vain.
+            // A paused node would never answer.
             if !self.is_running(id).await.unwrap_or(false) {
                 return None;
             }

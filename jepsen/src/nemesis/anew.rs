@@ -14,7 +14,7 @@ const WATCHED_FOR: Duration = Duration::from_secs(3);
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Runner<'_> {
-    /// Starts a server by its old configuration on an empty disk. It may wait or end, and has to found no cluster.
+    /// Starts a server with its old configuration on an empty disk. It may wait or exit, but must not found a cluster.
     pub(super) async fn empty_disk(&mut self, strike: &Strike, id: u64) -> anyhow::Result<Attempt> {
         let cluster = self.cluster;
         if let Some(why) = self.keeps_disk(id).await? {

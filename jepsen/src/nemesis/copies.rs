@@ -10,11 +10,11 @@ use tokio::time::Instant;
 
 /// How long a node is written to after it was copied.
 const WRITTEN_FOR: Duration = Duration::from_secs(1);
-/// How long those who know better stay away.
+/// How long the nodes with newer state stay down.
 const AWAY_FOR: Duration = Duration::from_secs(1);
 /// How long a node may take to start, and to notice that it runs from an old copy.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// How a node says that it does.
+/// The log message of a node that has noticed.
 const NOTICED: &str = "is an old copy";
 
 impl Runner<'_> {

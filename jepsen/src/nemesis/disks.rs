@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 /// How long a fault may take to be felt: the next write does, or, of a full disk, the next new file.
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(4);
-/// Where bits are flipped: in what a node keeps, not in who it is.
+/// The directories in which bits are flipped: a node's data, not its identity.
 const FLIPPED: [&str; 3] = ["log", "state", "snap"];
 
 impl Runner<'_> {
@@ -78,7 +78,7 @@ impl Runner<'_> {
         Ok(Attempt::Struck(Ongoing::FailingDisks(nodes)))
     }
 
-    /// How many calls have felt this fault so far.
+    /// How many calls this fault has affected so far.
     async fn hurt(&self, media: Media, nodes: &[u64]) -> anyhow::Result<u64> {
         let mut hurt = 0;
         for id in nodes {
@@ -102,7 +102,7 @@ impl Runner<'_> {
         for id in nodes {
             self.cluster.disk(*id).await?.set(Faults::default());
             if !self.cluster.is_up(*id).await? {
-                // What a failed sync left in memory alone is gone by the time that somebody has looked after the disk.
+                // Data that a failed sync left only in memory is gone by the time the disk is repaired.
                 self.on_disk(*id, FaultyDisk::evict_dropped).await?;
                 self.cluster.start_node(*id).await?;
             }
@@ -130,7 +130,7 @@ impl Runner<'_> {
         self.cluster.put_down(id).await?;
         self.damaged.insert(id);
         let of_the_node = |file: &Path| {
-            // What RocksDB tells people is read by nobody else.
+            // No program reads RocksDB's info log.
             let told = file
                 .file_name()
                 .is_some_and(|name| name.to_string_lossy().starts_with("LOG"));
@@ -152,7 +152,7 @@ impl Runner<'_> {
     /// Replaces a node whose disk was damaged and who does not run.
     pub(super) async fn replace_damaged(&mut self, id: u64) -> anyhow::Result<()> {
         if self.others_running(id).await? == 0 {
-            // There is nobody yet whom a new member could join.
+            // There is no member yet through which a new one could join.
             return Ok(());
         }
         self.cluster.replace(id).await?;

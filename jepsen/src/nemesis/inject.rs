@@ -26,7 +26,7 @@ const CLOCK_TOLERANCE_MS: i64 = 2_000;
 
 type Links = BTreeSet<(u64, u64)>;
 
-/// What came of a strike.
+/// The result of a strike.
 pub(super) enum Attempt {
     /// It happened.
     Struck(Ongoing),
@@ -34,12 +34,12 @@ pub(super) enum Attempt {
     Missed(String),
 }
 
-/// What has to be taken back.
+/// An active fault that has to be undone.
 pub(super) enum Ongoing {
     Over,
-    /// These are down.
+    /// These nodes are down.
     Down(Vec<u64>),
-    /// These are paused.
+    /// These nodes are paused.
     Paused(Vec<u64>),
     /// These links are cut.
     Cut(Links),
@@ -56,14 +56,14 @@ pub(super) enum Ongoing {
         node: u64,
         applied: u64,
         hold: Hold,
-        /// What has to be taken back.
+        /// The fault that holds it back.
         by: Box<Ongoing>,
     },
     /// All run the other binary.
     Upgraded,
-    /// These have disks that fail.
+    /// These nodes have failing disks.
     FailingDisks(Vec<u64>),
-    /// This one is no member, or may be none.
+    /// This node was removed from the cluster, or may have been.
     Gone(u64),
 }
 
@@ -78,7 +78,7 @@ impl Ongoing {
         matches!(self, Ongoing::Gone(gone) if *gone == id)
     }
 
-    /// What has to be done all the time.
+    /// Does the periodic work of an active fault.
     pub(super) async fn tick(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
         if let Ongoing::Strobe(nodes, skew, off) = self {
             *off = !*off;
@@ -199,7 +199,7 @@ impl Runner<'_> {
             .await
     }
 
-    /// Sees that a fault between nodes stops something; takes it back where it does not.
+    /// Checks that a network fault affects some traffic; undoes it otherwise.
     async fn between(
         &mut self,
         strike: &Strike,
@@ -368,7 +368,7 @@ impl Runner<'_> {
     }
 }
 
-/// Takes back what it can without a word.
+/// Undoes what it can, without recording it.
 async fn take_back(cluster: &Cluster, ongoing: Ongoing) -> anyhow::Result<()> {
     let network = cluster.network();
     match ongoing {
@@ -417,7 +417,7 @@ async fn take_back(cluster: &Cluster, ongoing: Ongoing) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until the log that a node lacks is gone; where the leader's log begins then.
+/// Waits until the entries that a node lacks are purged; returns the first index of the leader's log then.
 async fn log_is_gone(cluster: &Cluster, id: u64, applied: u64) -> Option<u64> {
     let deadline = Instant::now() + HOLD_TIMEOUT;
     loop {
@@ -438,7 +438,7 @@ async fn log_is_gone(cluster: &Cluster, id: u64, applied: u64) -> Option<u64> {
 async fn roll(cluster: &Cluster, build: Build) -> anyhow::Result<()> {
     for id in cluster.ids() {
         cluster.set_build(id, build).await;
-        // One that is down comes back with it.
+        // A node that is down restarts with this build.
         if !cluster.is_up(id).await? {
             continue;
         }

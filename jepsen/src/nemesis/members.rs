@@ -1,7 +1,7 @@
-//! Strikes on who belongs to the cluster, and on who leads it.
+//! Strikes on the cluster's membership and leadership.
 //!
-//! A node that is let go of has to stop by itself and to say so. Its place counts as a lost disk until a new member votes
-//! there, so that what other faults take still leaves a majority.
+//! A removed node has to stop by itself and to say so. Its place counts as a lost disk until a new member votes there,
+//! so that other faults still leave a majority.
 
 use super::inject::{Attempt, Ongoing, POLL};
 use super::plan::{Strike, TransferTarget};
@@ -13,11 +13,11 @@ use rand::rngs::ChaCha8Rng;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a node that is let go of may take to notice. Another fault may keep it from it.
+/// How long a removed node may take to notice. Another fault may prevent that.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
-/// And how long one may take to stop with its apps, that nothing else is done to.
+/// How long a removed node may take to stop with its apps, if no other fault strikes it.
 const STOP_TIMEOUT: Duration = Duration::from_secs(40);
-/// How a node says that it was let go of, when it stops over it and when it is started again.
+/// The log message of a removed node, when it stops and when it is started again.
 const LEFT: &str = "was removed from";
 
 impl Runner<'_> {
@@ -50,7 +50,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Lets go of the member in a place.
+    /// Removes the member in a place.
     pub(super) async fn remove(&mut self, strike: &Strike, id: u64) -> anyhow::Result<Attempt> {
         if !self.may_lose_disk().await {
             let why = "one member less would be more than a minority lost";
@@ -59,7 +59,7 @@ impl Runner<'_> {
         let Ok(member) = self.cluster.member_in(id).await else {
             return Ok(Attempt::Missed(format!("node {id} does not say who it is")));
         };
-        // From here on it may be gone, whatever is heard of it.
+        // From here on the member may be removed, whatever the answer is.
         self.losses.insert(id);
         self.leaving.insert(id);
         let what = match self.cluster.remove(id, member).await {
@@ -78,7 +78,7 @@ impl Runner<'_> {
         Ok(Attempt::Struck(Ongoing::Gone(id)))
     }
 
-    /// Lets a new member join where one was let go of; says what was found there.
+    /// Lets a new member join in the place of a removed one; describes the state found there.
     pub(super) async fn bring_back(&mut self, id: u64) -> anyhow::Result<String> {
         let deadline = Instant::now() + STOP_TIMEOUT;
         while self.cluster.is_up(id).await? {
@@ -101,19 +101,19 @@ impl Runner<'_> {
             }
             tokio::time::sleep(POLL).await;
         }
-        // Who is down is raised, as a new member if it says that it was let go of.
+        // A node that is down is restarted, as a new member if it says that it was removed.
         Ok(format!("node {id} may join again"))
     }
 
-    /// Whether a node that has ended was let go of, as was asked for.
+    /// Whether a node exited because it was removed on request.
     pub(super) fn has_left(&self, id: u64) -> bool {
         self.leaving.contains(&id) && last_words(self.cluster.node(id)).contains(LEFT)
     }
 
-    /// Starts a node that was let go of as a new member.
+    /// Starts a removed node as a new member.
     pub(super) async fn rejoin(&mut self, id: u64) -> anyhow::Result<()> {
         if self.others_running(id).await? == 0 {
-            // There is nobody yet whom a new member could join.
+            // There is no member yet through which a new one could join.
             return Ok(());
         }
         self.losses.insert(id);

@@ -1,8 +1,8 @@
-//! What is done to the cluster: kinds of fault, planned from a seed, carried out, checked, and taken back.
+//! Fault injection: kinds of fault, planned from a seed, carried out, checked, and undone.
 //!
-//! A [`Plan`] says what happens when; it depends on nothing but the seed. Whom it happens to is settled as it happens,
-//! because who leads is known only then. A [`Runner`] carries a plan out. It writes down only what really came about: a
-//! fault that found nothing to strike is missed, and one that could not be made is a failure of the harness.
+//! A [`Plan`] says what happens when; it depends only on the seed. Targets are chosen as each fault strikes, because
+//! the leader is known only then. A [`Runner`] carries a plan out. It records only faults that really happened: one
+//! that found no target is missed, and one that could not be made is a failure of the harness.
 //!
 //! Faults may take everything down, but never lose more than a minority of disks: nobody promises to survive that.
 
@@ -141,7 +141,7 @@ impl Kind {
         }
     }
 
-    /// What it does, in a line.
+    /// A description in one line.
     pub fn about(self) -> &'static str {
         match self {
             Kind::Kill => "SIGKILL of the leader, a follower or a minority, and a start seconds later",
@@ -229,7 +229,7 @@ pub fn named(
     Ok(kinds)
 }
 
-/// What nodes must be fitted with for these kinds; what their disks leave open is drawn from `seed`.
+/// The fittings that nodes need for these kinds; `seed` decides the random details of disk faults.
 pub fn fittings(kinds: &[Kind], seed: u64) -> Fittings {
     Fittings {
         proxies: kinds.contains(&Kind::Slow),

@@ -1,4 +1,4 @@
-//! What came of a runner, as a run keeps it and a judgement reads it.
+//! The outcome of a runner, saved with a run and read when it is judged.
 
 use crate::verdict::{Finding, Kind, Verdict};
 use anyhow::Context;
@@ -7,7 +7,7 @@ use std::path::Path;
 
 const FILE: &str = "runner.json";
 
-/// What came of a runner, besides the faults in the history.
+/// The outcome of a runner, besides the faults in the history.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
     /// Faults that could not be made or taken back: the harness failed.
@@ -16,7 +16,7 @@ pub struct Outcome {
     pub missed: Vec<String>,
     /// Processes that ended without a fault that explains it, with their last words: the system failed.
     pub fallen: Vec<String>,
-    /// Nodes that were let go of and did not stop, though nothing kept them from noticing: the system failed.
+    /// Removed nodes that did not stop, though nothing kept them from noticing: the system failed.
     #[serde(default)]
     pub stayed: Vec<String>,
     /// Nodes that went on from an old copy of their directory: the system failed.
@@ -25,7 +25,7 @@ pub struct Outcome {
     /// Nodes that founded a cluster of their own on an empty disk: the system failed.
     #[serde(default)]
     pub founded: Vec<String>,
-    /// What did not come back once everything was taken back: the system failed.
+    /// The failure to recover after all faults were undone: the system failed.
     pub unhealed: Option<String>,
 }
 
@@ -40,7 +40,7 @@ impl Outcome {
         std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// Reads that of a run; `None` where nothing was done to the cluster.
+    /// Reads the outcome of a run; `None` where it had no faults.
     ///
     /// # Errors
     /// Where the file cannot be read.

@@ -59,8 +59,8 @@ impl fmt::Display for Shape {
 /// The directions to be cut, as (from, to).
 pub(super) type Cuts = BTreeSet<(u64, u64)>;
 
-/// Which directions a shape cuts between `nodes`, and how that looks. What is around one node is around one of `running`
-/// where there is one: to cut off the dead is no fault.
+/// The directions that a shape cuts between `nodes`, and a description. A shape around one node picks one of `running`
+/// if there is any: cutting off a dead node is no fault.
 pub(super) fn cuts(
     shape: Shape,
     nodes: &[u64],
@@ -120,7 +120,7 @@ fn split(one: &[u64], other: &[u64]) -> (Cuts, String) {
     (cuts, format!("{} | {}", listed(one), listed(other)))
 }
 
-/// Everybody hears those around them in a ring, as many as make a majority.
+/// Each node hears its neighbours in a ring, as many as make a majority.
 fn ring(order: &[u64]) -> (Cuts, String) {
     let nodes = order.len();
     let majority = nodes / 2 + 1;
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
     use rand::SeedableRng;
 
-    /// Whom each node hears, itself included.
+    /// The nodes that each node hears, itself included.
     fn heard(cuts: &Cuts, nodes: &[u64]) -> Vec<BTreeSet<u64>> {
         let hears = |to: u64| {
             nodes

@@ -1,4 +1,4 @@
-//! What happens when, drawn from a seed and from nothing else.
+//! The schedule of faults, drawn only from a seed.
 
 use super::Kind;
 use super::partition::Shape;
@@ -22,7 +22,7 @@ const CALM_MAX: Duration = Duration::from_millis(4_000);
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Plan {
-    /// What it was drawn from.
+    /// The seed of the plan.
     pub seed: u64,
     /// The kinds that it is composed of.
     pub kinds: Vec<Kind>,
@@ -38,7 +38,7 @@ pub struct Strike {
     /// When it is taken back.
     pub until: Duration,
     pub fault: Fault,
-    /// What is still to be drawn when it begins is drawn from this.
+    /// The seed for the choices that are made when the strike begins.
     pub draw: u64,
 }
 
@@ -69,44 +69,44 @@ pub enum Fault {
     Invite(Target),
 }
 
-/// To whom leadership is handed over.
+/// The target of a leadership transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TransferTarget {
-    /// To whom the leader finds best.
+    /// The node that the leader finds best.
     Best,
-    /// To a node that is named.
+    /// A named node.
     Named,
 }
 
-/// What is wrong with a disk.
+/// A disk fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Media {
-    /// So many syncs fail, or all.
+    /// A number of syncs fail, or all.
     SyncErrors(Errors),
-    /// So many bytes are left.
+    /// The bytes that are left.
     Full(u64),
-    /// Each sync, read and write takes so much longer.
+    /// Each sync, read and write is delayed.
     Slow {
-        /// A sync.
+        /// The delay of a sync.
         sync_ms: u64,
-        /// A read, and a write.
+        /// The delay of a read or a write.
         other_ms: u64,
     },
 }
 
-/// What is wrong with streams from and to a node.
+/// A fault of the streams from and to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stream {
     /// All is late, in both directions.
     Late {
-        /// By so much.
+        /// The fixed delay.
         delay_ms: u64,
-        /// And at most so much more.
+        /// The maximum extra delay.
         jitter_ms: u64,
     },
     /// Little passes, in both directions.
     Thin {
-        /// So much in a second.
+        /// The bandwidth limit.
         bytes_per_second: u32,
     },
     /// Nothing that the node sends arrives, and connections stay.
@@ -115,7 +115,7 @@ pub enum Stream {
     Broken,
 }
 
-/// What is wrong with a clock.
+/// A clock fault.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Time {
     /// It is off, and right again afterwards.
@@ -188,7 +188,7 @@ pub fn compose(seed: u64, possible: &[Kind]) -> Vec<Kind> {
 pub fn plan(kinds: &[Kind], seed: u64, duration: Duration) -> Plan {
     let mut strikes = Vec::new();
     for kind in kinds {
-        // A stream for each kind: what is composed with it does not change it.
+        // A random stream for each kind, so that the other kinds in the plan do not affect it.
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(*kind as u64 + 1);
         let mut at = rng.random_range(FIRST_MIN..FIRST_MAX).min(duration / 4);
@@ -285,7 +285,7 @@ fn link_target(rng: &mut ChaCha8Rng) -> Target {
     )
 }
 
-/// From what disturbs hardly anybody to what makes every election fail.
+/// Draws a stream fault, from barely noticeable to failing every election.
 fn stream(rng: &mut ChaCha8Rng) -> Stream {
     match rng.random_range(0..4) {
         0 => {

@@ -20,7 +20,7 @@ const RETRIES: u8 = 4;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long nodes may take to come back once everything is healed.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long all have to answer: what a flush met while its disk was full ends the node at the next write.
+/// How long all nodes must keep answering: a flush that failed on a full disk ends the node at the next write.
 const LATE: Duration = Duration::from_secs(2);
 
 /// One plan under way on one cluster.
@@ -38,9 +38,9 @@ pub struct Runner<'a> {
     pub(super) excused: BTreeSet<u64>,
     /// Nodes who may stop because they are no members any more.
     pub(super) leaving: BTreeSet<u64>,
-    /// Whether nothing is done that could keep a node from noticing that it was let go of.
+    /// Whether no fault could keep a node from noticing its removal.
     pub(super) undisturbed: bool,
-    /// Whom each strike that is not over struck, by what it was drawn from.
+    /// The nodes hit by each active strike, by the strike's `draw`.
     struck: BTreeMap<u64, Vec<u64>>,
     outcome: Outcome,
 }
@@ -63,7 +63,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// What came of it so far.
+    /// The outcome so far.
     pub fn outcome(&self) -> &Outcome {
         &self.outcome
     }
@@ -103,7 +103,7 @@ impl<'a> Runner<'a> {
             }
             Ok(Attempt::Missed(_)) if retries > 0 => {
                 let again = Strike {
-                    // Others may be found that way.
+                    // Another draw may find other targets.
                     draw: strike.draw.wrapping_add(1),
                     ..strike.clone()
                 };
@@ -115,7 +115,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Waits, while what is over is taken back, clocks flicker, and nodes that fell are started again.
+    /// Waits, and meanwhile undoes expired faults, strobes clocks, and restarts crashed nodes.
     async fn idle_until(&mut self, until: Instant) {
         loop {
             let now = Instant::now();
@@ -134,7 +134,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Tries again what found nothing to strike.
+    /// Retries the strikes that found no target.
     async fn retry_due(&mut self, now: Instant) {
         let (due, rest) = std::mem::take(&mut self.retries)
             .into_iter()
@@ -145,7 +145,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Takes back what is chosen.
+    /// Undoes the strikes that `chosen` selects.
     async fn end_where(&mut self, chosen: impl Fn(Instant, &Strike) -> bool) {
         let (due, rest) = std::mem::take(&mut self.ongoing)
             .into_iter()
@@ -179,7 +179,7 @@ impl<'a> Runner<'a> {
         self.recorder.fault(kind.name(), edge, what, nodes.to_vec());
     }
 
-    /// A node that was let go of goes on.
+    /// Records that a removed node keeps running.
     pub(super) fn stayed(&mut self, id: u64) {
         let words = last_words(self.cluster.node(id));
         self.outcome
@@ -199,7 +199,7 @@ impl<'a> Runner<'a> {
         self.outcome.founded.push(format!("node {id}:\n{words}"));
     }
 
-    /// A strike came to nothing.
+    /// Records a strike that had no effect.
     pub(super) fn miss(&mut self, strike: &Strike, why: &str) {
         let fault = strike.fault;
         self.outcome
@@ -254,8 +254,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Takes everything back, whatever is under way, and waits until every process answers and every lost disk is made
-    /// good. What does not come back is in the outcome.
+    /// Undoes all faults, and waits until every process answers and every lost disk is replaced. A failure to recover
+    /// is recorded in the outcome.
     pub async fn heal_all(&mut self) {
         self.retries.clear();
         self.end_where(|_, _| true).await;

@@ -1,20 +1,20 @@
-//! Whom a fault strikes.
+//! The nodes that a fault strikes.
 
 use crate::cluster::Cluster;
 use rand::rngs::ChaCha8Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use std::fmt;
 
-/// Whom a fault strikes, as a plan has it.
+/// The nodes that a fault strikes, as a plan names them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// Who leads; anybody where nobody does.
+    /// The leader; any node if there is none.
     Leader,
-    /// Somebody who does not.
+    /// A node that does not lead.
     Follower,
-    /// As many as may be lost.
+    /// As many nodes as the cluster can lose.
     Minority,
-    /// As many as may not.
+    /// More nodes than the cluster can lose.
     Majority,
     All,
 }
@@ -69,7 +69,7 @@ pub(super) fn pick(
     picked
 }
 
-/// Picks nodes that have a process which goes on.
+/// Picks nodes whose processes are running.
 pub(super) async fn running(
     target: Target,
     cluster: &Cluster,

@@ -22,7 +22,7 @@ fn a_plan_is_what_its_seed_says() {
         for strike in &first.strikes {
             assert!(strike.at < strike.until && strike.until <= long, "{strike:?}");
         }
-        // What a kind is composed with does not change it.
+        // The other kinds in a plan do not change a kind's strikes.
         let alone = plan(&[Kind::Partition], seed, long);
         let among = first
             .strikes
@@ -83,7 +83,7 @@ fn in_a_row(faults: &[Fault], lasts: Duration) -> Plan {
     }
 }
 
-/// Writes all the time, to whoever takes it, until dropped.
+/// Writes all the time, to any node that accepts, until dropped.
 async fn write(cluster: &Cluster) {
     let http = crate::client::http()
         .timeout(Duration::from_millis(500))
@@ -97,7 +97,7 @@ async fn write(cluster: &Cluster) {
                 let node = &cluster.nodes()[turn % cluster.nodes().len()];
                 let put = http.put(format!("{}/v1/kv/{client}", node.http));
                 let put = put.header("Content-Type", "application/octet-stream").body("x");
-                // What is not taken now is not missed; who takes it is asked again.
+                // A failed write does not matter; a node that accepts one is asked again.
                 if !put.send().await.is_ok_and(|answer| answer.status().is_success()) {
                     turn += 1;
                 }
@@ -190,7 +190,7 @@ async fn what_finds_nobody_to_strike_is_tried_again() {
         .await
         .expect("loopback needs nothing");
     let mut plan = in_a_row(&[Fault::Power(Target::All), Fault::Pause(Target::Leader)], SECOND);
-    // All are dead when somebody is to be paused.
+    // All nodes are dead when the pause is due.
     plan.strikes[1].at = SECOND / 5;
     plan.strikes[1].until = SECOND / 2;
     carry_out(&cluster, dir.path(), &plan).await;

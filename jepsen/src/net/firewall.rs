@@ -1,4 +1,4 @@
-//! What one node no longer hears: rules at the entrance of its namespace, by sender.
+//! The firewall of one node: ingress rules in its namespace, by sender.
 //!
 //! Rules drop packets that came over the wire, so a connection under way hangs and a new one is never answered, as
 //! behind a cable that was cut. A cut is one-way: its other direction is a rule of the other node.
@@ -13,23 +13,23 @@ use std::net::Ipv4Addr;
 /// The rules of one node, and how much they have dropped.
 #[derive(Debug, Default)]
 pub(super) struct Firewall {
-    /// By sender, what is dropped of what it sends.
+    /// The drop rule for each sender.
     rules: BTreeMap<u64, Rule>,
-    /// By sender, what rules that are gone had dropped.
+    /// By sender, the packets that removed rules had dropped.
     dropped: BTreeMap<u64, u64>,
 }
 
-/// What is dropped. A cut and a loss are taken back one by one.
+/// The packets to drop. A cut and a loss are undone separately.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Rule {
-    /// Everything, if there is a reason; each is taken back by itself.
+    /// The number of active cuts; any cut drops everything, and each is undone separately.
     pub(super) cuts: u8,
-    /// So many of a hundred packets.
+    /// The percentage of packets to drop.
     pub(super) loss: u8,
 }
 
 impl Firewall {
-    /// Changes what is dropped of what `sender` sends.
+    /// Changes the rule for the packets of `sender`.
     pub(super) async fn set(
         &mut self,
         place: &Namespace,
@@ -109,7 +109,7 @@ struct Counter {
     packets: u64,
 }
 
-/// What each rule that is in force has dropped, by sender.
+/// The packets that each active rule has dropped, by sender.
 async fn counters(place: &Namespace) -> anyhow::Result<BTreeMap<u64, u64>> {
     let text = place.command("nft", &["-j", "list", "counters"], "").await?;
     let listing: Listing = serde_json::from_str(&text).context("nft lists what is no list")?;

@@ -41,7 +41,7 @@ pub enum Isolation {
 }
 
 impl Isolation {
-    /// The best that this machine allows; with what is in the way where that is not the best there is.
+    /// The best isolation that this machine allows, with the reason if a better one is unavailable.
     pub fn best() -> (Isolation, Option<String>) {
         let missing = ["ip", "nft"].into_iter().find(|program| {
             let asked = std::process::Command::new(program).arg("-V").output();
@@ -187,7 +187,7 @@ impl Network {
         self.seats[&node].addresses
     }
 
-    /// Where a node's process belongs.
+    /// The namespace of a node's process.
     pub fn place(&self, node: u64) -> &Namespace {
         &self.seats[&node].place
     }
@@ -197,8 +197,8 @@ impl Network {
         self.processes.set(node, pid);
     }
 
-    /// Nothing that `from` sends reaches `to` any more. The other direction stays as it is. What is cut twice has to be
-    /// mended twice.
+    /// Nothing that `from` sends reaches `to` any more. The other direction stays as it is. A link that is cut twice
+    /// has to be mended twice.
     ///
     /// # Errors
     /// Where the rules could not be set.
@@ -206,7 +206,7 @@ impl Network {
         self.set_cut(from, to, true).await
     }
 
-    /// Takes back what [`Network::cut`] did.
+    /// Undoes one [`Network::cut`].
     ///
     /// # Errors
     /// Where the rules could not be taken back.

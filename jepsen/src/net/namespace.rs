@@ -89,7 +89,7 @@ impl Namespace {
     pub async fn run<T: Send + 'static>(&self, job: impl FnOnce() -> T + Send + 'static) -> T {
         let (done, result) = oneshot::channel();
         let job = Box::new(move || {
-            // Whoever asked may have gone away meanwhile.
+            // The caller may have gone away meanwhile.
             let _ = done.send(job());
         });
         let jobs = self.jobs.as_ref().expect("taken only when dropped");

@@ -30,8 +30,8 @@ impl Senders {
     }
 }
 
-/// The process of each node that runs, and a thread that looks for the sockets of each. There is one: the kernel's
-/// tables are long, and whoever connects in vain connects again.
+/// The process of each running node, and a thread that looks up their sockets. There is only one thread: the kernel's
+/// tables are long, and a node whose connection fails connects again.
 #[derive(Clone)]
 pub(super) struct Processes {
     nodes: Nodes,
@@ -81,7 +81,7 @@ impl Processes {
     }
 }
 
-/// Looks for owners as long as anybody may ask.
+/// Looks up owners until no more queries can come.
 fn look(waiting: &mpsc::Receiver<OwnerQuery>, nodes: &Mutex<BTreeMap<u64, u32>>) {
     let mut open: Vec<OwnerQuery> = Vec::new();
     loop {
@@ -101,7 +101,7 @@ fn look(waiting: &mpsc::Receiver<OwnerQuery>, nodes: &Mutex<BTreeMap<u64, u32>>)
             .into_iter()
             .partition(|wanted| owner(wanted.socket).is_some() || wanted.until < now);
         for OwnerQuery { socket, answer, .. } in found {
-            // Whoever asked may have given up.
+            // The caller may have given up.
             let _ = answer.send(owner(socket));
         }
         open = rest;
@@ -115,7 +115,7 @@ fn look(waiting: &mpsc::Receiver<OwnerQuery>, nodes: &Mutex<BTreeMap<u64, u32>>)
 fn owners(pids: &BTreeMap<u64, u32>) -> BTreeMap<u64, u64> {
     let mut owners = BTreeMap::new();
     for (node, pid) in pids {
-        // One that is gone has none.
+        // A process that is gone has no open files.
         let files = std::fs::read_dir(format!("/proc/{pid}/fd"))
             .into_iter()
             .flatten()

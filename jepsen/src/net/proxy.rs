@@ -1,5 +1,5 @@
-//! A stretch of wire for each pair of nodes and direction, as a program: what the kernel here cannot do to packets is
-//! done to streams.
+//! A proxy for each pair of nodes and direction: faults that the kernel here cannot apply to packets are applied to
+//! streams.
 //!
 //! Every node has a front: the address that its peers know. A connection to it is taken on to the node itself, and what
 //! travels on it is held up as the [`Shape`] of its direction says: from the one that connected, and back to it.
@@ -23,10 +23,10 @@ use tokio::time::Instant;
 const PIECE_BYTES: usize = 16 << 10;
 /// How many pieces may be under way in one direction; then the sender waits, as for a full window.
 const PIECES_MAX: usize = 256;
-/// How often a slow drip drips.
+/// The interval between writes on a throttled link.
 const DRIP: Duration = Duration::from_millis(20);
 
-/// What a direction does to what travels in it.
+/// The faults applied to the traffic in one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Shape {
     /// How much later everything arrives.
@@ -54,9 +54,9 @@ pub enum Passage {
 /// One direction between two nodes.
 pub(super) struct Link {
     shape: watch::Sender<Shape>,
-    /// How many reasons there are that nothing passes, whatever the shape is.
+    /// The number of active cuts; any cut blocks all traffic, whatever the shape is.
     cuts: watch::Sender<u8>,
-    /// How many pieces and connections were not let through just so.
+    /// How many pieces and connections a fault has affected.
     touched: AtomicU64,
 }
 
@@ -65,7 +65,7 @@ impl Link {
         self.shape.send_replace(shape);
     }
 
-    /// One more reason, or one less.
+    /// Adds or removes one cut.
     pub(super) fn cut(&self, cut: bool) {
         self.cuts.send_modify(|cuts| *cuts = counted(*cuts, cut));
     }
@@ -109,7 +109,7 @@ impl Link {
     }
 }
 
-/// A number of reasons, with one more or one less.
+/// A count of cuts, with one more or one less.
 pub(super) fn counted(reasons: u8, more: bool) -> u8 {
     if more {
         reasons.saturating_add(1)
@@ -135,7 +135,7 @@ pub(super) fn links(nodes: u64) -> Links {
     Arc::new(pairs.filter(|(from, to)| from != to).map(link).collect())
 }
 
-/// Takes connections of peers on to `node`, which listens on `behind`.
+/// Forwards connections of peers to `node`, which listens on `behind`.
 pub(super) async fn front(
     listener: TcpListener,
     node: u64,
@@ -150,7 +150,7 @@ pub(super) async fn front(
         };
         let (links, senders) = (links.clone(), senders.clone());
         tokio::spawn(async move {
-            // Whoever is no node of the cluster has no business here.
+            // Connections from outside the cluster are dropped.
             let Some(sender) = senders.sender_of(from).await else {
                 return;
             };
@@ -162,7 +162,7 @@ pub(super) async fn front(
     }
 }
 
-/// Takes one connection on, until it ends or breaks off.
+/// Forwards one connection, until it ends or breaks off.
 async fn carry(stream: TcpStream, behind: SocketAddr, there: &Arc<Link>, back: &Arc<Link>) {
     let broken = async {
         tokio::select! {
@@ -208,7 +208,7 @@ async fn carry(stream: TcpStream, behind: SocketAddr, there: &Arc<Link>, back: &
 
 /// Makes the end of a connection a reset.
 fn abort(stream: &TcpStream) {
-    // One that is gone already needs none.
+    // A connection that is gone already needs no reset.
     let _ = stream.set_zero_linger();
 }
 

@@ -1,4 +1,4 @@
-//! What the network does to bytes, with real sockets in real namespaces.
+//! The effects of network faults, with real sockets in real namespaces.
 
 use super::*;
 use std::time::{Duration, Instant};
@@ -7,9 +7,9 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
 /// How long anything may take that has to happen. It bounds a hang and measures nothing.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// How long is waited for what must not happen.
+/// How long a test waits for something that must not happen.
 const SILENCE: Duration = Duration::from_millis(500);
-/// So many that a link that loses half of them never passes or drops them all.
+/// Enough datagrams that a link that loses half of them never passes or drops them all.
 const DATAGRAMS: u64 = 100;
 
 async fn network(isolation: Isolation, proxied: bool) -> Option<Network> {
@@ -74,7 +74,7 @@ async fn a_cut_is_one_way_and_ends() {
     assert!(dropped > 0, "the rule dropped nothing");
     assert_eq!(network.touched(2, 1).await.expect("counts"), 0);
     network.mend(1, 2).await.expect("mends");
-    // What was sent meanwhile arrives with the next try of the kernel.
+    // Data sent meanwhile arrives with the kernel's next retransmission.
     let mut late = [0];
     let arrived = tokio::time::timeout(TIMEOUT, stream.read_exact(&mut late)).await;
     arrived.expect("in time").expect("the connection survived");
@@ -201,7 +201,7 @@ async fn on_loopback_links_are_told_apart_by_process() {
     let mut stream = connect(&network, 1, 2).await.expect("connects");
     ping(&mut stream, TIMEOUT).await.expect("an open link");
     network.cut(2, 1).await.expect("cuts");
-    // What shapes the stream leaves the cut alone.
+    // Shaping the stream does not undo the cut.
     network.shape(2, 1, Shape::default()).expect("proxied");
     assert_eq!(ping(&mut stream, SILENCE).await, Err("silence".to_owned()));
     network.mend(2, 1).await.expect("mends");

@@ -289,7 +289,7 @@ impl<'a> Chart<'a> {
         )
     }
 
-    /// What lies behind all tracks: bands of faults, lines of moments, stages.
+    /// The background of all tracks: bands of faults, lines of moments, stages.
     fn behind(&self) -> String {
         let mut out = String::new();
         let struck = self.run.struck();
@@ -387,7 +387,7 @@ pub fn percent(share: f64) -> String {
     format!("{}%", text.trim_end_matches('0').trim_end_matches('.'))
 }
 
-/// What a pointer that rests on a shape is told.
+/// The tooltip of a shape.
 pub fn titled(text: &str) -> String {
     format!("<title>{}</title>", esc(text))
 }

@@ -8,18 +8,18 @@ use crate::verdict::{Finding, Kind, overall};
 use anyhow::{Context, bail};
 use std::path::{Path, PathBuf};
 
-/// What the index says of a run.
+/// The summary of a run in the index.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Row {
     /// Its directory, below that of the matrix.
     pub dir: String,
-    /// What was asked of it.
+    /// The run's settings.
     pub about: RunFile,
     /// Operations that were ok, failed, stayed unknown.
     pub calls: [usize; 3],
     /// Faults that struck.
     pub faults: usize,
-    /// What each kind of verdict comes to; none where there was none.
+    /// The overall finding of each kind of verdict; `None` where there was none.
     pub findings: [Option<Finding>; 4],
     pub overall: Finding,
     /// The first verdict that is not a pass, in a line.

@@ -1,4 +1,4 @@
-//! The tracks below the lanes: how many operations a second came to which end, and how long they took.
+//! The tracks below the lanes: operations per second by outcome, and their latencies.
 
 use super::chart::{Chart, line_of, nice, outcome_class, percent, titled};
 use super::html::{count, duration};

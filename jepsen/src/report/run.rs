@@ -1,5 +1,5 @@
-//! A run directory, read for its report. What is missing or broken in it is told in the report, not an error: the
-//! directory of a run that broke off is the one that somebody wants to look at.
+//! A run directory, read for its report. Missing or broken files are noted in the report, not an error: an aborted run
+//! is the one that most needs a report.
 
 use crate::history::{self, Call, Edge, Fault, Record, Stage, TimeNs};
 use crate::run::RunFile;
@@ -17,13 +17,13 @@ pub struct Span {
     pub what: String,
     pub nodes: Vec<u64>,
     pub from_ns: TimeNs,
-    /// When it ended; the end of the run where nobody said so.
+    /// When it ended; the end of the run if no end was recorded.
     pub to_ns: TimeNs,
-    /// Whether somebody said so.
+    /// Whether an end was recorded.
     pub ended: bool,
 }
 
-/// What a node said of itself at the end.
+/// The final state that a node reported.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FinalState {
     /// Which node: the file's stem.
@@ -36,7 +36,7 @@ pub struct FinalState {
 /// All that a report shows.
 #[derive(Debug, Default)]
 pub struct Run {
-    /// What was asked of it.
+    /// The run's settings.
     pub about: RunFile,
     /// The operations, by invocation.
     pub calls: Vec<Call>,
@@ -52,7 +52,7 @@ pub struct Run {
     pub finals: Vec<FinalState>,
     /// The last moment that anything happened; at least 1.
     pub end_ns: TimeNs,
-    /// What could not be read, in words.
+    /// Notes on the files that could not be read.
     pub missing: Vec<String>,
 }
 
@@ -125,7 +125,7 @@ impl Run {
         }
     }
 
-    /// How long it lasted on the clock of the history.
+    /// The overall finding of the run's verdicts.
     pub fn overall(&self) -> Finding {
         verdict::overall(&self.verdicts)
     }

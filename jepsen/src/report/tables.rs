@@ -179,7 +179,7 @@ pub fn faults(run: &Run) -> String {
     out + "</table>\n"
 }
 
-/// What each node was asked, and what it said of itself at the end.
+/// The requests to each node, and its final state.
 pub fn nodes(run: &Run) -> String {
     let mut asked: BTreeMap<String, [usize; 3]> = BTreeMap::new();
     for call in &run.calls {

@@ -1,4 +1,4 @@
-//! Where a run keeps what it leaves behind.
+//! The directory that holds the files of a run.
 
 use super::Options;
 use crate::matrix::Combination;
@@ -10,16 +10,16 @@ use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What `run.json` says.
+/// The content of `run.json`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RunFile {
     pub workload: String,
-    /// What was done to the cluster.
+    /// The names of the nemeses.
     pub nemeses: Vec<String>,
     pub nodes: u64,
     /// How long clients and faults went on together, in seconds.
     pub seconds: f64,
-    /// What everything was drawn from.
+    /// The seed of all random choices.
     pub seed: u64,
     pub clients: u64,
     /// How nodes were kept apart; on loopback some faults cannot be made.
@@ -28,7 +28,7 @@ pub struct RunFile {
     /// When it began, RFC 3339.
     #[serde(default)]
     pub started: String,
-    /// What the binary says that it is.
+    /// The version that the binary reports.
     pub version: String,
     /// The command that repeats it.
     pub command: String,
@@ -81,7 +81,7 @@ impl Directory {
         Ok(directory)
     }
 
-    /// That of an earlier run.
+    /// Opens the directory of an earlier run.
     ///
     /// # Errors
     /// Where there is no run in it.
@@ -98,12 +98,12 @@ impl Directory {
         &self.0
     }
 
-    /// Where the nodes keep theirs.
+    /// The parent of the nodes' directories.
     pub fn nodes(&self) -> PathBuf {
         self.0.join("nodes")
     }
 
-    /// What was run.
+    /// Reads `run.json`.
     ///
     /// # Errors
     /// Where `run.json` cannot be read.
@@ -113,7 +113,7 @@ impl Directory {
         serde_json::from_slice(&text).with_context(|| format!("in {}", path.display()))
     }
 
-    /// Removes what the nodes kept, which is large and of no use where nothing is wrong. Their logs stay.
+    /// Removes the nodes' data, which is large and of no use where nothing is wrong. Their logs stay.
     ///
     /// # Errors
     /// Where that cannot be removed.
@@ -131,7 +131,7 @@ impl Directory {
         Ok(())
     }
 
-    /// Writes down, for people, what is going to be done to the cluster.
+    /// Writes the plan of faults, for people.
     ///
     /// # Errors
     /// Where that cannot be written.
@@ -140,7 +140,7 @@ impl Directory {
         std::fs::write(&path, plan.to_string()).with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// Notes that the harness came to its end, and why before time.
+    /// Records that the harness finished, with the reason if it ended early.
     ///
     /// # Errors
     /// Where that cannot be written.
@@ -156,7 +156,7 @@ impl Directory {
         self.write("run.json", run)
     }
 
-    /// The judgement of an earlier time; `None` where there is none.
+    /// The saved verdicts; `None` where there are none.
     ///
     /// # Errors
     /// Where it cannot be read.
@@ -200,7 +200,7 @@ fn command(options: &Options) -> String {
     command
 }
 
-/// What the binary under test says that it is; empty where it cannot say.
+/// The version that the binary under test reports; empty if it reports none.
 fn version(binary: &Path) -> String {
     let output = Command::new(binary).arg("--version").output();
     output.map_or(String::new(), |output| {

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use uuid::Uuid;
 
-/// What clients are to do.
+/// The current behavior of the clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
     /// Ask; a client whose node does not serve goes elsewhere.
@@ -24,7 +24,7 @@ pub(super) enum Phase {
 
 /// How often a client goes to another node without a reason.
 const MOVE_ODDS: f64 = 0.02;
-/// How often a client leaves a node that does not serve. Those who stay are the ones who would see a stale read.
+/// How often a client leaves a node that does not serve. Only clients that stay could see a stale read.
 const LEAVE_ODDS: f64 = 0.5;
 
 #[derive(Clone)]
@@ -56,7 +56,7 @@ impl Load {
             clients: self.clients,
         };
         let mut script = self.workload.script(seat);
-        // Where it goes and when is drawn apart from what it asks, which must not depend on how the cluster fares.
+        // Moves between nodes use their own generator: the requests must not depend on how the cluster fares.
         let mut rng = Seat {
             client: number + self.clients,
             ..seat

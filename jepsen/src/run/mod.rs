@@ -35,22 +35,22 @@ const TICK: Duration = Duration::from_millis(250);
 #[derive(Debug, Clone)]
 pub struct Options {
     pub workload: String,
-    /// What is done to the cluster meanwhile; none for nothing.
+    /// The names of the nemeses; empty for no faults.
     pub nemeses: Vec<String>,
     pub nodes: u64,
     /// How long clients and faults go on together.
     pub time: Duration,
-    /// What everything is drawn from.
+    /// The seed of all random choices.
     pub seed: u64,
     /// The binary under test.
     pub binary: PathBuf,
-    /// The one that nodes are upgraded to and back from, where that is among the nemeses.
+    /// The binary that nodes are upgraded to and back from, where that is among the nemeses.
     pub other_binary: Option<PathBuf>,
     /// How nodes are kept apart.
     pub isolation: Isolation,
     /// Where runs are kept, each in a directory of its own.
     pub dir: PathBuf,
-    /// What that directory is called; by the time of day where it is missing.
+    /// The name of that directory; the time of day by default.
     pub name: Option<String>,
     pub clients: u64,
     /// How many operations a second; the workload's own where it is missing.

@@ -1,4 +1,4 @@
-//! Who writes the history: everybody through one lock, so that the lines are in order of time.
+//! The writer of the history: all records pass one lock, so that the lines are in order of time.
 
 use crate::client::Answer;
 use crate::history::{Complete, Edge, Fault, Invoke, Outcome, Record, Stage, StageName, TimeNs};
@@ -23,7 +23,7 @@ pub struct Recorder {
 #[derive(Debug)]
 struct Book {
     out: BufWriter<File>,
-    /// The first line that could not be written; a history with a hole is none.
+    /// The first line that could not be written; a history with a gap is invalid.
     failed: Option<String>,
     tally: Tally,
     /// The processes that asked something before this stage, and have not been answered yet.
@@ -36,7 +36,7 @@ struct Book {
 pub struct Tally {
     /// Operations that ended.
     pub ended: u64,
-    /// Those of them that took place.
+    /// Operations that took place.
     pub ok: u64,
     /// Faults that began or struck.
     pub faults: u64,

@@ -16,7 +16,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-/// What to simulate.
+/// The options of a simulation.
 #[derive(Debug, Clone, Args)]
 pub struct Options {
     /// How many seeds
@@ -31,7 +31,7 @@ pub struct Options {
     /// Write everything that happens to this file; of several seeds, of the first that fails
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
-    /// Write what clients asked and were told to this file, of the same seed as the trace
+    /// Write the clients' requests and answers to this file, of the same seed as the trace
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
     /// How many seeds at a time; each takes one thread
@@ -39,7 +39,7 @@ pub struct Options {
     pub jobs: u64,
 }
 
-/// What all seeds came to.
+/// The totals of all seeds.
 #[derive(Default)]
 struct Total {
     seeds: u64,
@@ -66,7 +66,7 @@ impl Total {
 }
 
 impl Options {
-    /// Runs all seeds, and prints what they come to.
+    /// Runs all seeds, and prints their totals.
     ///
     /// # Errors
     /// Where the output or the trace cannot be written.
@@ -129,7 +129,7 @@ impl Options {
     }
 }
 
-/// Prints what a seed shows that fails, and how to see it again.
+/// Prints the failures of a seed, and how to reproduce them.
 fn report(ran: &Ran) -> std::io::Result<()> {
     let out = &mut std::io::stdout().lock();
     let seed = ran.plan.seed;

@@ -36,16 +36,16 @@ pub use command::Options;
 
 /// How soon after the healing every node serves.
 const RECOVERY: Duration = Duration::from_secs(20);
-/// How soon a machine does that joins: what it asked before the healing is given up after a while of its own.
+/// How soon a joining machine serves: its request from before the healing has its own timeout.
 const JOINED: Duration = Duration::from_secs(80);
-/// How long nodes may take to stand where the others do.
+/// How long nodes may take to catch up with the others.
 const CATCH_UP: Duration = Duration::from_secs(20);
 
-/// What a seed came to.
+/// The result of one seed.
 pub struct Ran {
     pub plan: Plan,
     pub verdicts: Vec<Verdict>,
-    /// What clients asked, what they were told, and the faults meanwhile.
+    /// The clients' requests and answers, and the faults meanwhile.
     pub history: Vec<Record>,
     /// How often each kind of fault struck.
     pub struck: BTreeMap<swarm::Kind, u64>,
@@ -65,18 +65,18 @@ impl Ran {
     }
 }
 
-/// What happened in a run.
+/// The record of a run.
 struct Played {
     told: ClientHistory,
     finals: Vec<Final>,
-    /// What of it was judged meanwhile.
+    /// The verdicts reached during the run.
     verdicts: Vec<Verdict>,
     struck: nemesis::Struck,
     /// Faults.
     records: Vec<Record>,
 }
 
-/// Runs what `seed` stands for.
+/// Runs the simulation of `seed`.
 pub fn run(seed: u64, traced: bool) -> Ran {
     World::run(seed, traced, async |world| {
         let plan = Plan::of(seed);
@@ -106,7 +106,7 @@ pub fn run(seed: u64, traced: bool) -> Ran {
     })
 }
 
-/// Plays it through: clients and faults, then the healing, then last looks.
+/// Runs the plan: clients and faults, then the healing, then final reads.
 async fn play(world: &World, plan: Plan) -> Played {
     let site = Site::new(world.clone(), plan.clone());
     site.start_all();
@@ -235,7 +235,7 @@ async fn serves(site: &Arc<Site>, seat: &Arc<Seat>) {
     }
 }
 
-/// What a node looks like that does not serve.
+/// Describes a node that does not serve.
 async fn describe(seat: &Seat) -> String {
     let id = seat.machine.id();
     let Some(ports) = seat.ports() else {
@@ -258,7 +258,7 @@ async fn newest(site: &Site) -> Revision {
     newest
 }
 
-/// Waits until all nodes stand at the same revision, and takes what they have.
+/// Waits until all nodes are at the same revision, and reads their final states.
 async fn finals(site: &Arc<Site>, verdicts: &mut Vec<Verdict>) -> Vec<Final> {
     let seats = site.seats();
     let level = until(CATCH_UP, || {

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 /// How long a transfer of leadership is tried, in ms.
 const TRANSFER_MS: u64 = 5_000;
 
-/// From here on are the numbers of the clients that ask a machine as it goes on, by its id: above all others.
+/// The first number of the clients that probe a resumed machine, offset by its id: above all other clients.
 const PROBES_FROM: u64 = 1_000;
 /// How many clients ask a leader that may have been usurped.
 const USURP_PROBES: u64 = 3;
@@ -159,7 +159,7 @@ impl Nemesis {
                 let (ledger, seat) = (self.ledger.clone(), seat.clone());
                 self.later(after, kind, move |site| {
                     machine.resume();
-                    // It may take itself for the leader that it was.
+                    // It may still believe that it is the leader.
                     tokio::spawn(
                         Client::new(site.clone(), ledger, PROBES_FROM + seat.machine.id()).probe(seat),
                     );
@@ -202,7 +202,7 @@ impl Nemesis {
         let (after, seat) = (self.while_(), seat.clone());
         self.later(after, kind, move |site| {
             seat.machine.set_disk(site.plan.disk);
-            // A node that its disk stopped is started again by whoever looks after it.
+            // A node that its disk stopped is restarted, as an operator would.
             site.start(&seat);
         });
     }
@@ -314,7 +314,7 @@ impl Nemesis {
         })
     }
 
-    /// Who leads, by the word of most terms.
+    /// The leader according to the highest term.
     fn leader_id(&self) -> Option<NodeId> {
         let running = self.site.running();
         let said = running.iter().filter_map(|(_, ports)| {
@@ -346,12 +346,12 @@ impl Nemesis {
         true
     }
 
-    /// The leader still counts on those whom it heard a moment ago. They forget whom they heard when they are started
-    /// anew, unless they take care, and who was not heard for longer asks them for their votes. They give them only if it
-    /// lacks nothing of what they have, so nothing is asked for until then. Nothing else strikes meanwhile.
+    /// The leader still counts on the followers that it heard a moment ago. Unless they take care, a restart makes them
+    /// forget the leader, and a node that was cut off for longer asks for their votes. They grant them only if its log
+    /// lacks nothing of theirs, so clients stay quiet until then. Nothing else strikes meanwhile.
     async fn usurp(&mut self) -> bool {
         let election_max = Duration::from_millis(self.site.plan.timings.election_max_ms);
-        // What was asked for before is done by then.
+        // Earlier requests are done by then.
         let quiet = self.rng.random_range(election_max / 4..=election_max);
         // Its lease runs out, and between half an election and a whole one after that it stands for the first time.
         let unheard = self
@@ -395,7 +395,7 @@ impl Nemesis {
         true
     }
 
-    /// All that runs, if no machine is missing that the cluster may need, nor was replaced.
+    /// All running nodes, if no machine that the cluster may need is missing or was replaced.
     fn complete(&self) -> Option<Vec<(Arc<Seat>, Handles)>> {
         let running = self.site.running();
         // Until the cluster is formed it waits for each of its initial members.
@@ -406,8 +406,8 @@ impl Nemesis {
         complete.then_some(running)
     }
 
-    /// A disk is put back to what it was before the last writes. Those who know of them are down when its node starts, and one
-    /// that was away meanwhile, and knows of none, comes back: the two would be a majority.
+    /// Restores a disk to a copy from before the last writes. The nodes that have those writes are down when its node
+    /// starts, and a node that missed them comes back: the two would be a majority.
     async fn old_copy(&mut self) -> bool {
         let Some(mut running) = self.complete() else {
             return false;

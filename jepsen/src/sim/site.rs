@@ -21,7 +21,7 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What clients reach of a running node.
+/// The handles through which clients reach a running node.
 #[derive(Clone)]
 pub(super) struct Handles {
     pub(super) id: NodeId,
@@ -105,7 +105,7 @@ pub(super) struct Site {
     initial: Vec<InitialMember>,
     records: Mutex<Vec<Record>>,
     complaints: Mutex<Vec<String>>,
-    /// What the journal said before anybody had it compacted.
+    /// The journal's entries, saved before compaction.
     archive: Mutex<Archive>,
 }
 
@@ -201,7 +201,7 @@ impl Site {
         if retired || seat.machine.is_running() || std::mem::replace(&mut *lock(&seat.starting), true) {
             return;
         }
-        // What was reached of the last process is no part of the next.
+        // The handles of the last process are not valid for the next.
         lock(&seat.ports).take();
         lock(&seat.node).take();
         let (site, seat) = (self.clone(), seat.clone());
@@ -265,7 +265,7 @@ impl Site {
         }
     }
 
-    /// Sets how what `from` sends to `to` fares.
+    /// Sets the link from `from` to `to`.
     pub(super) fn set_link(&self, from: &Seat, to: &Seat, link: Link) {
         from.machine.set_link(&to.machine, link);
     }
@@ -301,12 +301,12 @@ impl Site {
         }));
     }
 
-    /// What was kept of the journal.
+    /// The archive of the journal.
     pub(super) fn archive(&self) -> MutexGuard<'_, Archive> {
         lock(&self.archive)
     }
 
-    /// Notes that something happened which must not.
+    /// Records a violation.
     pub(super) fn complain(&self, what: String) {
         self.world.note(|| format!("complaint: {what}"));
         lock(&self.complaints).push(what);

@@ -1,6 +1,6 @@
-//! What a seed stands for: how large the site is, how fast its parts are, what its clients ask, and which faults there
-//! are. Each seed has its own few faults, at their own rates: a run with everything at once sees less than many that
-//! each have some of it.
+//! The plan that a seed determines: the site's size, the speed of its parts, the clients' requests, and the faults.
+//! Each seed has its own few faults, at their own rates: one run with all faults finds less than many runs with some
+//! each.
 
 use onward_raft::sim::{DiskFaults, Link};
 use onward_raft::{SnapshotPolicy, Timings};
@@ -95,7 +95,7 @@ impl Kind {
     }
 }
 
-/// What a seed stands for.
+/// The plan that a seed determines.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// The seed.
@@ -105,9 +105,9 @@ pub struct Plan {
     /// Heartbeats and elections.
     pub timings: Timings,
     pub snapshots: SnapshotPolicy,
-    /// Links that are well.
+    /// The behavior of healthy links.
     pub link: Link,
-    /// Disks that are well.
+    /// The behavior of healthy disks.
     pub disk: DiskFaults,
     /// How many clients there are.
     pub clients: u64,
@@ -117,15 +117,15 @@ pub struct Plan {
     pub think_max: Duration,
     /// How long a client waits for an answer.
     pub deadline: Duration,
-    /// Of a hundred operations, how many read.
+    /// The percentage of operations that read.
     pub reads: u32,
-    /// Of a hundred commands, how many are of any area.
+    /// The percentage of commands that are of any area.
     pub any_area: u32,
-    /// Of a hundred operations that do not read, how many are transactions over lists.
+    /// The percentage of non-read operations that are transactions over lists.
     pub transactions: u32,
     /// How many lists there are.
     pub lists: u64,
-    /// How many follow the journal.
+    /// How many watchers follow the journal.
     pub watchers: u64,
     /// Whether clients have the journal compacted now and then.
     pub compacts: bool,
@@ -140,7 +140,7 @@ pub struct Plan {
 /// The part of a run that decides whether it has an old copy.
 const OLD_COPY_CHANCE: u64 = u64::MAX;
 
-/// The chance of one part of a run: each has its own, so that one does not disturb another.
+/// The random generator of one part of a run: each has its own, so that parts do not disturb each other.
 pub(super) fn chance(seed: u64, part: u64) -> ChaCha8Rng {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(part);
@@ -157,7 +157,7 @@ fn timings(heartbeat_ms: u64) -> Timings {
 }
 
 impl Plan {
-    /// What `seed` stands for.
+    /// Draws the plan of `seed`.
     pub fn of(seed: u64) -> Plan {
         let rng = &mut chance(seed, 0);
         let among = |rng: &mut ChaCha8Rng, choices: &[u64]| choices.choose(rng).copied().unwrap_or_default();

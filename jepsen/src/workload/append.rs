@@ -25,7 +25,7 @@ const KEYS: u64 = 3;
 /// The most steps of a transaction.
 const STEPS_MAX: usize = 4;
 
-/// What a transaction is to do, in order.
+/// The steps of a transaction, in order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct Arguments {
     round: u64,
@@ -211,7 +211,7 @@ fn transaction(round: u64, lists: &BTreeMap<u64, List>) -> Value {
     json!({"compare": compare.collect::<Value>(), "then": then.collect::<Value>()})
 }
 
-/// A call as the checker takes it: with what it read where it took place, and what it asked otherwise.
+/// A call as the checker takes it: with its reads if it took place, and only its requested steps otherwise.
 fn txn(call: &Call) -> anyhow::Result<Txn> {
     let asked: Arguments = call.demand()?;
     let steps = call.answer()?.unwrap_or(asked.steps);

@@ -30,7 +30,7 @@ const KINDS: [&str; 9] = [
     "batch",
 ];
 
-/// What is changed. Numbers are new each time, so that whatever is accepted changes something.
+/// The arguments of a change. Numbers are new each time, so that every accepted command changes something.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Arguments {
     client: u64,

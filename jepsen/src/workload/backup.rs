@@ -22,7 +22,7 @@ use uuid::Uuid;
 
 const PREFIX: &str = "backup/";
 const KEYS: u64 = 40;
-/// What makes a backup longer than a frame before long.
+/// Padding that soon makes a backup longer than a frame.
 const PADDING: usize = 300;
 const KEPT: &str = "backups";
 
@@ -202,7 +202,7 @@ fn read(bytes: &[u8]) -> Result<(Summary, MemoryStore), String> {
     Ok((summary, store))
 }
 
-/// What does not hold of the rows by themselves.
+/// The invariants that the rows violate by themselves.
 fn unsound(store: &MemoryStore, said: &str) -> Vec<String> {
     let mut found = Vec::new();
     match backup_checksum::state_hash(store) {

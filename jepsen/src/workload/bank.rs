@@ -22,27 +22,27 @@ pub(super) struct Bank;
 
 /// How many accounts there are.
 pub(super) const ACCOUNTS: u64 = 6;
-/// What each holds in the beginning.
+/// The initial balance of each account.
 pub(super) const BALANCE: u64 = 100;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct Arguments {
-    /// Of a transfer: from where, to where, how much.
+    /// For a transfer: source, destination and amount.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     transfer: Option<(u64, u64, u64)>,
-    /// Of a read that was done before: the tid of its snapshot, and a revision that has it.
+    /// For a repeated read: the tid of its snapshot, and a revision that has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     again: Option<(String, u64)>,
 }
 
-/// What a client saw: a snapshot, and of a transfer, what became of it.
+/// A client's observation: a snapshot, and for a transfer its result.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Saw {
     /// The snapshot that it read.
     pub(super) at: String,
     /// Account, balance, and the transaction that wrote it.
     pub(super) accounts: Vec<(u64, u64, String)>,
-    /// Of a transfer: its own tid.
+    /// For a transfer: its own tid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) tid: Option<String>,
 }
@@ -163,14 +163,14 @@ impl Script for Banking {
     }
 }
 
-/// An answer, or the one that came in its way.
+/// An answer, or the failed answer of an earlier step.
 type Asking = Result<Answer, Box<Answer>>;
 
 fn served(answer: Answer) -> Asking {
     if answer.is_ok() {
         Ok(answer)
     } else {
-        // What was only read so far was not done.
+        // Only reads were sent so far, so the operation did not take place.
         Err(Box::new(Answer {
             outcome: Outcome::Fail,
             body: Value::Null,

@@ -27,18 +27,18 @@ struct Arguments {
     again: usize,
     /// How long to wait in between, in ms.
     pause_ms: u64,
-    /// Of a count: the key whose version counts.
+    /// For a count: the key whose version is the counter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     key: Option<u64>,
 }
 
-/// One time that it was sent.
+/// One submission of the command.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Submission {
     pub(super) node: u64,
     pub(super) outcome: Outcome,
     pub(super) revision: Option<u64>,
-    /// What was answered: the same each time.
+    /// The answer, which must be the same each time.
     pub(super) said: String,
 }
 
@@ -163,7 +163,8 @@ fn send(
     async move { (node, request.send().await) }
 }
 
-/// What all of them come to. A refusal of the log is an outcome like any other: here, that the demand was decided.
+/// Combines the answers to all submissions. A refusal of the log is an outcome like any other: here, that the command
+/// was decided.
 fn together(answers: Vec<(u64, Answer)>) -> Answer {
     let mut sent = Vec::new();
     let mut whole = Answer::none("nobody knows", true);

@@ -1,4 +1,4 @@
-//! What judgements are made with: calls as the checkers take them, and the journal by what it says.
+//! Helpers for judging: calls as the checkers take them, and queries of the journal.
 
 use crate::access::who;
 use crate::checker::wgl::{Fate, Op};
@@ -48,22 +48,22 @@ impl Judgement {
         Judgement(Findings::new(String::new(), 0))
     }
 
-    /// One more thing was looked at.
+    /// Counts one more checked item.
     pub(super) fn count(&mut self) {
         self.0.judged += 1;
     }
 
-    /// Something is wrong, as these calls show.
+    /// Records a violation that these calls show.
     pub(super) fn wrong(&mut self, kind: &'static str, calls: &[u64], what: String) {
         self.0.violations.push(Violation::new(kind, what, calls));
     }
 
-    /// Something could not be told.
+    /// Records a case that could not be decided.
     pub(super) fn undecided(&mut self, why: impl Into<String>) {
         self.0.undecided.push(why.into());
     }
 
-    /// What was looked at, and what was found: `12 reads`.
+    /// The findings, with a count of the checked items: `12 reads`.
     pub(super) fn findings(mut self, of: &str) -> Findings {
         self.0.looked_at = format!("{} {of}", self.0.judged);
         self.0

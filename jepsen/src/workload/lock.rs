@@ -33,7 +33,7 @@ const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Arguments {
     pub(super) lock: u64,
-    /// Who holds it, or wants to.
+    /// The client that holds the lock, or wants to.
     pub(super) holder: u64,
     /// The token that it is held by; 0 where it is not held yet.
     pub(super) token: u64,
@@ -163,7 +163,7 @@ impl Script for Holding {
             ("release", Outcome::Ok | Outcome::Info, _) => {
                 self.held.remove(&lock);
             }
-            // Somebody else holds it by now, or nobody.
+            // Another client holds the lock by now, or none does.
             ("renew" | "write" | "release", Outcome::Fail, Some(_)) => {
                 self.held.remove(&lock);
             }
@@ -199,7 +199,7 @@ fn guarded(asked: &Arguments, command: Uuid) -> Value {
     ]})
 }
 
-/// Who holds the lock by which token, and whether in good health; null where nobody does.
+/// The lock's holder, token and health; null where it is free.
 fn held(instance: &Value) -> Value {
     match instance["created"].as_u64() {
         Some(token) => {
@@ -235,8 +235,8 @@ const LASTS_NS: u64 = (TTL_MS + DEREGISTER_AFTER_MS) * 1_000_000;
 /// How far log time, which is whole milliseconds, may be from the harness's.
 const SLACK_NS: u64 = 50_000_000;
 
-/// A lock that somebody else got, and its holder had not given back, was not over before its time. Where clocks were
-/// tampered with, real time says nothing: then [`log_time`] has to do.
+/// Checks that a lock which passed to another client without a release did not expire early. Where clocks were tampered
+/// with, real time says nothing: then [`log_time`] has to do.
 fn ttl(evidence: &Evidence<'_>) -> anyhow::Result<Verdict> {
     let (mut renewals, mut expiries) = (Vec::new(), Vec::new());
     // The present grant of each lock, in the order of the log; none that was given back.
@@ -294,7 +294,7 @@ fn ttl(evidence: &Evidence<'_>) -> anyhow::Result<Verdict> {
         return Ok(judgement.findings(skipped).verdict("ttl"));
     }
     let mut findings = lease::ttl(&renewals, &expiries, LASTS_NS, SLACK_NS);
-    // Nobody fell silent, it may be; that renewals count, the log shows.
+    // Perhaps no holder fell silent; the log shows that renewals count.
     findings.judged += renewals.len();
     Ok(findings.verdict("ttl"))
 }

@@ -1,5 +1,5 @@
-//! Machines are registered, claimed, let go, taken through the states of their life, and deleted, by many at once.
-//! No address, slot or hardware address is ever two machines', and no machine two owners'.
+//! Many clients at once register, claim, release and delete machines, and change their lifecycle states. No two
+//! machines ever share an address, slot or hardware address, and no machine has two owners.
 
 use super::judging::{Judgement, events, op, span};
 use super::rounds::Rounds;
@@ -38,10 +38,10 @@ pub(super) const TRANSITIONS: &[(&str, &[&str])] = &[
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Arguments {
     pub(super) serial: String,
-    /// Where a registration wants to be.
+    /// The rack that a registration asks for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) rack: Option<u64>,
-    /// Who claims or lets go.
+    /// The owner that claims or releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) owner: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -105,7 +105,8 @@ struct Inventory {
     rng: ChaCha8Rng,
     rounds: Rounds,
     client: u64,
-    /// What it registered and nobody was seen to delete, oldest first: it clears up, or the racks were full one day.
+    /// The machines that it registered and did not see deleted, oldest first: it deletes them, or the racks would fill
+    /// up.
     left: VecDeque<String>,
 }
 
@@ -232,7 +233,7 @@ async fn retire_and_delete(client: &Client, path: &str, command: Uuid) -> Answer
         Some("updating") => "uninitialized",
         _ => "retiring",
     };
-    // Under a command id of its own: what the history names is the deletion.
+    // Under a command id of its own: the id in the history is that of the deletion.
     let request = client.write(Method::POST, &format!("{path}/state"), Uuid::now_v7());
     let request = request.json(&json!({"state": step, "reason": "to be deleted"}));
     failed(request.if_match(modified).send().await, "not retired yet")
@@ -287,7 +288,7 @@ fn unique(evidence: &Evidence<'_>) -> Verdict {
     judgement.findings("events of machines").verdict("machines")
 }
 
-/// What no two machines may have: addresses, and the slot.
+/// The resources that no two machines may share: addresses, and the slot.
 fn places(machine: &Value) -> Vec<String> {
     let addresses = machine["addresses"].as_array().map_or(&[][..], Vec::as_slice);
     let addresses = addresses.iter().map(|address| match &address["address"] {
@@ -298,8 +299,8 @@ fn places(machine: &Value) -> Vec<String> {
     addresses.chain([slot]).collect()
 }
 
-/// As clients were told: from when a registration was acknowledged until its deletion was asked for, what it was given
-/// is given to nobody else. The journal is not asked.
+/// By the clients' answers alone, without the journal: from the acknowledgement of a registration until its deletion is
+/// requested, no other machine gets its resources.
 fn addresses_in_time(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut judgement = Judgement::new();
     let mut deletions: BTreeMap<String, Vec<u64>> = BTreeMap::new();
@@ -324,7 +325,7 @@ fn addresses_in_time(calls: &[Call]) -> anyhow::Result<Verdict> {
         holders.sort_by_key(|(since, ..)| *since);
         for pair in holders.windows(2) {
             let ((since, one, serial), (_, other, _)) = (&pair[0], &pair[1]);
-            // It was let go of by a deletion that began after the registration did and before the next one ended.
+            // It was freed by a deletion that began after the registration did and before the next one ended.
             let (began, until) = (one.invoke.time_ns, pair[1].0);
             let let_go = deletions
                 .get(serial)
@@ -343,7 +344,7 @@ fn addresses_in_time(calls: &[Call]) -> anyhow::Result<Verdict> {
 
 type Op = wgl::Op<String, Input<u64>, Output<u64>>;
 
-/// The owner of each machine is a register that is none's where there is no machine.
+/// The owner of each machine is a register that is empty where there is no machine.
 fn owners(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut ops: Vec<Op> = Vec::new();
     for call in calls {
@@ -365,7 +366,7 @@ fn owners(calls: &[Call]) -> anyhow::Result<Verdict> {
                 ok.then_some(Output::Compared(true)),
             ),
             "delete" => (Input::Write(None), ok.then_some(Output::Written)),
-            // Nobody owns a machine that is just registered, and nobody the one that was not there before.
+            // A newly registered machine has no owner, nor had it one before it existed.
             "register" if ok => (Input::Read, Some(Output::Read(None))),
             "read" if ok => {
                 let body: Value = call.answer()?.unwrap_or_default();

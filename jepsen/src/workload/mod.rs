@@ -1,4 +1,4 @@
-//! What clients ask of the cluster, and what must hold of the answers: one file for each workload.
+//! The workloads, one file each: the clients' requests, and the properties that the answers must have.
 //!
 //! A workload hands each client a [`Script`], which draws demands from a seed and from what this client was told
 //! before, and judges the whole history afterwards from the [`Evidence`] alone, so that a run can be judged again.
@@ -30,7 +30,7 @@ use serde_json::Value;
 use std::path::Path;
 use uuid::Uuid;
 
-/// What a client is to ask next.
+/// A client's next request.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Demand {
     /// Which kind of operation it is.
@@ -51,7 +51,7 @@ impl Demand {
         }
     }
 
-    /// One that changes something if it `writes`.
+    /// A demand that changes something if it `writes`.
     fn of(f: &'static str, value: Value, writes: bool) -> Self {
         Demand { f, value, writes }
     }
@@ -88,7 +88,7 @@ impl Seat {
 pub trait Script: Send {
     fn next(&mut self) -> Demand;
 
-    /// Asks it, as the demand `command` where it writes. What it answers with is what the history keeps.
+    /// Sends the demand, under the id `command` if it writes. The history keeps the returned answer.
     fn invoke<'a>(
         &'a self,
         client: &'a mut Client,
@@ -96,18 +96,18 @@ pub trait Script: Send {
         command: Uuid,
     ) -> BoxFuture<'a, Answer>;
 
-    /// Takes note of what came of it.
+    /// Updates the script with the answer.
     fn learn(&mut self, demand: &Demand, answer: &Answer);
 }
 
-/// What a run left behind.
+/// The recorded results of a run.
 #[derive(Debug, Clone, Copy)]
 pub struct Evidence<'a> {
     /// Every operation of every client.
     pub calls: &'a [Call],
-    /// What each node had in the end.
+    /// The final state of each node.
     pub finals: &'a Finals,
-    /// What was done to the cluster.
+    /// The injected faults.
     pub faults: &'a [Fault],
     /// Where the run keeps its files.
     pub dir: &'a Path,
@@ -126,12 +126,12 @@ pub trait Workload: Send + Sync {
         200.0
     }
 
-    /// What every node is asked for in the end, beside its journal and its pairs: lists, read as this node has them.
+    /// The paths of the lists that are read locally from every node at the end, besides its journal and its pairs.
     fn final_reads(&self) -> &'static [&'static str] {
         &[]
     }
 
-    /// Writes what clients need beforehand, if anything; tried again until it succeeds, so it must bear that.
+    /// Writes the data that clients need beforehand, if any; retried until it succeeds, so it must be idempotent.
     fn setup<'a>(&'a self, _client: &'a mut Client) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async { Ok(()) })
     }
@@ -139,7 +139,7 @@ pub trait Workload: Send + Sync {
     /// The demands of one client.
     fn script(&self, seat: Seat) -> Box<dyn Script>;
 
-    /// What the evidence shows.
+    /// Judges the evidence.
     ///
     /// # Errors
     /// Where the evidence cannot be read, which is no fault of the cluster.
@@ -196,12 +196,12 @@ pub fn named(name: &str, dir: &Path) -> anyhow::Result<Box<dyn Workload>> {
     })
 }
 
-/// What a demand of a workload's own asks.
+/// Decodes the arguments of one of the workload's own demands.
 fn asked<T: DeserializeOwned>(demand: &Demand) -> T {
     serde_json::from_value(demand.value.clone()).expect("a workload asks in its own words")
 }
 
-/// What a check found wrong, as it goes through the evidence.
+/// The violations that a check collects from the evidence.
 #[derive(Debug, Default)]
 struct Complaints {
     details: Vec<String>,

@@ -25,20 +25,20 @@ use uuid::Uuid;
 
 pub(super) struct Register;
 
-/// What a demand says; which fields are there depends on its kind.
+/// The arguments of a demand; which fields are there depends on its kind.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct Arguments {
     key: String,
-    /// Of a write or a compare-and-set: what to put.
+    /// For a write or a compare-and-set: the value to put.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     put: Option<u64>,
-    /// Of a compare-and-set: what is there, as far as the client knows, and since when.
+    /// For a compare-and-set: the current value and its revision, as far as the client knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     expect: Option<VersionedValue>,
-    /// Of a read: the least revision that it must see.
+    /// For a read: the least revision that it must see.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     at_least: Option<u64>,
-    /// Of a read of the past: as of which revision.
+    /// For a read of the past: the revision to read at.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     at: Option<u64>,
 }
@@ -93,9 +93,9 @@ struct Registers {
     rounds: Rounds,
     client: u64,
     written: u64,
-    /// What this client last saw of each key.
+    /// The last version of each key that this client saw.
     known: BTreeMap<String, VersionedValue>,
-    /// The newest revision that it was told of.
+    /// The newest revision that it has seen in an answer.
     newest: u64,
     /// Keys and revisions at which it read or wrote them.
     were: Vec<(String, u64)>,
@@ -117,7 +117,7 @@ fn level(demand: &Demand, asked: &Arguments) -> Level {
     }
 }
 
-/// What the answer to a read holds.
+/// The data in the answer to a read.
 fn seen(pair: &Value) -> Value {
     let value = pair["value"].as_str().and_then(|text| text.parse().ok());
     let modified = pair["modified"].as_u64().unwrap_or(0);
@@ -179,7 +179,7 @@ impl Script for Registers {
                 }
                 let answer = request.send().await.or_missing().map(seen);
                 if asked.at.is_some() {
-                    // Each node puts the past together by itself.
+                    // Each node reconstructs past states by itself.
                     client.move_on();
                 }
                 return answer;
@@ -238,7 +238,7 @@ fn linearizable(call: &Call) -> anyhow::Result<Option<Op>> {
             ))
         }
         ("cas", Some(put), Some(expect)) => {
-            // Values are written once and keys never deleted, so what the revision is compared with tells the value.
+            // Values are written once and keys never deleted, so the compared revision identifies the value.
             let input = Input::CompareAndSet {
                 from: expect.value,
                 to: Some(put),
@@ -281,7 +281,7 @@ fn weak_reads(calls: &[Call]) -> anyhow::Result<Verdict> {
         .verdict("at-least"))
 }
 
-/// What is read as of a revision is what was read or written then, by anyone; and what the journal says was there.
+/// A read as of a revision agrees with all reads and writes at that revision, and with the journal.
 fn past_reads(evidence: &Evidence<'_>) -> anyhow::Result<Verdict> {
     let mut judgement = Judgement::new();
     let mut were: BTreeMap<(String, u64), (u64, VersionedValue)> = BTreeMap::new();
@@ -333,7 +333,7 @@ fn past_reads(evidence: &Evidence<'_>) -> anyhow::Result<Verdict> {
         .verdict("past"))
 }
 
-/// What the journal says of each key: its values with their revisions, in order.
+/// The values of each key in the journal, with their revisions, in order.
 fn written(finals: &Finals) -> BTreeMap<String, Vec<(u64, Option<u64>)>> {
     let mut written: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for entry in finals.journal() {
@@ -387,7 +387,7 @@ fn values_and_revisions(calls: &[Call]) -> anyhow::Result<Verdict> {
                 );
                 judgement.wrong("revision", &[*write, call.id], what);
             }
-            // The first read of a write that nobody heard of settles where it is.
+            // The first read of an unacknowledged write fixes its revision.
             Some((_, revision)) => *revision = Some(modified),
         }
     }

@@ -1,5 +1,5 @@
-//! Which keys clients meet on, and for how long: a few at a time, so that they contend, and each only for so many
-//! operations, so that its history stays short enough to be judged.
+//! The keys that clients share, and for how long: a few at a time, so that clients contend, and each for a limited
+//! number of operations, so that its history stays short enough to be judged.
 
 /// How many operations one key sees, about.
 const OPERATIONS_PER_KEY: u64 = 200;

@@ -30,7 +30,7 @@ pub(super) struct Arguments {
     /// Which instance; a list has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) instance: Option<u64>,
-    /// Where a registration says that it is.
+    /// The address that a registration gives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) address: Option<Ipv4Addr>,
     /// The revision that a look at one node must see.
@@ -71,7 +71,7 @@ struct Catalog {
     rounds: Rounds,
     client: u64,
     registered: u64,
-    /// The newest revision that it was told of.
+    /// The newest revision that it has seen in an answer.
     newest: u64,
 }
 
@@ -156,7 +156,7 @@ impl Script for Catalog {
     }
 }
 
-/// What the DNS of this node says, now that the node has the revision.
+/// Resolves an instance by this node's DNS, now that the node has the revision.
 async fn resolve(client: &Client, asked: &Arguments, instance: u64, revision: Option<u64>) -> Answer {
     let name = format!("i{instance}.{}.svc.onward.internal.", name(asked.service));
     match client.resolve(&name).await {
@@ -186,7 +186,7 @@ fn listed(page: &Value) -> Value {
 type Key = (u64, u64);
 type Op = wgl::Op<Key, Input<Ipv4Addr>, Output<Ipv4Addr>>;
 
-/// Each instance is a register that holds where it is.
+/// Each instance is a register that holds its address.
 fn linearizable(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut ops: Vec<Op> = Vec::new();
     for call in calls {
@@ -201,7 +201,7 @@ fn linearizable(calls: &[Call]) -> anyhow::Result<Verdict> {
             ("register", Some(instance)) => {
                 ops.push(op(call, (service, instance), Input::Write(address), done));
             }
-            // That there was nothing to deregister is what it saw.
+            // Finding nothing to deregister counts as a read.
             ("deregister", Some(instance)) if refused(call, "catalog_not_found") => {
                 ops.push(op(
                     call,
@@ -238,7 +238,7 @@ fn linearizable(calls: &[Call]) -> anyhow::Result<Verdict> {
     Ok(wgl::check(&Register::default(), &ops, wgl::BUDGET).verdict("linearizable"))
 }
 
-/// What DNS said is what the instance was at the revision that the node had by then, or has been since.
+/// Each DNS answer matches the instance at the revision that the node had by then, or at a later one.
 fn resolved(evidence: &Evidence<'_>) -> anyhow::Result<Verdict> {
     let mut judgement = Judgement::new();
     let mut history: BTreeMap<(String, String), BTreeMap<u64, Option<Ipv4Addr>>> = BTreeMap::new();

@@ -24,7 +24,7 @@ const ADDS_PER_CLIENT: u64 = 50;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct Arguments {
     set: u64,
-    /// What to add; a read has none.
+    /// The element to add; a read has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     add: Option<u64>,
 }
@@ -101,7 +101,7 @@ fn elements(page: &Value) -> Value {
     json!(elements)
 }
 
-/// What clients read of the sets as they grew.
+/// Checks the clients' reads of the growing sets.
 fn looked(calls: &[Call]) -> anyhow::Result<Verdict> {
     let (mut adds, mut looks) = (Vec::new(), Vec::new());
     for call in calls {
@@ -144,7 +144,7 @@ fn kept(evidence: &Evidence<'_>) -> anyhow::Result<Verdict> {
             };
             judgement.count();
             let there = keys.contains(format!("set/{set}/{element}").as_str());
-            // Each is added by one call alone, so that one that finds it there already met itself.
+            // Only one call adds each element, so a call that finds it there already added it itself.
             let fits = match call.outcome() {
                 Outcome::Ok => there,
                 Outcome::Info => true,

@@ -1,8 +1,8 @@
-//! What holds for every workload.
+//! Properties of every workload.
 
 use super::*;
 
-/// What nobody asks for before something was answered.
+/// The operations that a client sends only after an earlier answer.
 const WAIT_FOR_ANSWERS: [&str; 6] = ["read-again", "read-past", "renew", "write", "release", "compact"];
 
 fn seat(seed: u64, client: u64) -> Seat {

@@ -30,27 +30,27 @@ const MESSAGES_MAX: usize = 150;
 const SILENCE: Duration = Duration::from_millis(500);
 const WATCH_MAX: Duration = Duration::from_secs(2);
 
-/// What is asked: a write, a watch of one of two streams, or a compaction.
+/// The arguments of a write, a watch of one of two streams, or a compaction.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Arguments {
-    /// Of a write: which key becomes what.
+    /// For a write: the key and its new value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     put: Option<(u64, u64)>,
-    /// Of a watch: the position to go on after.
+    /// For a watch: the position to resume after.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     after: Option<u64>,
-    /// Of a compaction: up to which revision.
+    /// For a compaction: the revision to compact up to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     compact: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Watched {
-    /// How far it came: the position to go on after.
+    /// The position reached, after which to resume.
     pub(super) to: u64,
     /// Each message with its revision and what happened to the keys of this workload.
     pub(super) seen: Vec<(u64, String)>,
-    /// The first revision that is kept, where the node said that it had let go of what was asked for.
+    /// The first revision that is kept, where the node said that the requested ones were compacted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) compacted: Option<u64>,
 }
@@ -143,7 +143,7 @@ impl Script for Watching {
             let after = after.unwrap_or(0);
             let which = stream(demand.f).expect("a demand of this workload's own");
             let answer = follow(client, &format!("{}{after}", STREAMS[which].1), after).await;
-            // What one node began to tell, another one goes on with.
+            // Resume the stream at another node.
             client.move_on();
             answer
         })
@@ -157,7 +157,7 @@ impl Script for Watching {
     }
 }
 
-/// Follows a stream for a while. One that breaks has said what it said: that counts.
+/// Follows a stream for a while. If it breaks, the messages received so far count.
 async fn follow(client: &Client, path: &str, after: u64) -> Answer {
     let mut watched = Watched {
         to: after,
@@ -192,7 +192,7 @@ async fn follow(client: &Client, path: &str, after: u64) -> Answer {
     Answer::ok(json!(watched), None)
 }
 
-/// What the events of a revision did to pairs, in few words.
+/// A short description of a revision's changes to pairs.
 pub(super) fn text(events: &Value) -> String {
     let events = events.as_array().map_or(&[][..], Vec::as_slice);
     let each = events.iter().map(|event| {
@@ -205,13 +205,13 @@ pub(super) fn text(events: &Value) -> String {
     each.collect::<Vec<_>>().join(", ")
 }
 
-/// What an entry of the journal did to pairs; empty where it did nothing to them.
+/// The changes to pairs in a journal entry; empty where there are none.
 fn kv_text(entry: &Entry) -> String {
     let events = entry.events.iter().filter(|event| event["area"] == "kv");
     text(&events.cloned().collect())
 }
 
-/// Whether a stream tells of such a revision.
+/// Whether a stream includes such a revision.
 fn wanted(f: &str, text: &str) -> bool {
     match f {
         "watch-kv" => text.contains("watch/"),
@@ -219,8 +219,8 @@ fn wanted(f: &str, text: &str) -> bool {
     }
 }
 
-/// What the watches of each client saw, stream by stream, against the journal; and, of what was compacted, against what
-/// other watches saw.
+/// Checks the watches of each client, stream by stream, against the journal; for compacted revisions, against other
+/// watches.
 fn watched(evidence: &Evidence<'_>, f: &str) -> anyhow::Result<Findings> {
     let journal = evidence.finals.journal().iter();
     let mut truth: BTreeMap<u64, String> = journal
@@ -255,8 +255,8 @@ fn watched(evidence: &Evidence<'_>, f: &str) -> anyhow::Result<Findings> {
     Ok(checker::check(&watches.collect::<Vec<_>>(), &truth))
 }
 
-/// Every write that was acknowledged at a revision is told by every watch that came past it: what no journal is asked
-/// for, in case that it lies.
+/// Every acknowledged write appears in every watch that passed its revision. This check uses no journal, in case the
+/// journal is wrong.
 fn acknowledged(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut judgement = Judgement::new();
     let mut writes: BTreeMap<u64, (u64, String)> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! What becomes durable, what is lost, and what rots.
+//! Syncs, power cuts and bit flips.
 
 use super::layout::open_held;
 use super::{Handle, Store};
@@ -34,7 +34,7 @@ impl Store {
         self.collect();
     }
 
-    /// Deletes what has no name, can get none back and is not open.
+    /// Deletes the files that have no name, cannot get one back and are not open.
     pub(super) fn collect(&mut self) {
         let mut live = self.names.collect();
         live.extend(self.handles.values().filter_map(|handle| match handle {
@@ -54,7 +54,7 @@ impl Store {
         }
     }
 
-    /// What failed syncs dropped is gone from the page cache too. Returns the bytes that read differently now.
+    /// Evicts the pages that failed syncs dropped from the page cache. Returns the bytes that read differently now.
     pub(crate) fn evict_dropped(&mut self) -> io::Result<u64> {
         let mut lost = 0;
         for (ino, regular) in &mut self.files {
@@ -66,7 +66,7 @@ impl Store {
         Ok(lost)
     }
 
-    /// The power is cut. What was open is closed, as the processes that had it open are gone.
+    /// Cuts the power. All handles are closed, as the processes that held them are gone.
     pub(crate) fn power_cut(&mut self, loss: Loss) -> io::Result<Lost> {
         self.handles.clear();
         let chance = self.random.random_range(0.1..0.9);

@@ -1,4 +1,4 @@
-//! The files of a disk: what is there now, and all that it takes to undo what is not durable.
+//! The files of a disk: their current content, and the undo data for changes that are not durable.
 
 mod durability;
 mod layout;
@@ -25,7 +25,7 @@ struct Regular {
     reserved: u64,
 }
 
-/// Something that is open.
+/// An open file or directory.
 #[derive(Clone)]
 pub(super) enum Handle {
     File(Ino, Arc<File>),
@@ -193,7 +193,7 @@ impl Store {
         Ok(())
     }
 
-    /// A name of it is gone; with the last one goes its space.
+    /// A name of the file was removed; the last one frees its space.
     fn unnamed(&mut self, ino: Ino) {
         if self.names.links(ino) == 0
             && let Some(file) = self.files.get_mut(&ino)
@@ -205,7 +205,7 @@ impl Store {
         }
     }
 
-    // What is open.
+    // Open handles.
 
     pub(super) fn open_file(&mut self, ino: Ino) -> io::Result<u64> {
         let file = open_held(&self.backing, ino)?;

@@ -1,11 +1,11 @@
-//! Cycles: which there are, and what they are called.
+//! Finds and classifies dependency cycles.
 
 use super::graph::{Edge, Graph, Reason};
 use std::collections::{HashMap, HashSet, VecDeque};
 
-/// How many edges of a tangle are tried for a short cycle through them.
+/// How many edges of a tangle (a strongly connected component) are tried for a short cycle through them.
 const TRIES_MAX: usize = 100;
-/// How many tangles are looked into: a system that makes more of them has been found out.
+/// How many tangles are examined: a system that makes more has clearly failed.
 const TANGLES_MAX: usize = 1000;
 
 /// Transactions of which each comes before the next, and the last before the first.
@@ -67,7 +67,7 @@ const SHAPES: [Shape; 4] = [
     },
 ];
 
-/// What else may be in a cycle: first nothing, then what is demanded of processes, then of real time.
+/// The additional edges allowed in a cycle: first none, then process order, then real-time order too.
 const ORDERS: [&[Reason]; 3] = [&[], &[Process], &[Process, RealTime]];
 
 /// The worst cycle of each tangle.
@@ -100,7 +100,7 @@ fn shortest<'a>(
     through: Option<Reason>,
     along: impl Fn(Reason) -> bool + Copy,
 ) -> Option<Cycle<'a>> {
-    // Only what is in a cycle with the edge counts: for most shapes that leaves little of the tangle.
+    // Only transactions in a cycle with the edge count: for most shapes that leaves little of the tangle.
     let narrowed = |reason| along(reason) || Some(reason) == through;
     let mut best: Option<Cycle<'a>> = None;
     for inner in tangles_within(graph, tangle, narrowed) {
@@ -176,7 +176,7 @@ fn tangles_within(
     components(graph, members, |txn| tangle.contains(&txn), along)
 }
 
-/// Where Tarjan's search stands with a transaction.
+/// The state of a transaction in Tarjan's search.
 #[derive(Clone, Copy)]
 struct Visit {
     number: usize,

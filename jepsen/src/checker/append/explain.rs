@@ -10,7 +10,7 @@ use crate::history::Outcome;
 /// The most elements of a list that are spelled out.
 const ELEMENTS_MAX: usize = 12;
 
-/// What a transaction is called: `T17` for call 17.
+/// The name of a transaction: `T17` for call 17.
 pub(super) fn name(txn: &Txn) -> String {
     format!("T{}", txn.call)
 }
@@ -64,7 +64,7 @@ pub(super) fn values_around(list: &[u64], place: usize) -> String {
     format!("[{before}{}{after}]", shown.join(" "))
 }
 
-/// The violation that a cycle is.
+/// Describes a cycle as a violation.
 pub(super) fn cycle(txns: &[Txn], orders: &Orders<'_>, cycle: &Cycle<'_>) -> Violation {
     let names: Vec<_> = cycle.steps.iter().map(|(place, _)| name(&txns[*place])).collect();
     let mut lines: Vec<_> = cycle.steps.iter().map(|(place, _)| txn(&txns[*place])).collect();

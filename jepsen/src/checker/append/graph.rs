@@ -1,4 +1,4 @@
-//! Who must come before whom.
+//! The dependency graph of transactions.
 
 use super::orders::{List, Orders};
 use super::{Txn, UNSEEN_MAX};
@@ -25,7 +25,8 @@ pub(super) enum Reason {
 pub(super) struct Edge<'a> {
     pub to: usize,
     pub reason: Reason,
-    /// Of the first three reasons: the list, and which element the later one appended, or the reader saw last.
+    /// For the first three reasons: the list, and the element that the later transaction appended, or the reader saw
+    /// last.
     pub item: Option<(&'a str, u64)>,
 }
 
@@ -59,7 +60,7 @@ impl<'a> Graph<'a> {
         }
     }
 
-    /// What follows from the order of a list and from who read how much of it.
+    /// Adds the edges that follow from the order of a list and from how much of it each transaction read.
     fn versions(&mut self, key: &'a str, list: &List<'_>) {
         let writer = |place: usize| list.writers[&list.order[place]].txn;
         for next in 1..list.order.len() {
@@ -77,8 +78,8 @@ impl<'a> Graph<'a> {
         }
     }
 
-    /// What was appended for sure, and no read shows, was appended after the last version that one does. Sure is what
-    /// was acknowledged, and what belongs to a transaction of which reads show another part.
+    /// A certain append that no read shows comes after the last version that was read. An append is certain if it was
+    /// acknowledged, or if reads show another part of its transaction.
     fn unseen(&mut self, txns: &[Txn], shown: &HashSet<usize>, key: &'a str, list: &List<'_>) {
         let ended = |place: usize| {
             let unknown = shown.contains(&place).then_some(TimeNs::MAX);
@@ -114,7 +115,7 @@ impl<'a> Graph<'a> {
         by_time.sort_by_key(|place| txns[*place].invoked_ns);
         let mut last: HashMap<u64, usize> = HashMap::new();
         for place in by_time {
-            // One that failed comes before nothing; one that never ended is the last of its process.
+            // A failed transaction precedes nothing; one that never ended is the last of its process.
             if txns[place].outcome == Outcome::Fail {
                 continue;
             }
@@ -136,7 +137,7 @@ impl<'a> Graph<'a> {
             }
         }
         instants.sort_unstable();
-        // Those that ended, and after which nothing began that ended as well.
+        // The completed transactions after which no other has both begun and completed.
         let mut frontier: BTreeSet<usize> = BTreeSet::new();
         let mut before: HashMap<usize, Vec<usize>> = HashMap::new();
         for (_, ended, place) in instants {

@@ -16,10 +16,11 @@
 //! | `internal` | a transaction contradicts itself |
 //! | `incompatible-order`, `duplicate-element`, `phantom-element` | reads that no list can answer |
 //!
-//! Of unknown outcome is what nobody read; what was read took place, whatever its client was told.
+//! A transaction whose appends were read took place, whatever its client was told; only unread ones stay of unknown
+//! outcome.
 //!
-//! Limits: of what no read shows, at most [`UNSEEN_MAX`] appends a list are held against the reads that miss them.
-//! In one tangle of transactions the worst cycle is named, not all of them.
+//! Limits: at most [`UNSEEN_MAX`] unread appends per list are checked against the reads that miss them. In one tangle
+//! of transactions the worst cycle is named, not all of them.
 
 mod cycles;
 mod explain;
@@ -46,9 +47,9 @@ pub struct Txn {
     pub invoked_ns: TimeNs,
     /// When it was answered; whatever the outcome, only the time of one that took place counts.
     pub completed_ns: Option<TimeNs>,
-    /// What is known of it.
+    /// The outcome, as the client knows it.
     pub outcome: Outcome,
-    /// What it did, in order; of one that did not take place, or may not have, what was asked.
+    /// Its operations, in order; only as requested if it did not, or may not have, taken place.
     pub ops: Vec<Mop>,
 }
 
@@ -60,7 +61,7 @@ pub enum Mop {
     /// A list was read.
     Read {
         key: String,
-        /// What was in it; a list that does not exist is empty. Missing where nobody was told.
+        /// The elements read; a list that does not exist is empty. `None` where no answer came.
         values: Option<Vec<u64>>,
     },
 }
@@ -71,7 +72,7 @@ impl Txn {
         self.completed_ns.filter(|_| self.outcome == Outcome::Ok)
     }
 
-    /// What it was told of lists, where it was told.
+    /// The lists that it read, where an answer came.
     fn reads(&self) -> impl Iterator<Item = (&str, &[u64])> {
         let told = self.outcome == Outcome::Ok;
         self.ops.iter().filter_map(move |op| match op {
@@ -110,7 +111,7 @@ pub fn check(txns: &[Txn]) -> Findings {
     findings
 }
 
-/// The order in which anomalies are told: what contradicts itself, then what is worst.
+/// The order in which anomalies are reported: self-contradictions first, then by severity.
 fn severity(kind: &str) -> usize {
     const ORDER: [&str; 9] = [
         "phantom-element",
@@ -127,7 +128,7 @@ fn severity(kind: &str) -> usize {
     place.unwrap_or(ORDER.len())
 }
 
-/// A violation of so many transactions.
+/// A violation that involves these transactions.
 fn violation(kind: &'static str, summary: String, txns: &[&Txn]) -> Violation {
     Violation {
         lines: txns.iter().map(|txn| explain::txn(txn)).collect(),

@@ -1,4 +1,4 @@
-//! The order of the versions of each list, and what is wrong with the reads that tell it.
+//! The version order of each list, and the anomalies in the reads that show it.
 
 use super::{Findings, Txn, explain, violation};
 use crate::history::Outcome;
@@ -10,7 +10,7 @@ pub(super) struct Orders<'a> {
     lists: BTreeMap<&'a str, List<'a>>,
 }
 
-/// What is known of one list.
+/// The known history of one list.
 #[derive(Default)]
 pub(super) struct List<'a> {
     /// The elements in order, as far as any read shows them; each once, and only those that somebody appended.
@@ -18,7 +18,7 @@ pub(super) struct List<'a> {
     /// The place of each element in `order`.
     pub place: HashMap<u64, usize>,
     pub writers: HashMap<u64, Append>,
-    /// Whose reads agree with `order`, with the number of elements that they saw.
+    /// The transactions whose reads agree with `order`, with the number of elements that they saw.
     pub reads: Vec<(usize, usize)>,
     /// The longest read, and whose it is.
     longest: Option<(usize, &'a [u64])>,
@@ -27,7 +27,7 @@ pub(super) struct List<'a> {
 }
 
 impl List<'_> {
-    /// Whose appends reads show, by place.
+    /// The indexes of the transactions whose appends appear in reads.
     pub(super) fn shown(&self) -> impl Iterator<Item = usize> {
         self.order.iter().map(|value| self.writers[value].txn)
     }
@@ -37,7 +37,7 @@ impl List<'_> {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Append {
     pub txn: usize,
-    /// What the same transaction appended to the list next, if it did.
+    /// The next element that the same transaction appended to the list, if any.
     pub then: Option<u64>,
 }
 
@@ -117,7 +117,7 @@ impl<'a> Orders<'a> {
         self.lost_updates(findings);
     }
 
-    /// What a read shows that no list can hold. Each broken element is told once, however many read it.
+    /// Reports the anomalies within one read. Each bad element is reported once, however many read it.
     fn read(
         &self,
         txn: &'a Txn,
@@ -183,9 +183,9 @@ impl<'a> Orders<'a> {
         }
     }
 
-    /// What a transaction reads after its own reads and appends follows from them.
+    /// Checks that a transaction's reads follow from its own earlier reads and appends.
     fn internal(&self, txn: &Txn, findings: &mut Findings) {
-        /// What is known of a list within a transaction: all of it, or how it ends.
+        /// A list as known within a transaction: all of it, or only its end.
         struct ListState {
             whole: bool,
             values: Vec<u64>,
@@ -235,7 +235,7 @@ impl<'a> Orders<'a> {
         }
     }
 
-    /// Transactions that append to what they read, when others did so with the same version.
+    /// Reports transactions that read the same version of a list and both appended to it.
     fn lost_updates(&self, findings: &mut Findings) {
         let mut updates: BTreeMap<(&str, &[u64]), Vec<&Txn>> = BTreeMap::new();
         for txn in self.txns.iter().filter(|txn| txn.outcome == Outcome::Ok) {
@@ -250,7 +250,7 @@ impl<'a> Orders<'a> {
                     }
                     super::Mop::Read { values: None, .. } => {}
                     super::Mop::Append { key, .. } => {
-                        // After its own append, what it reads is no version of the others' any more.
+                        // After its own append, its reads no longer show a version that others could have read.
                         if let Some(version) = first.insert(key, None).flatten() {
                             updates.entry((key, version)).or_default().push(txn);
                         }

@@ -187,7 +187,7 @@ fn an_element_that_two_appended_is_the_workloads_fault() {
     assert_eq!(findings.finding(), Finding::Unknown);
 }
 
-/// A history of lists that are some: each transaction happens at one instant.
+/// A correct history of lists: each transaction happens at one instant.
 fn simulated(seed: u64, clients: usize, calls: usize, keys_open: u64) -> Vec<Txn> {
     type Lists = BTreeMap<String, Vec<u64>>;
     let mut next = 0;
@@ -263,7 +263,7 @@ fn twenty_thousand_transactions_take_seconds() {
         }
     }
     assert_eq!(check(&txns).finding(), Finding::Fail);
-    // What would be quadratic takes minutes, so a slow machine does not matter here.
+    // A quadratic algorithm would take minutes, so a slow machine does not matter here.
     assert!(began.elapsed() < Duration::from_secs(60), "{:?}", began.elapsed());
 }
 
@@ -393,7 +393,7 @@ proptest! {
         } else {
             txns.iter_mut().filter(|txn| txn.call == call).for_each(|txn| txn.outcome = Outcome::Fail);
         }
-        // What the writer itself read of its own is gone with it; only others count.
+        // The writer's reads of its own appends are removed with it; only others count.
         prop_assume!(reads(&txns).iter().any(|(place, _, values)| {
             txns[*place].call != call && txns[*place].outcome == Outcome::Ok && values.contains(&value)
         }));

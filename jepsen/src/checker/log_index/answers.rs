@@ -1,4 +1,4 @@
-//! Answers, against what the models say at their revision.
+//! Checks answers against the models at their revision.
 
 use super::journals::Journals;
 use super::model::{Verdict, World};
@@ -8,11 +8,11 @@ use crate::checker::{Findings, Violation};
 use crate::final_state::Entry;
 use serde_json::Value;
 
-/// What is to be asked of the models once they stand at a revision.
+/// A question for the models once they have reached a revision.
 enum Question<'a> {
-    /// The same as a client asked.
+    /// A client's read.
     Read(&'a Query, &'a Value),
-    /// What a command must come to, which was done at this revision.
+    /// The expected result of a command that was applied at this revision.
     Write(&'a Demand, u64),
 }
 
@@ -101,8 +101,8 @@ fn ask(world: &World, call: u64, question: &Question<'_>, journals: &Journals<'_
     }
 }
 
-/// Whether what was answered is what the models say, as far as either of them says something: a client may have kept a
-/// part of the answer, and the models know nothing of some members of an object.
+/// Whether an answer agrees with the models on the fields that both have: a client may have kept a part of the answer,
+/// and the models omit some fields of an object.
 pub(super) fn agrees(answer: &Value, expected: &Value) -> bool {
     match (answer, expected) {
         (Value::Object(answered), Value::Object(known)) => known.iter().all(|(name, known)| {
@@ -129,7 +129,7 @@ fn agrees_within(answer: &Value, expected: &Value) -> bool {
     !made_up && agrees(answer, expected)
 }
 
-/// What a command did otherwise than it must have.
+/// How a command's events differ from the expected ones.
 fn effects(entry: Option<&Entry>, expected: &[Value]) -> Option<String> {
     let events = entry.map_or(&[][..], |entry| &entry.events);
     if events.len() != expected.len() {

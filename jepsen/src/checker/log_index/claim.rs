@@ -1,10 +1,10 @@
-//! What a client says that it was told.
+//! Claims: the answers that clients report having received.
 
 use crate::history::TimeNs;
 use serde_json::Value;
 use uuid::Uuid;
 
-/// What one call comes to.
+/// The claim of one call.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Claim {
     /// Which call it is, by [`crate::history::Call::id`].
@@ -24,16 +24,16 @@ pub enum Statement {
         /// Events that it must have caused, in order, among others maybe: each with at least these members, as
         /// `{"area": "kv", "event": "put", "key": "a", "value": "1"}`. With none, it may have changed nothing.
         events: Vec<Value>,
-        /// What it demanded and what it was answered, where a naive model can tell what that must have been.
+        /// The request and its answer, where a naive model can predict the answer.
         answer: Option<Demand>,
     },
     /// This was read.
     Read {
-        /// What was promised of it.
+        /// The consistency level that was promised.
         level: Level,
         /// The revision of the state that it saw.
         revision: u64,
-        /// What was asked, each with the answer: the body of the response; null where there was no such thing.
+        /// The queries, each with its answer: the body of the response; null where nothing was found.
         answers: Vec<(Query, Value)>,
     },
     /// This command may have been done, may be yet, or never.
@@ -58,7 +58,7 @@ pub enum Level {
 pub enum Demand {
     /// `POST /v1/kv/txn`: the body, and the body of the answer.
     KvTxn(Value, Value),
-    /// `DELETE /v1/kv/{key}` or `?prefix=`: what was named, and how many keys went.
+    /// `DELETE /v1/kv/{key}` or `?prefix=`: the named keys, and how many were deleted.
     KvDelete(Keys, u64),
     /// `POST /v1/objects/transactions`: the body, and the tid that was answered.
     ObjectsCommit(Value, String),
@@ -70,7 +70,7 @@ pub enum Demand {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Keys {
     One(String),
-    /// All that begin so.
+    /// All keys with this prefix.
     Prefix(String),
 }
 

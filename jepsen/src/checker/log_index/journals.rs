@@ -1,4 +1,4 @@
-//! The journals of all nodes: whether they are one.
+//! Checks that the journals of all nodes are the same.
 
 use crate::checker::{Findings, Violation};
 use crate::final_state::Entry;
@@ -14,7 +14,7 @@ pub(super) struct Journals<'a> {
     pub longest: &'a [Entry],
     /// Where each command is in any of them.
     pub commands: HashMap<Uuid, Vec<u64>>,
-    /// The first revision that was kept; 0 where nothing was let go of.
+    /// The first revision that was kept; 0 where nothing was compacted.
     pub floor: u64,
     all: Vec<(u64, &'a [Entry])>,
 }
@@ -44,7 +44,7 @@ impl<'a> Journals<'a> {
         }
     }
 
-    /// What happened at a revision.
+    /// The entry at a revision.
     pub(super) fn at(&self, revision: u64) -> Option<&'a Entry> {
         let place = self
             .longest
@@ -87,7 +87,7 @@ impl<'a> Journals<'a> {
     }
 }
 
-/// What was let go of: the journal says what may be, and where it begins, whether it is.
+/// The compaction floor: the journal's events say how far it may be compacted, and its first entry whether it was.
 fn floor(entries: &[Entry]) -> u64 {
     let begins = entries.first().map_or(0, |entry| entry.revision);
     let events = entries.iter().flat_map(|entry| &entry.events);

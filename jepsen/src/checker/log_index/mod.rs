@@ -1,4 +1,4 @@
-//! All domains at once, by revision: what clients were told, against the journals of all nodes.
+//! All domains at once, by revision: checks the clients' answers against the journals of all nodes.
 //!
 //! Every answer of Onward names a revision, and the journal says what happened at each. So nothing has to be searched
 //! for, and one pass over the journal judges every domain:
@@ -16,8 +16,8 @@
 //!
 //! The models (`model`) know nothing of the state machine: they fold the journal's JSON into maps.
 //!
-//! It trusts the journal. That a lying one is found is for [`super::wgl`] and [`super::append`], which look at nothing
-//! but what clients were told.
+//! It trusts the journal. A wrong journal is for [`super::wgl`] and [`super::append`] to find, which use only the
+//! clients' answers.
 //!
 //! Limits: keys and values of pairs that are not text are compared as opaque base64. Where the journal was compacted,
 //! what came before is not judged, and no answer is: the models need the whole of it.
@@ -37,7 +37,7 @@ use super::Findings;
 use crate::final_state::Entry;
 use journals::Journals;
 
-/// Whether what clients were told is what the journals say. `journals` are those of all nodes, by node, each whole.
+/// Whether the clients' answers agree with the journals. `journals` are those of all nodes, by node, each whole.
 pub fn check(claims: &[Claim], journals: &[(u64, &[Entry])]) -> Findings {
     let judged = claims
         .iter()

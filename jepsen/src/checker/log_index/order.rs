@@ -1,4 +1,4 @@
-//! Revisions and real time: whoever begins after another was done is at a higher revision, or sees the other's.
+//! Revisions and real time: a call that begins after another completed is at a higher revision, or sees the other's.
 
 use super::{Claim, Level, Statement};
 use crate::checker::{Findings, Violation};
@@ -24,7 +24,7 @@ pub(super) fn check(claims: &[Claim], findings: &mut Findings) {
     ends.sort_unstable();
     begins.sort_by_key(|(began, _, claim)| (*began, claim.call));
     let mut ends = ends.into_iter().peekable();
-    // The newest revision that anybody was told of so far, and who was.
+    // The newest revision in any answer so far, and the call that received it.
     let mut newest = (0, 0);
     for (began, revision, claim) in begins {
         while let Some((_, told, call)) = ends.next_if(|(ended, _, _)| *ended < began) {

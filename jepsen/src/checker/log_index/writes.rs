@@ -1,4 +1,4 @@
-//! What became of each command: done once where it was told, or not at all.
+//! The fate of each command: applied once, at the revision in its answer, or not at all.
 
 use super::journals::Journals;
 use super::{Claim, Statement};

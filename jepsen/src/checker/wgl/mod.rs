@@ -4,12 +4,12 @@
 //! ended before another began comes first. An operation of unknown outcome may take place at any time after it was
 //! invoked, or never. Operations that failed are left out.
 //!
-//! The search goes depth first and on a stack of its own. What it remembers of a dead end is the state and which
-//! operations were in it; of two dead ends that differ only in operations of unknown outcome, the one that used up
-//! fewer of them stands for both, because whatever follows from the other follows from it too. Operations of unknown
-//! outcome are tried last, as few as lead to a state: mostly, they never took place. What only reads is taken as soon
-//! as it is allowed, because it can be moved there from wherever it comes later. Where answers say in which order they
-//! were given, as revisions do, no other order is tried.
+//! The search goes depth first and on a stack of its own. For a dead end it remembers the state and the operations
+//! taken; of two dead ends that differ only in operations of unknown outcome, the one that used fewer of them stands
+//! for both, because whatever follows from the other follows from it too. Operations of unknown outcome are tried last,
+//! as few as lead to a state: mostly, they never took place. A read-only operation is taken as soon as it is allowed,
+//! because it can be moved there from any later position. Where answers give their own order, as revisions do, no other
+//! order is tried.
 //!
 //! Limits: the problem is NP-complete, so a search ends after a budget of states, undecided.
 
@@ -30,9 +30,9 @@ use std::hash::Hash;
 /// each operation.
 pub const BUDGET: usize = 2_000_000;
 
-/// What one key is, were there only one client.
+/// The sequential specification of one key.
 pub trait Model {
-    /// All that the past of a key comes to.
+    /// The state of a key after its past operations.
     type State: Clone + Eq + Hash + Debug;
     type Input: Debug;
     type Output: Debug;
@@ -54,8 +54,8 @@ pub trait Model {
         false
     }
 
-    /// Where the answer says that its operation stands among all others: of two, the one with the lower place comes
-    /// first in every order that there is.
+    /// The position that an answer gives its operation: of two operations, the one with the lower position comes first
+    /// in every valid order.
     fn place(&self, _output: &Self::Output) -> Option<u64> {
         None
     }
@@ -79,10 +79,10 @@ pub struct Op<K, I, O> {
     pub fate: Fate<O>,
 }
 
-/// An operation on a key that is what `M` says.
+/// An operation on a key of model `M`.
 pub type OpOf<M, K> = Op<K, <M as Model>::Input, <M as Model>::Output>;
 
-/// What became of an operation.
+/// The outcome of an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fate<O> {
     /// It took place.

@@ -1,7 +1,7 @@
 //! Registers: a value that is read, written, taken away, and compared and set.
 //!
-//! [`Register`] knows of values alone. [`Versioned`] also holds the system to its revisions: of a write, the one that
-//! it made; of a read, the one at which what it found was written, and the one of the whole state that it saw.
+//! [`Register`] models values only. [`Versioned`] also checks revisions: for a write, the one that it made; for a read,
+//! that of the value found and that of the whole state that it saw.
 
 use super::{Fate, Model, Op};
 use crate::history::TimeNs;
@@ -10,34 +10,34 @@ use std::fmt::Debug;
 use std::hash::Hash;
 use std::marker::PhantomData;
 
-/// A demand on a register. A value of `None` is none: the key does not exist.
+/// An operation on a register. A value of `None` means that the key does not exist.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Input<V> {
     Read,
-    /// Let this be there.
+    /// Sets the value.
     Write(Option<V>),
-    /// Let `to` be there, provided that `from` is.
+    /// Sets the value to `to` if it is `from`.
     CompareAndSet {
         from: Option<V>,
-        /// What is to be there.
+        /// The new value.
         to: Option<V>,
     },
-    /// Let `to` be there, provided that what is there was written at this revision, 0 for nothing. Only
-    /// [`Versioned`] can tell.
+    /// Sets the value to `to` if the current one was written at this revision, 0 for none. Only [`Versioned`] can check
+    /// this.
     CompareRevision {
         modified: u64,
-        /// What is to be there.
+        /// The new value.
         to: Option<V>,
     },
 }
 
-/// What a [`Register`] answers.
+/// The answer of a [`Register`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Output<V> {
-    /// This is there.
+    /// The current value.
     Read(Option<V>),
     Written,
-    /// Done, or not because something else was there.
+    /// Whether the comparison held and the value was set.
     Compared(bool),
 }
 
@@ -86,10 +86,10 @@ impl<V: Clone + Eq + Hash + Debug> Model for Register<V> {
     }
 }
 
-/// What a [`Versioned`] register answers. `at` is the revision of the whole state.
+/// The answer of a [`Versioned`] register. `at` is the revision of the whole state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Stamped<V> {
-    /// What is there, with the revision at which it was written.
+    /// The current value, with the revision at which it was written.
     Read {
         /// The state that was read.
         at: u64,
@@ -97,7 +97,7 @@ pub enum Stamped<V> {
     },
     /// Done, in this revision.
     Written { at: u64 },
-    /// Done in this revision, or found in it that something else was there.
+    /// The value was set in this revision, or the comparison failed in it.
     Compared {
         at: u64,
         /// Whether it was done.
@@ -115,13 +115,13 @@ impl<V> Default for Versioned<V> {
     }
 }
 
-/// What a [`Versioned`] register has come to.
+/// The state of a [`Versioned`] register.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Version<V> {
     pub value: Option<V>,
     /// The revision of the last write; `None` where no answer told it yet.
     pub modified: Option<u64>,
-    /// The last write has at least this revision; what was answered after it tells nothing of that.
+    /// A lower bound for the revision of the last write; later answers do not raise it.
     pub since: u64,
     /// The state is at least this old: no write from now on has this revision.
     pub at_least: u64,
@@ -152,7 +152,7 @@ impl<V: Clone + Eq + Hash + Debug> Model for Versioned<V> {
                 let matches = match (state.modified, &state.value) {
                     (_, None) => *modified == 0,
                     (Some(written), Some(_)) => written == *modified,
-                    // Not told yet: it may be any that has not passed before.
+                    // The revision is not known yet: it may be any from `since` on.
                     (None, Some(_)) => match output {
                         Some(Stamped::Compared { done, .. }) if *modified >= state.since => *done,
                         Some(_) => false,
@@ -168,7 +168,7 @@ impl<V: Clone + Eq + Hash + Debug> Model for Versioned<V> {
         }
     }
 
-    /// The revision; in one revision, what was written comes before what was read.
+    /// The revision; within one revision, the write comes before reads.
     fn place(&self, output: &Stamped<V>) -> Option<u64> {
         Some(match output {
             Stamped::Written { at } | Stamped::Compared { at, done: true } => 2 * at,
@@ -181,7 +181,7 @@ impl<V: Clone + Eq + Hash + Debug> Model for Versioned<V> {
     }
 }
 
-/// Where somebody found a value in a register.
+/// An observation of a value in a register.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sighting<K, V> {
     pub key: K,
@@ -191,8 +191,8 @@ pub struct Sighting<K, V> {
     pub at_ns: TimeNs,
 }
 
-/// A write of unknown outcome whose value somebody found took place, at the revision that was found with it, and before
-/// it was found: this is written into its fate. No value may be written twice.
+/// Resolves the fate of each write of unknown outcome whose value was read: it took place at the revision read with it,
+/// and before that read. No value may be written twice.
 pub fn settle<K: Ord, V: Clone + Ord>(
     ops: &mut [Op<K, Input<V>, Stamped<V>>],
     sightings: impl IntoIterator<Item = Sighting<K, V>>,
@@ -227,7 +227,7 @@ pub fn settle<K: Ord, V: Clone + Ord>(
             _ => Stamped::Compared { at, done: true },
         };
         op.fate = Fate::Done {
-            // Of one that was found before it was asked for, the search says that it fits nowhere.
+            // If the value was read before the write was invoked, the search reports that it fits nowhere.
             completed_ns: seen_ns.max(op.invoked_ns),
             output,
         };
@@ -235,7 +235,7 @@ pub fn settle<K: Ord, V: Clone + Ord>(
 }
 
 impl<V: Clone + Eq> Version<V> {
-    /// What a write leaves; one of unknown revision took at least the next.
+    /// The state after a write; a write of unknown revision took at least the next.
     fn written(&self, value: &Option<V>, at: Option<u64>) -> Self {
         let since = at.unwrap_or(self.at_least + 1);
         Version {

@@ -3,7 +3,7 @@
 use super::{Fate, Model, Op, OpOf};
 use std::collections::HashMap;
 
-/// What became of a search.
+/// The result of a search.
 pub(super) enum Answer {
     /// There is an order.
     Linearizable,
@@ -13,7 +13,7 @@ pub(super) enum Answer {
     Exhausted,
 }
 
-/// Where a search came no further, by places in the operations that it was given.
+/// The point where a search got stuck, as indexes into its operations.
 pub(super) struct Stuck {
     /// The operation whose answer fits nowhere. Without that answer, and all that was answered after it, there is an
     /// order.
@@ -168,7 +168,7 @@ struct Step<S> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Looked {
     Nowhere,
-    /// Those without operations of unknown outcome.
+    /// The steps without operations of unknown outcome.
     Plain,
     Everywhere,
 }
@@ -291,7 +291,7 @@ impl<M: Model, K> Search<'_, M, K> {
             let Some(after) = self.step(&node.state, op) else {
                 continue;
             };
-            // What only reads may as well be next: wherever it comes later, it can come now instead.
+            // A read-only operation may as well be next: wherever it comes later, it can come now instead.
             let only_reads = self.only_reads(op);
             let step = Step {
                 via: Vec::new(),

@@ -148,7 +148,7 @@ fn commit(lists: &BTreeMap<String, List>) -> Command {
                 value: list.text(),
             })
             .collect(),
-        // What somebody else has made of them.
+        // On a conflict, read the lists as another client left them.
         otherwise: touched().map(|(name, _)| kv::Op::Get(key(name))).collect(),
     })
 }

@@ -1,4 +1,4 @@
-//! Clients of a simulation: what they ask, of whom, and how often again.
+//! The clients of a simulation: their requests, their choice of node, and their retries.
 
 mod lists;
 mod watcher;
@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The most often that a command is proposed.
+/// The maximum number of attempts to propose a command.
 const TRIES: usize = 5;
 
 /// How often a node is asked that was stopped for a while, and the longest pause between: about an election in all.
@@ -63,14 +63,14 @@ pub(super) struct Op {
     pub(super) fate: Fate,
 }
 
-/// What clients asked and were told.
+/// The clients' requests and answers.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ClientHistory {
     /// In order of their ends.
     pub(super) ops: Vec<Op>,
     /// The transactions over lists that are among them.
     pub(super) txns: Vec<append::Txn>,
-    /// What those were sent who followed the journal.
+    /// The messages that watchers of the journal received.
     pub(super) watches: Vec<watch::Watch>,
 }
 
@@ -81,7 +81,7 @@ pub(super) struct Ledger {
     stop: AtomicBool,
     /// Clients ask for nothing new.
     quiet: AtomicBool,
-    /// How far those go who follow the journal, once that is known.
+    /// The revision at which watchers stop, once it is known.
     end: Mutex<Option<u64>>,
 }
 
@@ -95,7 +95,7 @@ impl Ledger {
         self.quiet.store(quiet, Relaxed);
     }
 
-    /// Lets those who follow the journal go as far as here, and no further.
+    /// Sets the revision at which watchers stop.
     pub(super) fn end_at(&self, revision: Revision) {
         *lock(&self.end) = Some(revision.0);
     }
@@ -122,7 +122,7 @@ pub(super) struct Client {
     rng: ChaCha8Rng,
     process: u64,
     written: u64,
-    /// The newest revision that it was told of.
+    /// The newest revision that it has seen in an answer.
     newest: Revision,
 }
 
@@ -266,7 +266,7 @@ impl Client {
         Some(Command::System(system::Command::CompactJournal { below }))
     }
 
-    /// A command of any area, made up from chance, or the expiry of what is due.
+    /// A random command of any area, or the expiry of what is due.
     async fn any_command(&mut self, seat: &Arc<Seat>) -> Command {
         if self.rng.random_ratio(1, 8)
             && let Some(ports) = seat.ports()
@@ -421,7 +421,7 @@ impl Client {
         self.end(op)
     }
 
-    /// Writes down what came of an operation.
+    /// Records the result of an operation.
     fn end(&mut self, mut op: Op) -> Fate {
         op.ended_ns = self.site.now_ns();
         match &op.fate {

@@ -42,7 +42,7 @@ impl Watcher {
         }
     }
 
-    /// The position that it has come to.
+    /// The position that it has reached.
     fn position(&self) -> u64 {
         self.watch.legs.last().map_or(0, |leg| leg.to)
     }
@@ -125,7 +125,7 @@ async fn follow(api: Router, leg: &mut Leg) -> anyhow::Result<()> {
         while let Some(message) = Message::take(&mut pending)? {
             match message.event.as_str() {
                 "revision" => leg.seen.push((message.id.unwrap_or(0), message.data.to_string())),
-                // What it missed it is told when it comes again.
+                // It learns of the missed revisions when it reconnects.
                 "compacted" if leg.to == leg.after => leg.compact(&message.data),
                 _ => {}
             }

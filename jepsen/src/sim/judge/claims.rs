@@ -1,8 +1,8 @@
 //! The operations as claims about the journals, for the harness's own checker of all domains. Journals are taken in the
 //! form in which the API streams them.
 //!
-//! Claimed are the effects of what asks for keys, services, machines and objects. Whatever else was asked must be in the
-//! journals, at its revision; that its effects are right is for the checker's models of the domains, and for [`super::model`].
+//! Effects are claimed for commands on keys, services, machines and objects. Any other command must be in the journals,
+//! at its revision; its effects are checked by the checker's models of the domains, and by [`super::model`].
 
 use super::super::client::{ClientRequest, Fate, Op};
 use super::Final;
@@ -18,10 +18,10 @@ use onward_statemachine::services::{catalog, kv};
 use onward_statemachine::{Command, Outcome, Reply, Revision, objects};
 use serde_json::{Value, json};
 
-/// What clients were told, against the journals of all nodes.
+/// Checks the clients' answers against the journals of all nodes.
 pub(super) fn judge(ops: &[Op], finals: &[Final]) -> Verdict {
     let claims: Vec<Claim> = (0..).zip(ops).filter_map(|(call, op)| claim(call, op)).collect();
-    // All are the same, or should be: one that is needs no copy.
+    // The journals should all be equal; an equal one is not converted again.
     let mut journals: Vec<Vec<Entry>> = Vec::new();
     let mut places: Vec<usize> = Vec::new();
     for (number, node) in finals.iter().enumerate() {
@@ -43,7 +43,7 @@ pub(super) fn judge(ops: &[Op], finals: &[Final]) -> Verdict {
     log_index::check(&claims, &nodes).verdict("log-index")
 }
 
-/// Whether those who followed the journal were sent all of it, and nothing else.
+/// Whether watchers were sent the whole journal, and nothing else.
 pub(super) fn watched(watches: &[Watch], truth: &Final) -> Verdict {
     let sent = |record: &(Revision, Record)| (record.0.0, streamed(record).to_string());
     let all: Vec<(u64, String)> = truth.journal.iter().map(sent).collect();
@@ -57,7 +57,7 @@ fn entries(journal: &[(Revision, Record)]) -> Vec<Entry> {
     journal.iter().map(entry).collect()
 }
 
-/// What the API streams of a revision.
+/// A revision as the API streams it.
 fn streamed(record: &(Revision, Record)) -> Value {
     json!(wire::Entry::from(record.clone()))
 }
@@ -113,7 +113,7 @@ fn text(key: &kv::Key) -> Option<String> {
     String::from_utf8(key.0.clone()).ok()
 }
 
-/// What an accepted command must have done: the events, and what it must have been answered.
+/// The expected events and answer of an accepted command.
 fn done(command: &Command, reply: &Reply) -> (Vec<Value>, Option<Demand>) {
     let commands = match command {
         Command::Batch(commands) => &commands[..],
@@ -148,7 +148,7 @@ fn events(command: &Command) -> Vec<Value> {
     }
 }
 
-/// What a command by itself must have been answered. In a batch it saw what came before it, which no claim can say.
+/// The expected answer to a single command. In a batch it saw the commands before it, which no claim can express.
 fn demand(command: &Command, reply: &Reply) -> Option<Demand> {
     Some(match (command, reply) {
         (Command::Kv(kv::Command::Delete { keys, .. }), Reply::Kv(kv::Reply::Deleted { count })) => {

@@ -1,4 +1,4 @@
-//! The keys that clients share, each by itself: whether they are linearizable, by what clients were told alone.
+//! Checks each shared key for linearizability, by the clients' answers alone.
 
 use super::super::client::{ClientRequest, Fate, Op, is_shared};
 use super::strong;
@@ -33,12 +33,12 @@ pub(super) fn judge(ops: &[Op]) -> Verdict {
         }
         sightings.extend(found(op));
     }
-    // Whatever a client writes, nobody else does.
+    // Every value is written by only one client.
     register::settle(&mut searched, sightings);
     wgl::check(&Versioned::default(), &searched, wgl::BUDGET).verdict("linearizable")
 }
 
-/// What a read found, however old: somebody had written it.
+/// The values that a read found; however stale, each had been written.
 fn found(op: &Op) -> Vec<Sighting<kv::Key, Vec<u8>>> {
     let (ClientRequest::Read { keys, .. }, Fate::Read(_, pairs)) = (&op.asked, &op.fate) else {
         return Vec::new();
@@ -57,7 +57,7 @@ fn found(op: &Op) -> Vec<Sighting<kv::Key, Vec<u8>>> {
 
 type OnKey = (kv::Key, Input<Vec<u8>>, Option<Stamped<Vec<u8>>>);
 
-/// What an operation comes to on single keys. Of several keys at once each is looked at by itself.
+/// Splits an operation into operations on single keys, each checked by itself.
 fn on_keys(op: &Op) -> Vec<OnKey> {
     match (&op.asked, &op.fate) {
         (ClientRequest::Read { keys, .. }, Fate::Read(at, pairs)) if strong(op) => {
@@ -80,7 +80,7 @@ fn on_keys(op: &Op) -> Vec<OnKey> {
                 command => std::slice::from_ref(command),
             };
             let puts = commands.iter().filter_map(|command| put_on_key(command, answer));
-            // Of two puts of one key in one revision nobody sees the first.
+            // Of two puts of one key in one revision, the first is never visible.
             let last: BTreeMap<kv::Key, OnKey> = puts.map(|put| (put.0.clone(), put)).collect();
             last.into_values().collect()
         }

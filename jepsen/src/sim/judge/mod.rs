@@ -1,4 +1,4 @@
-//! What a simulated run shows.
+//! Judges a simulated run.
 //!
 //! # The log tells
 //! Every answer carries the revision that it was decided at. So the commands are done again, one after the other in the
@@ -29,15 +29,15 @@ use onward_statemachine::{CommandId, Fault, Order, Outcome, Revision, View, jour
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// Who proposes for the machinery itself.
+/// The actor prefix of the machinery's own proposals.
 const MACHINERY: &str = "raft:";
 
-/// What one node has at the end.
+/// The final state of one node.
 #[derive(Clone)]
 pub(super) struct Final {
     pub(super) machine: u64,
     pub(super) hash: u64,
-    /// The whole of it, from the first entry on.
+    /// The whole journal, from the first entry on.
     pub(super) journal: Vec<(Revision, Record)>,
     /// The rows of the domains.
     pub(super) rows: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -46,7 +46,7 @@ pub(super) struct Final {
 }
 
 impl Final {
-    /// Takes what there is, and from the archive what was compacted.
+    /// Reads a node's state, with the compacted part of the journal from the archive.
     pub(super) fn of(machine: u64, view: &dyn View, archive: &Archive) -> Result<Final, Fault> {
         let violations = onward_statemachine::check::check(view)?;
         let mut violations: Vec<String> = violations
@@ -113,7 +113,7 @@ fn verdict(check: &str, summary: String, details: Vec<String>) -> Verdict {
     verdict
 }
 
-/// Judges what clients were told by what the nodes have.
+/// Checks the clients' answers against the nodes' final states.
 pub(super) fn judge(told: &ClientHistory, finals: &[Final]) -> Vec<Verdict> {
     let ops = &told.ops;
     let mut verdicts = vec![replicas(finals)];
@@ -161,7 +161,7 @@ fn replicas(finals: &[Final]) -> Verdict {
     verdict("replicas", format!("{} nodes are the same", finals.len()), wrong)
 }
 
-/// Whether what was said to be done is there, once, and what was said not to be is not.
+/// Whether each acknowledged command is in the journal once, and no failed one is.
 fn fates(ops: &[Op], journal: &[(Revision, Record)]) -> Verdict {
     let mut wrong = Vec::new();
     let mut done: BTreeMap<CommandId, Revision> = BTreeMap::new();
@@ -211,7 +211,7 @@ fn revision(op: &Op) -> Option<Revision> {
     }
 }
 
-/// Whether what began after another ended came after it.
+/// Whether an operation that began after another ended is ordered after it.
 fn real_time(ops: &[Op]) -> Verdict {
     let mut wrong = Vec::new();
     let mut ended: Vec<(u64, Revision, &Op)> = ops

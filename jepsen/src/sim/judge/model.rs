@@ -10,7 +10,7 @@ use onward_statemachine::{
 };
 use std::collections::BTreeMap;
 
-/// What the node has, and what came out otherwise than it was.
+/// The state of the replaying node, and the differences found.
 #[derive(Default)]
 struct Model {
     store: MemoryStore,
@@ -87,7 +87,7 @@ impl Model {
         }
     }
 
-    /// Takes the events of a command that nobody here knows.
+    /// Applies the events of a command that no client here sent.
     fn take(&mut self, revision: Revision, record: &Record) {
         let mut txn = Txn::new(&self.store);
         let taken = apply::replay(&mut txn, revision, record);
@@ -98,7 +98,7 @@ impl Model {
         }
     }
 
-    /// The state must be what the nodes have.
+    /// The state must equal that of the nodes.
     fn compare(&mut self, truth: &Final) {
         let rows = match domain_rows(&self.store) {
             Ok(rows) if rows == truth.rows => return,

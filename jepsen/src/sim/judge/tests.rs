@@ -1,4 +1,4 @@
-//! What a good run told, broken in one place: the checks that must see it do.
+//! Corrupts the history of a good run in one place: the responsible checks must fail.
 
 use super::super::{client, play, swarm::Plan};
 use super::*;
@@ -41,7 +41,7 @@ type Corruption = (
     &'static [&'static str],
 );
 
-/// Breaks what a good run told in each of these ways.
+/// Corrupts the history of a good run in each of these ways.
 fn all_seen(ways: &[Corruption]) {
     let (told, finals) = good();
     for (what, breaks, checks) in ways {
@@ -77,7 +77,7 @@ fn acknowledged(told: &ClientHistory, finals: &[Final]) -> (CommandId, usize) {
     (id, place.expect("it is in the journal"))
 }
 
-/// A read of a key that found what was overwritten before it began, in place of what it found.
+/// Changes a read of a key to return a value that was overwritten before the read began.
 fn stale_read(told: &mut ClientHistory, _: &mut [Final]) {
     let (earlier, later) = overwritten(told).expect("a good run has some");
     told.ops[later].fate = told.ops[earlier].fate.clone();
@@ -214,7 +214,7 @@ fn lists_are_held_to_one_order() {
     ]);
 }
 
-/// What transactions that took place read.
+/// The lists that successful transactions read.
 fn reads(told: &mut ClientHistory) -> impl Iterator<Item = &mut Vec<u64>> {
     let done = told
         .txns

@@ -1,4 +1,4 @@
-//! What rollouts must keep to, by the journal, by what clients were told, and by the ledger of starts.
+//! Checks the rules of rollouts against the journal, the clients' answers, and the ledger of starts.
 
 use super::{Arguments, app};
 use crate::checker::ledger::{self, Effect};
@@ -19,7 +19,7 @@ struct Event {
     release: u64,
     instance: u64,
     node: u64,
-    /// Whether what failed is tried again.
+    /// Whether the failed step is retried.
     again: bool,
 }
 
@@ -44,7 +44,7 @@ impl From<&Value> for Event {
 struct App {
     /// The rollout that is not finished.
     rollout: Option<u64>,
-    /// The last that was asked for.
+    /// The last rollout that was requested.
     newest: u64,
     /// The instance of each rollout.
     placed: BTreeMap<u64, u64>,
@@ -56,7 +56,7 @@ struct App {
 }
 
 impl App {
-    /// Takes note of an event; what is wrong with it. `switches`: another instance takes over in the same revision.
+    /// Applies an event; returns the rule that it breaks. `switches`: another instance takes over in the same revision.
     fn take(&mut self, event: &Event, switches: bool) -> Option<&'static str> {
         let instance = self.placed.get(&event.rollout).copied();
         match event.event.as_str() {
@@ -185,7 +185,7 @@ pub(super) fn judge(evidence: &Evidence<'_>, ledger: &str) -> anyhow::Result<Vec
     Ok(vec![verdict, effects(&walk, ledger, end.unwrap_or_default())])
 }
 
-/// Holds an answer against the journal.
+/// Checks an answer against the journal.
 fn hold_against(walk: &Walk, call: &Call, wrong: &mut Complaints) -> anyhow::Result<()> {
     let asked: Arguments = call.demand()?;
     let app = app(asked.key);
@@ -216,8 +216,8 @@ fn hold_against(walk: &Walk, call: &Call, wrong: &mut Complaints) -> anyhow::Res
     Ok(())
 }
 
-/// Whether each instance was started once, where it was to be, and what is said to be healthy was started at all.
-/// The ledger is read after the journal: what was placed later than `end`, where the journal ends, is not judged.
+/// Whether each instance was started once, on its node, and every instance reported healthy was started at all. The
+/// ledger is read after the journal: instances placed after `end`, where the journal ends, are not judged.
 fn effects(walk: &Walk, marks: &str, end: u64) -> Verdict {
     let start = |(app, release, instance): &Instance, node: u64| {
         format!("the start of instance {instance} of {app}, release {release}, on node {node}")

@@ -5,19 +5,19 @@ use super::{Broken, Moment, number, text};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// All apps by name, and what is under way with each.
+/// All apps by name, with the rollout state of each.
 #[derive(Default)]
 pub(super) struct Apps {
     apps: BTreeMap<String, Value>,
     rolling: BTreeMap<String, Rolling>,
 }
 
-/// What is under way with an app.
+/// The rollout state of an app.
 #[derive(Default)]
 struct Rolling {
     /// The last rollout that was asked for.
     last: u64,
-    /// The one under way, with the event that it last saw.
+    /// The current rollout, with its last event.
     rollout: Option<(u64, String)>,
     /// The instance that its rollout placed.
     placed: Option<(u64, u64)>,
@@ -44,7 +44,7 @@ impl Apps {
             broken.push(Broken::new("app-not-there", what));
             return;
         }
-        // These change what belongs to it, and nothing of its declaration.
+        // These events change an app's jobs and data, not its declaration.
         if kind.starts_with("job") || kind.starts_with("data_") {
             return;
         }

@@ -13,7 +13,7 @@ struct Instance {
     spec: Value,
     passing: bool,
     maintenance: bool,
-    /// When its health last began to last: when it renewed, or became critical.
+    /// The start of its current health period: when it renewed, or became critical.
     since: String,
     renewed: String,
     created: u64,
@@ -33,7 +33,7 @@ impl Instance {
         }
     }
 
-    /// Whether what lasts as long as the member of its spec says was over.
+    /// Whether the duration in the spec's field `member` had elapsed by `at`.
     fn is_over(&self, member: &str, at: &str) -> bool {
         let time = |text: &str| DateTime::parse_from_rfc3339(text).ok();
         let (Some(since), Some(at), Some(lasts)) = (time(&self.since), time(at), self.spec[member].as_i64())

@@ -4,15 +4,15 @@ use super::{Broken, Moment, Verdict, number, text};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// All machines by serial, and who has what.
+/// All machines by serial, and the owners of exclusive resources.
 #[derive(Default)]
 pub(super) struct Machines {
     machines: BTreeMap<String, Value>,
-    /// What only one machine can have, as `address 10.0.0.1`.
+    /// The owner of each exclusive resource, such as `address 10.0.0.1`.
     owners: BTreeMap<String, String>,
 }
 
-/// What may come after each state of a machine's life.
+/// The states that may follow each lifecycle state of a machine.
 fn may_become(from: &str) -> &'static [&'static str] {
     match from {
         "uninitialized" => &["healthy", "retiring"],
@@ -31,7 +31,7 @@ fn slot(machine: &Value) -> Option<String> {
     Some(format!("slot {}/{index}", machine["rack"]))
 }
 
-/// What of a machine nobody else can have.
+/// The resources of a machine that no other machine may have.
 fn exclusive(machine: &Value) -> Vec<String> {
     let items = |member: &str| machine[member].as_array().cloned().unwrap_or_default();
     let mut all = Vec::from_iter(slot(machine));
@@ -111,7 +111,7 @@ impl Machines {
         }
     }
 
-    /// A machine that is to be in a state: where it is there already, nothing happens.
+    /// The expected result of a state change: nothing happens if the machine is in that state already.
     pub(super) fn take_to(&self, serial: &str, to: &str) -> Verdict {
         let from = self.get(serial)["state"].clone();
         let (mut answer, mut events) = (Ok(()), Vec::new());

@@ -26,9 +26,9 @@ impl Broken {
     }
 }
 
-/// What a command must come to.
+/// The expected result of a command.
 pub(super) struct Verdict {
-    /// What is wrong with its answer, if anything.
+    /// The error in its answer, if any.
     pub answer: Result<(), String>,
     /// The events that it must have caused, and no others.
     pub events: Vec<Value>,
@@ -53,7 +53,7 @@ pub(super) struct World {
 }
 
 impl World {
-    /// Takes note of what happened at a revision, and says which rules that broke.
+    /// Applies the entry of a revision, and returns the rules that it broke.
     pub(super) fn apply(&mut self, entry: &Entry) -> Vec<Broken> {
         let moment = Moment {
             revision: entry.revision,
@@ -76,7 +76,7 @@ impl World {
         broken
     }
 
-    /// What a read must be answered, as far as the models know: null where there is nothing.
+    /// The expected answer to a read, as far as the models know: null where there is nothing.
     pub(super) fn answer(&self, query: &Query) -> Value {
         match query {
             Query::KvGet(key) => self.kv.get(key),
@@ -90,7 +90,7 @@ impl World {
         }
     }
 
-    /// What a command must come to in this state.
+    /// The expected result of a command in this state.
     pub(super) fn decide(&self, demand: &Demand) -> Verdict {
         match demand {
             Demand::KvTxn(body, answer) => self.kv.txn(body, answer),

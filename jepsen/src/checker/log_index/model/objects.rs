@@ -1,10 +1,11 @@
-//! Objects: what each transaction wrote. Tids only grow, and nobody overwrites what it has not read.
+//! Objects: the writes of each transaction. Tids only grow, and no transaction overwrites a version that it has not
+//! read.
 
 use super::{Broken, Verdict, text};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The serial of what does not exist.
+/// The serial of an object that does not exist.
 const NONE: &str = "0000000000000000";
 
 /// All objects by oid, each with the serial of its last transaction, and whether that left anything.
@@ -51,7 +52,7 @@ impl Objects {
                 Some((serial, exists)) => (serial.as_str(), *exists),
                 None => (NONE, false),
             };
-            // What was deleted and what never was are the same to a reader.
+            // To a reader, a deleted object is the same as one that never existed.
             if read != serial && (exists || read != NONE) {
                 answer = Err(format!(
                     "it read object {oid} at {read}, which was at {serial} by then, and was committed"

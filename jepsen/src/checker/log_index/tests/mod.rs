@@ -59,7 +59,7 @@ fn read(call: u64, (from, to): (u64, u64), revision: u64, query: Query, answer: 
     }
 }
 
-/// What the checker finds where all three nodes have this journal.
+/// The checker's findings where all three nodes have this journal.
 fn judge(claims: &[Claim], journal: &[Entry]) -> Findings {
     check(claims, &[(1, journal), (2, journal), (3, journal)])
 }

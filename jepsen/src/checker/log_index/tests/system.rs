@@ -1,4 +1,4 @@
-//! A correct system, what its clients are told, and everything of it that may be broken.
+//! A correct system, the answers to its clients, and the ways to corrupt them.
 
 use super::{command, entry, judge, put};
 use crate::checker::log_index::{Claim, Level, Query, Statement, check};
@@ -52,7 +52,7 @@ impl System {
     }
 }
 
-/// What clients of a system that is correct say, and its journal.
+/// The claims of a correct system's clients, and its journal.
 fn simulated(seed: u64) -> (Vec<Claim>, Vec<Entry>) {
     let mut system = System::default();
     let mut number = 0;
@@ -210,7 +210,7 @@ proptest! {
         let place = pick.index(reads.len());
         let (invoked, completed, _, answers) = &mut reads[place];
         if late {
-            // It says what was so, and by then is so no more.
+            // The answer was true once, and is stale by then.
             **invoked = newest + 1;
             **completed = newest + 2;
         } else {
@@ -219,7 +219,7 @@ proptest! {
             pair["value"] = "other".into();
         }
         let kinds = judge(&claims, &journal).kinds();
-        // The last entry may be one of unknown outcome, which nobody was told of.
+        // The last entry may be of unknown outcome, so never acknowledged.
         let told = acknowledged(&claims).iter().any(|(_, revision)| *revision == last);
         prop_assert!(kinds.contains(&if late { "stale-read" } else { "wrong-answer" }) || late && !told, "{:?}", kinds);
     }

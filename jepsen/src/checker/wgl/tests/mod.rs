@@ -215,7 +215,7 @@ fn a_search_without_end_is_undecided() {
     assert_eq!(judge(&[]), Finding::Unknown);
 }
 
-/// A history of registers that are some.
+/// A correct history of registers.
 fn simulated(seed: u64, keys: u32, clients: usize, calls: usize) -> Vec<RegisterOp> {
     let mut next = 0;
     let mut registers = vec![None; keys as usize];
@@ -281,7 +281,7 @@ fn fifty_keys_of_two_hundred_operations_take_no_time() {
     assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
 }
 
-/// As clients of a system under partition see it: of every other write, nothing was heard again.
+/// The history as under a partition: every other write gets no answer.
 fn half_unknown(mut ops: Vec<RegisterOp>) -> Vec<RegisterOp> {
     let writes = ops.iter_mut().filter(|op| written(op).is_some());
     for op in writes.step_by(2) {
@@ -296,7 +296,7 @@ fn half_unknown(mut ops: Vec<RegisterOp>) -> Vec<RegisterOp> {
 fn many_unknown_writes_do_not_drown_the_search() {
     let mut ops = half_unknown(simulated(2, 10, 10, 2000));
     assert_eq!(judge(&ops), Finding::Pass);
-    // One that is not linearizable is found out all the same: all that is tried, is tried once.
+    // A history that is not linearizable is still detected: no state is tried twice.
     let stale = stale_reads(&ops);
     let (place, value) = stale[stale.len() / 2];
     if let Fate::Done { output, .. } = &mut ops[place].fate {
@@ -395,7 +395,7 @@ proptest! {
     }
 }
 
-/// What an operation writes, if it may have written.
+/// The value that an operation writes, if it may have written.
 fn written(op: &RegisterOp) -> Option<u32> {
     match op.input {
         Input::Write(value) | Input::CompareAndSet { to: value, .. } => value,

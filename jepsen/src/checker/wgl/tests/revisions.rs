@@ -69,7 +69,7 @@ fn versioned(seed: u64, calls: usize, deletes: bool) -> Vec<VersionedOp> {
     history.into_iter().map(op).collect()
 }
 
-/// Of every so many writes nothing was heard again.
+/// Drops the answer of one write in `every`.
 fn forgotten(mut ops: Vec<VersionedOp>, every: usize) -> Vec<VersionedOp> {
     let writes = ops.iter_mut().filter(|op| op.input != Input::Read);
     for op in writes.step_by(every) {
@@ -80,7 +80,7 @@ fn forgotten(mut ops: Vec<VersionedOp>, every: usize) -> Vec<VersionedOp> {
     ops
 }
 
-/// The same, with what reads tell of writes of unknown outcome.
+/// The same history, with writes of unknown outcome resolved by reads.
 fn settled(mut ops: Vec<VersionedOp>) -> Vec<VersionedOp> {
     let found = |op: &VersionedOp| match op.fate {
         Fate::Done {
@@ -103,7 +103,7 @@ fn settled(mut ops: Vec<VersionedOp>) -> Vec<VersionedOp> {
     ops
 }
 
-/// The model without what makes searches shorter.
+/// The model without its search optimizations.
 struct Plain(Versioned<u32>);
 
 impl Model for Plain {
@@ -166,13 +166,13 @@ fn revisions_are_held_to() {
         Finding::Fail,
         "older than what it found"
     );
-    // Nobody was told the revision of an unknown write, and yet it is one.
+    // A write of unknown outcome has exactly one revision, though no answer gave it.
     let lost: Op<u32, Input<u32>, Stamped<u32>> = op(3, Input::Write(Some(9)), 2, None);
     let found = |revision| [put(1, 5, 0), lost.clone(), get(8, Some((revision, 9)), 10)];
     assert_eq!(judge(&found(7)), Finding::Pass);
     assert_eq!(judge(&found(5)), Finding::Fail);
     assert_eq!(judge(&found(9)), Finding::Fail);
-    // What is answered behind it does not move it.
+    // Later answers do not move its revision.
     let behind = |revision| {
         [
             put(1, 5, 0),
