@@ -1,4 +1,4 @@
-//! A certificate of somebody else's making, in files that are read again when they change.
+//! An externally issued certificate, in files that are reloaded when they change.
 
 use crate::certificates::Renewed;
 use crate::chain::{NoPair, Validity, missing_issuer, pair};
@@ -14,12 +14,12 @@ use std::time::Duration;
 use std::{fmt, fs, io};
 use webpki::EndEntityCert;
 
-/// Between two looks at the files. What is found is used if it is the same at the next look: whoever renews a certificate
-/// replaces two files, one after the other.
+/// The interval between polls of the files. New contents are used once two polls agree, since a renewal replaces two
+/// files one after the other.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
-/// A certificate that ends so soon is an alarm, or after a sixth of its time where that is less: whatever renews it has had half of
-/// the time for it that is usual.
+/// A certificate raises an alarm this long before it expires, or a sixth of its lifetime if that is less: by then half
+/// of the usual renewal window has passed.
 const SOON: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
 /// Why the files of a certificate are not used.
@@ -65,23 +65,23 @@ pub struct CertificateFiles {
 struct ServedCertificate {
     certified: Arc<CertifiedKey>,
     validity: Option<Validity>,
-    /// What is wrong with the files since they changed.
+    /// The error in the files since they last changed.
     wrong: Option<String>,
 }
 
-/// How a certificate in files is.
+/// The status of a certificate in files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateStatus {
     pub file: PathBuf,
-    /// When it ends, where that can be told.
+    /// When the certificate expires, if known.
     pub ends: Option<UnixTime>,
-    /// For how long it is still good; nothing once it has ended.
+    /// The remaining validity; zero once the certificate has expired.
     pub left: Option<Duration>,
-    /// What an operator has to do something about.
+    /// A problem that needs an operator's action.
     pub alarm: Option<String>,
 }
 
-/// What is in the files, or why they cannot be read.
+/// The contents of the files, or why they cannot be read.
 type FileContents = Result<(Vec<u8>, Vec<u8>), String>;
 
 fn certified(
@@ -107,7 +107,7 @@ fn certified(
 }
 
 impl ServedCertificate {
-    /// Says what is not right with a certificate that is about to be used all the same.
+    /// Logs the problems of a certificate that is used anyway.
     fn warn(&self, certificate: &Path) {
         let certificate = certificate.display();
         if let Some(alarm) = self.alarm(UnixTime::now()) {
@@ -180,7 +180,7 @@ impl CertificateFiles {
         shown.certified.clone()
     }
 
-    /// How the certificate is now.
+    /// The current status of the certificate.
     pub fn status(&self) -> CertificateStatus {
         self.status_at(UnixTime::now())
     }
@@ -197,7 +197,7 @@ impl CertificateFiles {
         }
     }
 
-    /// Takes what was found in the files, if it is new and right.
+    /// Adopts the contents of the files, if they are new and valid.
     fn take(&self, found: &FileContents) -> Result<(), String> {
         let found = found.as_ref().map_err(String::clone)?;
         let next = certified((&self.certificate, &self.key), found).map_err(|error| error.to_string())?;
@@ -214,7 +214,7 @@ impl CertificateFiles {
         Ok(())
     }
 
-    /// Looks for changes, for ever. What is wrong in the files is logged, and the certificate before stays in use.
+    /// Polls for changes, for ever. Errors in the files are logged, and the previous certificate stays in use.
     pub async fn follow(self: Arc<Self>) {
         let (mut seen, mut taken) = (None, None);
         loop {
@@ -247,15 +247,16 @@ impl fmt::Debug for CertificateFiles {
     }
 }
 
-/// Shows the certificate in the files to everybody.
+/// Presents the certificate in the files to every client.
 impl ResolvesServerCert for CertificateFiles {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(self.shown())
     }
 }
 
-/// Shows the certificate in the files to whoever asks for a name that it has, and the server's own to others. Who connects to
-/// an IP address names nothing (RFC 6066, section 3): then it has to have one of the server's addresses.
+/// Presents the certificate in the files to clients that ask for one of its names, and the server's own to others. A
+/// client that connects to an IP address sends no name (RFC 6066, section 3): the certificate must then have one of the
+/// server's addresses.
 #[derive(Debug)]
 pub(crate) struct FilesOrOwn {
     pub files: Arc<CertificateFiles>,

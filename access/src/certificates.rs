@@ -18,7 +18,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// How long clients that trust an authority accept the one that took its place.
+/// How long clients that trust an authority accept its successor.
 const VOUCHED_FOR: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// How long the certificate of a server is valid. It is renewed when two thirds of that are over.
 pub(crate) const LIFE: Duration = Duration::from_secs(90 * 24 * 60 * 60);
@@ -40,7 +40,7 @@ pub enum CertificateError {
     Name(String),
 }
 
-/// What a certificate proves of its owner.
+/// The role that a certificate proves for its owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// A server, to its clients.
@@ -69,7 +69,7 @@ pub(crate) struct Authority {
     certificate: CertificateDer<'static>,
     certificate_pem: String,
     issuer: Issuer<'static, KeyPair>,
-    /// Its certificates by the authorities before it, PEM: clients that trust one of these accept it for a while.
+    /// Its cross-certificates from earlier authorities, as PEM: clients that trust one of those accept it for a while.
     vouchers: String,
 }
 
@@ -84,8 +84,8 @@ fn limit(params: &mut CertificateParams, now: SystemTime, life: Duration) {
     params.not_after = epoch + now + life;
 }
 
-/// What describes the authority with this key. The name has part of the key in it, so that a program that trusts several
-/// clusters can tell them apart.
+/// The certificate parameters of the authority with this key. The name includes part of the key, so that a program that
+/// trusts several clusters can tell them apart.
 fn description(role: &str, key: &KeyPair) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(Vec::<String>::new())?;
     let digest = hex(&Sha256::digest(key.public_key_raw()));
@@ -168,14 +168,14 @@ impl Authority {
         hex(&Sha256::digest(&self.certificate))
     }
 
-    /// Trust in what it signed, and in nothing else.
+    /// A root store with only this authority.
     pub(crate) fn roots(&self) -> Result<Arc<RootCertStore>, rustls::Error> {
         let mut roots = RootCertStore::empty();
         roots.add(self.certificate.clone())?;
         Ok(Arc::new(roots))
     }
 
-    /// Whether whoever trusts the certificate accepts what the key signs.
+    /// Checks that a client that trusts the certificate accepts the key's signatures.
     fn trusts_itself(&self) -> Result<(), CertificateError> {
         let now = SystemTime::now();
         let (issued, _) = self.issue(&["test".to_owned()], Purpose::Client, now, LIFE)?;
@@ -208,7 +208,7 @@ impl Authority {
     }
 }
 
-/// The judge of clients' certificates; a client may have none.
+/// The verifier of client certificates; a client may have none.
 pub(crate) fn client_verifier(
     roots: Arc<RootCertStore>,
 ) -> Result<Arc<dyn ClientCertVerifier>, rustls::Error> {
@@ -225,19 +225,19 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The certificate of this server. Each new connection looks whether it is time for the next one, which also helps where
-/// the machine's clock was wrong at the start, and whether another authority signs by then.
+/// The certificate of this server. Each new connection checks whether renewal is due, which also corrects for a clock
+/// that was wrong at startup, and whether the signing authority has changed.
 pub(crate) struct Renewed {
     trust: Arc<Trust>,
     names: Vec<String>,
     purpose: Purpose,
-    /// How long each is valid.
+    /// The lifetime of each certificate.
     life: Duration,
     current: Mutex<Current>,
 }
 
 struct Current {
-    /// Who signed it.
+    /// The authority that signed it.
     authority: Arc<Authority>,
     issued: SystemTime,
     certificate: Arc<CertifiedKey>,

@@ -1,4 +1,4 @@
-//! A certificate of somebody else's making with those above it, and the private key that it belongs to.
+//! An externally issued certificate with its chain and its private key.
 
 use crate::certificates::provider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
@@ -6,7 +6,7 @@ use rustls::sign::CertifiedKey;
 use std::time::Duration;
 use webpki::{EndEntityCert, KeyUsage};
 
-/// Why certificates and a key cannot be shown to anybody.
+/// Why certificates and a key cannot be used together.
 #[derive(Debug, thiserror::Error)]
 pub enum NoPair {
     #[error("the private key is not taken: RSA from 2048 bits on is, ECDSA on P-256 or P-384, and Ed25519")]
@@ -22,7 +22,7 @@ pub enum NoPair {
     Mismatch,
 }
 
-/// The certificate of the key first and those that issued it behind, as TLS wants them, however they stood in the file.
+/// The key's certificate first and then its issuers, as TLS requires, whatever their order in the file.
 pub(crate) fn pair(
     certificates: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
@@ -51,7 +51,7 @@ pub(crate) fn pair(
     Ok(CertifiedKey::new(in_order(certificates, place), key))
 }
 
-/// The certificates from this one on, each followed by the one that issued it, and what is left of them.
+/// The certificates from `first` on, each followed by its issuer, and then the remaining ones.
 fn in_order(mut left: Vec<CertificateDer<'static>>, first: usize) -> Vec<CertificateDer<'static>> {
     let mut chain = vec![left.remove(first)];
     while let Some(next) = chain.last().and_then(|last| {
@@ -73,8 +73,8 @@ fn subject(certificate: &CertificateDer<'_>) -> Option<Vec<u8>> {
     Some(EndEntityCert::try_from(certificate).ok()?.subject().to_vec())
 }
 
-/// Who issued the certificate of a server, where clients may not know that one: it does not stand behind it, and is no authority
-/// that this system trusts.
+/// The issuer of a server's certificate, if clients may not know it: it is neither in the chain nor an authority that
+/// this system trusts.
 pub(crate) fn missing_issuer(chain: &[CertificateDer<'_>]) -> Option<String> {
     let [own] = chain else { return None };
     let issuer = issuer(own)?;
@@ -98,7 +98,7 @@ fn common_name(name: &[u8]) -> String {
     String::from_utf8_lossy(value.unwrap_or(b"another authority")).into_owned()
 }
 
-/// From when to when a certificate is valid.
+/// The validity period of a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Validity {
     pub(crate) begins: UnixTime,
@@ -106,7 +106,7 @@ pub(crate) struct Validity {
 }
 
 impl Validity {
-    /// webpki tells it of a certificate that is not valid, so it is asked for the first moment and the last.
+    /// webpki reports the period only in its errors, so the certificate is checked at the earliest and the latest time.
     pub(crate) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let certificate = EndEntityCert::try_from(certificate).ok()?;
         let refused = |seconds| {

@@ -1,6 +1,6 @@
-//! Private keys of DNS: of zones, by which the servers sign them, and of others, who sign what they ask.
+//! Private keys of DNS: the keys that sign zones, and the TSIG keys with which clients sign requests.
 //!
-//! All of them are made out of one secret that the cluster keeps, so that a new key is a number in the log.
+//! All are derived from one secret that the cluster keeps, so that a new key is only a number in the log.
 
 use crate::certificates::hex;
 use base64::Engine;
@@ -15,7 +15,7 @@ pub const ECDSA_P256: u8 = 13;
 /// Ed25519 (RFC 8080).
 pub const ED25519: u8 = 15;
 
-/// What private keys are made of.
+/// The seed that private keys are derived from.
 pub struct DnsSeed(Vec<u8>);
 
 impl DnsSeed {
@@ -23,7 +23,7 @@ impl DnsSeed {
         DnsSeed(secret)
     }
 
-    /// Something to make keys of that nobody has.
+    /// A new random seed.
     pub fn random() -> Vec<u8> {
         rand::random::<[u8; 32]>().to_vec()
     }
@@ -35,7 +35,7 @@ impl DnsSeed {
         key
     }
 
-    /// The key of a zone with this number; `None` for an algorithm that is none of these.
+    /// The zone's key with this number; `None` for an unsupported algorithm.
     pub fn zone_key(&self, zone: &str, algorithm: u8, number: u32) -> Option<ZoneKey> {
         let of = |turn: u8| {
             let purpose = [
@@ -47,7 +47,7 @@ impl DnsSeed {
             self.derive(&purpose, 32)
         };
         match algorithm {
-            // One in 2^32 is no key, and the next one is taken.
+            // One value in 2^32 is not a valid key; then the next is tried.
             ECDSA_P256 => (0..=u8::MAX)
                 .find_map(|turn| p256::ecdsa::SigningKey::from_slice(&of(turn)).ok())
                 .map(ZoneKey::P256),
@@ -58,13 +58,13 @@ impl DnsSeed {
         }
     }
 
-    /// What another server or program signs with that has the key of this name; `created` tells it from earlier ones.
+    /// The shared secret of the TSIG key with this name; `created` distinguishes it from earlier keys of that name.
     pub fn shared(&self, name: &str, created: u64, length: usize) -> Vec<u8> {
         self.derive(&[b"shared ", &created.to_be_bytes(), name.as_bytes()], length)
     }
 }
 
-/// What the zone above has of a key: the data of its `DS` record (RFC 4509).
+/// The data of a key's `DS` record, for the parent zone (RFC 4509).
 pub fn ds(zone: &[u8], dnskey: &[u8], tag: u16, algorithm: u8) -> String {
     const SHA256: u8 = 2;
     let digest = Sha256::new().chain_update(zone).chain_update(dnskey).finalize();
@@ -80,14 +80,14 @@ pub fn tsig_secret(text: &[u8]) -> Option<Vec<u8>> {
     STANDARD.decode(word).ok()
 }
 
-/// Signs a zone. The same bytes have the same signature, on every server.
+/// A key that signs a zone. Signatures are deterministic, and so equal on every server.
 pub enum ZoneKey {
     P256(p256::ecdsa::SigningKey),
     Ed25519(Ed25519KeyPair),
 }
 
 impl ZoneKey {
-    /// As `DNSKEY` has it.
+    /// The public key, in the form of `DNSKEY`.
     pub fn public(&self) -> Vec<u8> {
         match self {
             // Without the byte that says that both coordinates follow.
@@ -96,7 +96,7 @@ impl ZoneKey {
         }
     }
 
-    /// As `RRSIG` has it.
+    /// The signature of a message, in the form of `RRSIG`.
     pub fn sign(&self, message: &[u8]) -> Vec<u8> {
         match self {
             ZoneKey::P256(key) => {
@@ -121,7 +121,7 @@ mod tests {
             assert_eq!((a.public(), a.sign(b"x")), (b.public(), b.sign(b"x")));
             let next = one.zone_key("example.org", algorithm, 2).unwrap();
             assert_ne!(a.public(), next.public());
-            // By another library than made them.
+            // Verified by a different library than the one that signed.
             let signature = a.sign(b"x");
             let verified = match algorithm {
                 ED25519 => UnparsedPublicKey::new(&ED25519_SIGNATURES, a.public()).verify(b"x", &signature),

@@ -1,5 +1,5 @@
-//! The keys that a running server goes by. They can be renewed while the cluster serves, step by step on all members alike:
-//! each trusts the new ones beside its own, then shows the new ones, and in the end trusts no others.
+//! The keys that a running server uses. They can be renewed while the cluster serves, in the same steps on all members:
+//! each trusts the new keys beside its own, then presents the new keys, and finally trusts only those.
 
 use crate::certificate_files::CertificateFiles;
 use crate::certificates::{Authority, CertificateError};
@@ -12,21 +12,21 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
-/// The file that says that this server shows them.
+/// The marker file that says that this server presents the next keys.
 const SHOWN_FILE: &str = "shown";
 
-/// How far this server is with a renewal.
+/// This server's step in a key renewal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
-    /// It knows one set of keys.
+    /// The server has one set of keys.
     Settled,
-    /// It trusts the next ones as well.
+    /// The server also trusts the next keys.
     Trusts,
-    /// It proves itself with the next ones.
+    /// The server authenticates with the next keys.
     Shows,
 }
 
-/// Shared by all that sign, trust or seal on this server.
+/// The keys, shared by everything that signs, verifies or seals on this server.
 #[derive(Clone)]
 pub struct KeyRing(Arc<Ring>);
 
@@ -39,7 +39,7 @@ struct Ring {
     vault: Vault,
     /// Counts the steps.
     changes: watch::Sender<u64>,
-    /// Counts the keys that were put away: what was opened by them ends.
+    /// Counts the retirements of keys; each ends the connections opened with them.
     ended: watch::Sender<u64>,
 }
 
@@ -51,7 +51,7 @@ struct RingState {
 }
 
 impl RingState {
-    /// What this server proves itself with.
+    /// The keys that this server authenticates with.
     fn shown(&self) -> &Keys {
         match (&self.next, self.step) {
             (Some(next), Step::Shows) => next,
@@ -74,7 +74,7 @@ impl fmt::Debug for KeyRing {
 }
 
 impl KeyRing {
-    /// Those in a data directory, with the renewal that is under way there; `None` if it has none.
+    /// Loads the keys of a data directory, with any renewal under way; `None` if it has none.
     ///
     /// # Errors
     /// If there are some that cannot be read.
@@ -128,7 +128,7 @@ impl KeyRing {
         self.0.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has all that share the ring go by these from now on.
+    /// Switches all users of the ring to these keys.
     fn go_by(&self, held: RingState) -> Result<(), KeysError> {
         let trusted = |of: fn(&Keys) -> &Arc<Authority>| held.trusted().map(of).cloned().collect::<Vec<_>>();
         self.0
@@ -154,7 +154,7 @@ impl KeyRing {
         self.held().step
     }
 
-    /// What this server proves itself with.
+    /// The keys that this server authenticates with.
     pub fn shown(&self) -> Keys {
         self.held().shown().clone()
     }
@@ -169,7 +169,7 @@ impl KeyRing {
         self.held().trusted().map(Keys::api_authority_pem).collect()
     }
 
-    /// Seals and opens secrets, by whatever keys there are at that time.
+    /// A vault that seals and opens secrets with the keys current at each use.
     pub fn vault(&self) -> Vault {
         self.0.vault.clone()
     }
@@ -179,7 +179,7 @@ impl KeyRing {
         self.0.changes.subscribe()
     }
 
-    /// Changes when keys were put away: whoever was let in by them has to come in anew.
+    /// Changes when keys are retired: peers admitted with them have to reconnect.
     pub fn ended(&self) -> watch::Receiver<u64> {
         self.0.ended.subscribe()
     }
@@ -192,8 +192,8 @@ impl KeyRing {
         MemberTls::new(&self.0.members)
     }
 
-    /// TLS of the API. It shows one that it issues for `names`, which are DNS names and IP addresses; and that in `files` to
-    /// whoever asks for a name of that one.
+    /// TLS of the API. It presents a certificate issued for `names`, which are DNS names and IP addresses, or the one
+    /// in `files` to clients that ask for one of its names.
     ///
     /// # Errors
     /// If one of the names is neither.
@@ -210,7 +210,8 @@ impl KeyRing {
         data_dir.expect("only the keys of a server are renewed")
     }
 
-    /// Trusts the next keys as well, from now on and after a restart. Others that nobody shows yet give way to them.
+    /// Also trusts the next keys, from now on and after a restart. They replace other next keys that are not presented
+    /// yet.
     ///
     /// # Errors
     /// If this server shows others already, or they cannot be written.
@@ -235,7 +236,7 @@ impl KeyRing {
         })
     }
 
-    /// Proves itself with the next keys, from now on and after a restart. All members have to trust them.
+    /// Authenticates with the next keys, from now on and after a restart. All members have to trust them.
     ///
     /// # Errors
     /// If this cannot be noted.
@@ -252,7 +253,7 @@ impl KeyRing {
         })
     }
 
-    /// Puts the present keys away for the next ones. All members have to show these.
+    /// Retires the present keys in favour of the next ones. All members have to present those.
     ///
     /// # Errors
     /// If the directory cannot be written.
@@ -334,7 +335,7 @@ mod tests {
         ring.trust(&new).expect("nobody shows the others");
         ring.show().expect("writes");
         assert!(matches!(ring.trust(&given_up), Err(KeysError::Exist(_))));
-        // As a kill leaves it that comes between the two files.
+        // The state after a kill between writing the two files.
         let (keys, next) = (dir.path().join("keys"), dir.path().join(NEXT));
         write_file(&next.join("replaces"), "").expect("writes");
         std::fs::rename(next.join("members.pem"), keys.join("members.pem")).expect("renames");

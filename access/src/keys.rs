@@ -13,13 +13,13 @@ use std::time::{Duration, SystemTime};
 
 /// The folder of the keys in a data directory.
 const FOLDER: &str = "keys";
-/// What it has while it is being written.
+/// The name of that folder while it is being written.
 const UNFINISHED: &str = "keys.new";
 const MEMBERS_FILE: &str = "members.pem";
 const API_FILE: &str = "api.pem";
 /// The file that says, in a folder of other keys, that they take the place of the present ones.
 const REPLACES_FILE: &str = "replaces";
-/// The folder of the keys that are to come, while the cluster's are renewed.
+/// The folder of the next keys, during a renewal.
 pub(crate) const NEXT: &str = "keys.next";
 /// The file that says that access is required.
 const REQUIRED_FILE: &str = "required";
@@ -44,7 +44,7 @@ pub enum KeysError {
 pub struct Keys {
     /// Signs the certificates by which members know each other.
     pub(crate) members: Arc<Authority>,
-    /// Signs those of the HTTPS API and of its clients.
+    /// Signs the certificates of the HTTPS API and of its clients.
     pub(crate) api: Arc<Authority>,
 }
 
@@ -153,8 +153,8 @@ impl Keys {
         sync(data_dir).map_err(io_error(data_dir))
     }
 
-    /// Puts those in [`NEXT`] into the place of the present ones. Both are replaced or neither: what a kill leaves undone, the
-    /// next look at the keys does.
+    /// Replaces the present keys with those in [`NEXT`]. Both are replaced or neither: the next load completes a
+    /// replacement that a kill interrupted.
     pub(crate) fn replace_by_next(data_dir: &Path) -> Result<(), KeysError> {
         let next = data_dir.join(NEXT);
         let path = next.join(REPLACES_FILE);
@@ -181,12 +181,12 @@ impl Keys {
         remove_folder(&next)
     }
 
-    /// What seals the secrets of this cluster, and opens them: everything that its vault needs.
+    /// The key material from which this cluster's vault is derived.
     pub(crate) fn secret(&self) -> Vec<u8> {
         self.members.key_der()
     }
 
-    /// All of them in one text, for a server that joins.
+    /// All keys in one text, for a server that joins.
     pub fn to_text(&self) -> String {
         self.members.to_pem() + &self.api.to_pem()
     }
@@ -211,7 +211,7 @@ impl Keys {
         })
     }
 
-    /// What seals the secrets of this cluster, and opens them.
+    /// The vault that seals and opens the secrets of this cluster.
     pub fn vault(&self) -> Vault {
         Vault::new(&self.secret())
     }

@@ -1,4 +1,4 @@
-//! Who asks, and what they may do.
+//! Authentication and authorization.
 
 mod certificate_files;
 mod certificates;
@@ -36,12 +36,12 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Whether this server requires access, shared by all that have to know.
+/// A shared flag: whether this server requires access.
 #[derive(Debug, Clone, Default)]
 pub struct Required(Arc<watch::Sender<bool>>);
 
 impl Required {
-    /// As it is at the start of the server with this data directory.
+    /// The flag's value at the start of the server with this data directory.
     ///
     /// # Errors
     /// As [`Keys::are_required`].
@@ -66,7 +66,8 @@ impl Required {
     }
 }
 
-/// Has TLS compute with ring in this process. Called before the first HTTP client is made; again is no harm.
+/// Installs ring as the TLS crypto provider of this process. Call it before making the first HTTP client; repeating it
+/// is harmless.
 pub fn use_ring() {
     // It fails where the process has a provider already, which then is this one.
     let _ = rustls::crypto::ring::default_provider().install_default();

@@ -1,4 +1,4 @@
-//! From where something may be asked that takes no credentials.
+//! Network allowlists for requests that carry no credentials.
 
 use ipnet::IpNet;
 use serde::de::Error;
@@ -19,7 +19,7 @@ impl Networks {
         self.0.iter().any(|network| network.contains(&address))
     }
 
-    /// Whether an address is in one of them; any is where there are none.
+    /// Whether an address is in one of the networks; an empty list allows all.
     pub fn allow(&self, address: IpAddr) -> bool {
         self.0.is_empty() || self.contain(address)
     }

@@ -7,7 +7,7 @@ use onward_statemachine::{Actor, Command as AnyCommand, NodeId, Outcome};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// How long it may take to note in the log who reads.
+/// The deadline for logging who reads a secret.
 const DEADLINE_MS: u64 = 10_000;
 
 /// Opens secrets on one node.

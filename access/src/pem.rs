@@ -1,5 +1,5 @@
-//! Certificates and private keys in files, as people save them: in PEM or DER, with the line ends of Windows, in UTF-16, indented.
-//! What is something else is named, and never shown.
+//! Certificates and private keys in files, as people save them: in PEM or DER, with Windows line ends, in UTF-16,
+//! indented. Errors name other content by its kind, and never print it.
 
 use crate::certificates::provider;
 use encoding_rs::UTF_8;
@@ -42,7 +42,9 @@ pub enum NotInFile {
     Wrapped,
 }
 
-/// The file as PEM has it: lines that begin at their beginning. Some programs keep it in one line, with `\n` in words.
+/// The file as plain PEM, with unindented lines. Some programs store it in one line, with a literal `
+///
+/// `.
 fn plain(file: &[u8]) -> String {
     let (text, _, _) = UTF_8.decode(file);
     let text = text.replace("\\n", "\n");
@@ -50,18 +52,18 @@ fn plain(file: &[u8]) -> String {
     lines.join("\n")
 }
 
-/// What the blocks of a text say that they are.
+/// The labels of the PEM blocks in a text.
 fn labels(text: &str) -> impl Iterator<Item = &str> {
     let begins = text.lines().filter_map(|line| line.strip_prefix("-----BEGIN "));
     begins.map(|label| label.trim_end_matches('-'))
 }
 
-/// Whether this begins as everything in DER does that is of any interest here: with a sequence of some length.
+/// Whether the file starts like all DER that is relevant here: with a sequence of some length.
 fn is_der(file: &[u8]) -> bool {
     matches!(file, [0x30, 0x81..=0x84, ..])
 }
 
-/// The private key that this is, if it is one. Files of PKCS #12 begin as a key does.
+/// The private key in a DER file, if it is one. PKCS #12 files start like a key.
 fn key_in_der(file: &[u8]) -> Option<PrivateKeyDer<'static>> {
     let key = PrivateKeyDer::try_from(file).ok()?.clone_key();
     let loaded = provider().key_provider.load_private_key(key.clone_key());
@@ -111,7 +113,7 @@ pub(crate) fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, NotInFi
     }
     let text = plain(file);
     let is = |part: &str| labels(&text).any(|label| label.contains(part));
-    // The older form says it in a line of its own.
+    // The older format marks encryption in a header line.
     if is("ENCRYPTED PRIVATE KEY") || text.contains("\nProc-Type: 4,ENCRYPTED") {
         return Err(NotInFile::Passphrase);
     }

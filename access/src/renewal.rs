@@ -1,9 +1,9 @@
 //! Renews the keys of a cluster while it serves, so that those on a stolen disk open nothing.
 //!
-//! The server that is asked takes all others through the steps of [`KeyRing`], each of which they repeat without harm. What
-//! decides is an entry of the log: the key that seals the secrets, sealed for the new keys alone. Each server that shows these
-//! puts the old ones away once it sees that entry, also if it was off meanwhile. A renewal that is broken off before goes on
-//! when somebody asks again.
+//! The server that is asked leads all others through the steps of [`KeyRing`], each of which is idempotent. The commit
+//! point is a log entry: the sealing key, sealed for the new keys alone. Each server that presents the new keys retires
+//! the old ones once it sees that entry, even if it was down meanwhile. A renewal interrupted before that resumes when
+//! it is requested again.
 
 use crate::key_ring::{KeyRing, Step};
 use crate::keys::{Keys, KeysError};
@@ -17,15 +17,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// The name of the service by which members tell each other the keys that are to come.
+/// The name of the service by which members exchange the next keys.
 const SERVICE: &str = "keys";
 /// The most bytes of a request or an answer.
 const MESSAGE_BYTES_MAX: u64 = 64 * 1024;
 /// How long a member may take for a step.
 const STEP_DEADLINE: Duration = Duration::from_secs(5);
-/// How long it may take until all have put the old keys away.
+/// How long all members may take to retire the old keys.
 const SETTLE_DEADLINE: Duration = Duration::from_secs(15);
-/// Between two looks at the log of a server that shows the new keys.
+/// The interval at which a server that presents the new keys polls the log.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why the keys were not renewed.
@@ -49,14 +49,14 @@ enum Request {
     Show,
 }
 
-/// How far a server is.
+/// A server's progress in a renewal.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct RenewalState {
     shows_next: bool,
     next: Option<String>,
 }
 
-/// Leads through renewals, and takes part in those of others.
+/// Coordinates renewals, and takes part in those of other members.
 pub struct Renewal {
     ring: KeyRing,
     members: Arc<dyn Members>,
@@ -87,7 +87,7 @@ impl Renewal {
         })
     }
 
-    /// Has all servers but `without` trust new keys, and then show them. What is left is to seal the secrets for them.
+    /// Has all servers but `without` trust new keys, and then present them. The secrets remain to be sealed for them.
     ///
     /// # Errors
     /// If one of them does not take part.
@@ -112,7 +112,7 @@ impl Renewal {
         Ok(())
     }
 
-    /// The keys that are to come: those of a renewal that was broken off, first of all if a server shows them already.
+    /// The next keys: those of an interrupted renewal, preferring any that a server already presents.
     fn next(&self, standings: &[RenewalState]) -> Result<Keys, KeysError> {
         let mut known: Vec<&RenewalState> = standings
             .iter()
@@ -138,7 +138,7 @@ impl Renewal {
         join_all(asked).await.into_iter().collect()
     }
 
-    /// Waits until this server has put the old keys away, as the others do at the same time.
+    /// Waits until this server has retired the old keys, as the others do at the same time.
     pub async fn settled(&self) -> bool {
         let mut changes = self.ring.changes();
         let settled = changes.wait_for(|_| self.ring.step() == Step::Settled);
@@ -146,7 +146,7 @@ impl Renewal {
     }
 }
 
-/// Puts the old keys away once the log says that they open nothing any more.
+/// Retires the old keys once the log says that they no longer open any secret.
 pub struct KeyRetirement {
     ring: KeyRing,
     /// Whether the last pass found new keys in use beside the old ones.

@@ -1,4 +1,4 @@
-//! Secrets that are made at random, and what is stored of them.
+//! Random secrets, and their stored hashes.
 
 use crate::certificates::hex;
 use base64::Engine;
@@ -6,7 +6,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use onward_statemachine::access::Hash;
 use sha2::{Digest, Sha256};
 
-/// What secrets begin with, so that one is found where it should not be.
+/// The prefix of all secrets, so that a leaked one can be found.
 const PREFIX: &str = "onward_";
 const RANDOM_BYTES: usize = 32;
 
@@ -16,12 +16,12 @@ pub fn new_secret() -> String {
     format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(random))
 }
 
-/// What is stored of a secret: it has 256 random bits, so that a plain hash tells nothing about it.
+/// The stored hash of a secret. A secret has 256 random bits, so a plain hash reveals nothing about it.
 pub fn hash(secret: &str) -> Hash {
     Sha256::digest(secret.as_bytes()).into()
 }
 
-/// The same in hexadecimal digits, as the API takes it.
+/// The hash in hexadecimal digits, as the API takes it.
 pub fn hash_digits(secret: &str) -> String {
     hex(&hash(secret))
 }

@@ -11,22 +11,22 @@ use onward_statemachine::{
 };
 use std::sync::{Arc, LazyLock};
 
-/// In whose name a request is made.
+/// The identity behind a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Caller {
-    /// Everything is allowed: whoever has the server itself asks.
+    /// A caller that controls the server itself: everything is allowed.
     Trusted,
-    /// Nobody is asked who they are, since access is not required. They may not prepare what holds once it is.
+    /// An anonymous caller, while access is not required. It may not set up the access that applies once it is.
     Anybody,
-    /// Whoever signed in with this token.
+    /// A caller that signed in with this token.
     Token(String),
 }
 
-/// What a request needs before its work begins.
+/// The permission that a request needs before its work begins.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Need {
     pub verb: Verb,
-    /// Any kind where it is missing.
+    /// The kind of object; `None` for any kind.
     pub kind: Option<Kind>,
     pub name: Name,
 }
@@ -36,12 +36,12 @@ pub enum Name {
     /// The object of this name, empty for the only one of its kind.
     One(Vec<u8>),
     All,
-    /// Some objects: what is answered is limited to what the caller may see.
+    /// Some objects: the answer is limited to those that the caller may see.
     Some,
 }
 
 impl Need {
-    /// What of it `grants` do not allow.
+    /// The needed permission that `grants` lack, if any.
     fn missing(&self, view: &dyn View, grants: &Grants) -> Result<Option<String>, Fault> {
         if !self.is_met(grants) {
             return Ok(Some(self.describe()));
@@ -103,7 +103,7 @@ pub enum NotProposed {
     Propose(#[from] ProposeError),
 }
 
-/// What a read saw, and of when that is.
+/// The result of a read, and how fresh it is.
 #[derive(Debug)]
 pub struct ReadResult<T> {
     pub value: T,
@@ -112,7 +112,7 @@ pub struct ReadResult<T> {
     pub age_ms: Option<u64>,
 }
 
-/// State, with what the caller may see of it.
+/// A view of the state, with the caller's permissions on it.
 pub struct AuthorizedView<'a> {
     view: &'a dyn View,
     grants: &'a Grants,
@@ -136,12 +136,12 @@ impl<'a> AuthorizedView<'a> {
         self.grants.next_readable(kind, name)
     }
 
-    /// What the caller may do.
+    /// The caller's permissions.
     pub fn grants(&self) -> &Grants {
         self.grants
     }
 
-    /// Whether the caller may see everything, so that nothing needs a closer look.
+    /// Whether the caller may see everything, so that no filtering is needed.
     pub fn is_whole(&self) -> bool {
         *self.grants == Grants::All
     }
@@ -181,7 +181,7 @@ impl Session {
         }
     }
 
-    /// The same in the name of `caller`, whose request needs `need` all along. The use of a token is noted.
+    /// This session for `caller`, whose request requires `need` throughout. The use of a token is recorded.
     pub fn of(&self, caller: Caller, need: Option<Need>) -> Self {
         let session = Session {
             caller,
@@ -202,7 +202,7 @@ impl Session {
         &self.caller
     }
 
-    /// What the caller may do at `now`, which is asked before the view is taken: a port may not answer within another.
+    /// The caller's permissions at `now`. The time is read before the view is taken, since calls to ports may not nest.
     fn grants(&self, view: &dyn View, now: Millis) -> Result<Result<Grants, Refusal>, Fault> {
         let Caller::Token(token) = &self.caller else {
             return Ok(Ok(Grants::All));
@@ -225,7 +225,7 @@ impl Session {
         })
     }
 
-    /// Whether the caller still may: for what goes on after it was let in.
+    /// Whether the caller is still authorized: for work that continues after admission.
     pub fn is_good(&self) -> bool {
         match self.caller {
             Caller::Trusted => true,
@@ -267,7 +267,7 @@ impl Session {
         let stamp = self.reader.barrier(freshness).await?;
         if let Some(at) = at {
             let value = self.read_at(at, read).await?;
-            // The past is put together from what the present has.
+            // Past state is reconstructed from the present state.
             let head = self.reader.read(|view| Ok(system::clock(view)?.revision));
             self.confirm_state(freshness, head).await?;
             return Ok(ReadResult {
@@ -286,7 +286,7 @@ impl Session {
         })
     }
 
-    /// Waits until others vouch for what was read at `seen`, unless whoever asked takes what this node has.
+    /// Waits until other members confirm the state read at `seen`, unless the caller accepts local reads.
     async fn confirm_state(&self, freshness: Freshness, seen: Revision) -> Result<(), ReadError> {
         if freshness == Freshness::Linearizable {
             self.reader.confirm_state(seen).await?;
@@ -294,8 +294,8 @@ impl Session {
         Ok(())
     }
 
-    /// Reads the state as of `at`, which is the present one where nothing happened since. What the caller may see is up to
-    /// the present.
+    /// Reads the state as of `at`, which is the present state if nothing happened since. The caller's present
+    /// permissions apply.
     async fn read_at<T>(
         &self,
         at: Revision,
@@ -337,7 +337,7 @@ impl Session {
         self.reader.past(at).await
     }
 
-    /// Proposes a command, if the caller may, and waits for its outcome. The log asks again.
+    /// Proposes a command, if the caller may, and waits for its outcome. The log checks the permission again.
     ///
     /// # Errors
     /// Where the caller may not, or there is no outcome.
@@ -369,5 +369,5 @@ impl Session {
     }
 }
 
-/// What anybody may do while access is not required: all but to make tokens, roles and invitations.
+/// Everybody's permissions while access is not required: all but making tokens, roles and invitations.
 static OPEN: LazyLock<Grants> = LazyLock::new(|| Grants::rules(built_in("operator").unwrap_or_default()));

@@ -1,4 +1,4 @@
-//! What TLS is set to: between members, and between the API and its clients.
+//! TLS configuration: between members, and between the API and its clients.
 
 use crate::certificate_files::{CertificateFiles, FilesOrOwn};
 use crate::certificates::{CertificateError, Purpose, Renewed, provider};
@@ -18,8 +18,7 @@ use webpki::EndEntityCert;
 /// The name in the certificates of all members: each may take the place of any other.
 const MEMBER: &str = "member.onward";
 
-/// What members speak to each other. Each shows the other a certificate, so that a stranger does not get past the
-/// handshake.
+/// TLS between members. Both sides present a certificate, so that a stranger does not get past the handshake.
 pub struct MemberTls {
     pub client: Arc<ClientConfig>,
     pub server: Arc<ServerConfig>,
@@ -27,7 +26,7 @@ pub struct MemberTls {
     pub name: ServerName<'static>,
 }
 
-/// What the API speaks to its clients.
+/// TLS between the API and its clients.
 pub struct ApiTls {
     pub server: Arc<ServerConfig>,
     clients: Arc<Trust>,
@@ -50,7 +49,7 @@ impl MemberTls {
             .with_protocol_versions(&[&TLS13])?
             .with_client_cert_verifier(trust.clone())
             .with_cert_resolver(own);
-        // Who resumes a session shows no certificate again, which may have been put away since.
+        // A resumed session presents no certificate, and the original one may have been retired since.
         client.resumption = Resumption::disabled();
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
@@ -115,8 +114,8 @@ impl ApiTls {
     }
 }
 
-/// Lets clients in with whatever certificate they have, or with none: the API tells them what is wrong with it, which a
-/// handshake cannot. [`ApiTls::name_of`] is the judge.
+/// Admits clients with any certificate or none, so that the API can tell them what is wrong with it, which a handshake
+/// cannot. [`ApiTls::name_of`] verifies it.
 #[derive(Debug)]
 struct AnyClient {
     trust: Arc<Trust>,
@@ -173,7 +172,7 @@ pub(crate) mod testing {
 
     type Connected = server::TlsStream<tokio::io::DuplexStream>;
 
-    /// Lets two ends shake hands; returns what the server has of it.
+    /// Runs a handshake between two ends; returns the server's side of it.
     pub(crate) async fn connect(
         client: Arc<ClientConfig>,
         name: ServerName<'static>,
@@ -212,7 +211,7 @@ mod tests {
         assert!(refused.is_err());
         let refused = connect(one.client, one.name.clone(), stranger.server).await;
         assert!(refused.is_err());
-        // One that knows whom to trust, and has no certificate itself.
+        // A client that trusts the authority, and has no certificate itself.
         let client = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .expect("has versions")

@@ -11,7 +11,7 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, Sig
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// Judges the certificates of others by whom this server trusts at that moment, and signs its own.
+/// Verifies peer certificates against the currently trusted authorities, and signs this server's own.
 pub(crate) struct Trust(RwLock<Now>);
 
 #[derive(Clone)]
@@ -76,7 +76,7 @@ impl fmt::Debug for Trust {
 }
 
 impl ClientCertVerifier for Trust {
-    /// None: they would tell browsers to ask for a certificate of an authority that may be gone by then.
+    /// No hints: they would make browsers ask for a certificate of an authority that may be retired by then.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

@@ -1,5 +1,5 @@
-//! When tokens are used. The log has it by the hour, whichever node was asked: the first node that sees a token in an hour takes
-//! note of it.
+//! Records of token use. The log has them by the hour, across all nodes: the first node that sees a token in an hour
+//! records it.
 
 use onward_node::{Proposal, Proposer, Reader};
 use onward_statemachine::access::{Command, USE_MS, USES_FEATURE_LEVEL, is_unnoted};
@@ -9,21 +9,21 @@ use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// For how long further tokens are waited for, so that an hour that begins does not cost an entry for each.
+/// How long to gather further tokens, so that a new hour does not cost one entry per token.
 const GATHERING: Duration = Duration::from_secs(1);
-/// How long the note may take.
+/// The deadline for recording the uses.
 const DEADLINE_MS: u64 = 10_000;
 
-/// What this node knows of the uses in this hour.
+/// The token uses that this node knows of in this hour.
 #[derive(Debug, Default)]
 pub(crate) struct Uses(Mutex<Hour>);
 
 #[derive(Debug, Default)]
 struct Hour {
     number: u64,
-    /// The tokens that need no further look.
+    /// The tokens already handled in this hour.
     seen: HashSet<String>,
-    /// Those that are about to be noted.
+    /// The tokens that are about to be recorded.
     unnoted: BTreeSet<String>,
 }
 
@@ -32,7 +32,7 @@ impl Uses {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Somebody signed in with this token. Takes part in every request, so it is a look into a set for all but the first.
+    /// Records a sign-in with this token. It runs for every request, so all but the first use cost only a set lookup.
     pub(crate) fn add(self: &Arc<Self>, token: &str, proposer: &Arc<dyn Proposer>, reader: &dyn Reader) {
         let now = proposer.now();
         {
@@ -65,7 +65,7 @@ impl Uses {
         }
     }
 
-    /// Notes what was gathered. What fails is tried again with the next use.
+    /// Records the gathered uses. After a failure, the next use retries.
     async fn note(self: Arc<Self>, proposer: Arc<dyn Proposer>) {
         tokio::time::sleep(GATHERING).await;
         let names = mem::take(&mut self.hour().unnoted);

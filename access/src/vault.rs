@@ -48,12 +48,12 @@ pub enum VaultError {
 #[derive(Clone)]
 pub struct Vault(Arc<RwLock<Own>>);
 
-/// What is derived from the keys of this server, and while they are renewed from the next ones as well.
+/// The keys derived from this server's keys and, during a renewal, from the next ones.
 #[derive(Clone)]
 struct Own {
     key: Key,
     next: Option<Key>,
-    /// Whether this server proves itself with the next one.
+    /// Whether this server authenticates with the next key.
     shows_next: bool,
 }
 
@@ -101,7 +101,7 @@ pub struct FirstKey {
 }
 
 impl FirstKey {
-    /// The command that has the log know it.
+    /// The command that puts this key into the log.
     pub fn command(self) -> Command {
         Command::SetKey {
             by_servers: self.by_servers,
@@ -111,7 +111,7 @@ impl FirstKey {
         }
     }
 
-    /// Leaves it to the server that will start in a data directory with keys.
+    /// Saves the key for the server that will start in a data directory with keys.
     ///
     /// # Errors
     /// If it cannot be written.
@@ -121,7 +121,7 @@ impl FirstKey {
         write_file(&path, &text).map_err(io_error(&path))
     }
 
-    /// What [`FirstKey::save`] left.
+    /// Loads the key that [`FirstKey::save`] wrote.
     ///
     /// # Errors
     /// If there is something that cannot be read.
@@ -136,7 +136,8 @@ impl FirstKey {
         }
     }
 
-    /// Removes what [`FirstKey::save`] left, once the log has it: its keys have founded their cluster, and found no other.
+    /// Removes the key that [`FirstKey::save`] wrote, once the log has it, so that the same keys cannot found a second
+    /// cluster.
     ///
     /// # Errors
     /// If it is there and cannot be removed.
@@ -159,7 +160,7 @@ impl Vault {
         })))
     }
 
-    /// From now on, the servers have this secret, and the next one where their keys are renewed.
+    /// Sets the servers' secret and, during a renewal, the next one.
     pub(crate) fn set(&self, secret: &[u8], next: Option<&[u8]>, shows_next: bool) {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = Own {
             key: own_key(secret),
@@ -172,17 +173,17 @@ impl Vault {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// What proves to a server of this cluster that another one asks for `path`, and for nothing else.
+    /// A pass that proves to a server of this cluster that another one requests `path`, and only that.
     pub fn pass(&self, path: &str) -> String {
         let own = self.own();
         let shown = own.next.filter(|_| own.shows_next);
         pass(&shown.unwrap_or(own.key), path)
     }
 
-    /// Whether a server of this cluster asks so for `path`.
+    /// Whether `shown` is this cluster's pass for `path`.
     pub fn is_pass(&self, path: &str, shown: &str) -> bool {
         let Own { key, next, .. } = self.own();
-        // Hashes, so that the time it takes tells nothing of a pass.
+        // Compare hashes, so that timing reveals nothing about a pass.
         let mut known = [Some(key), next].into_iter().flatten();
         known.any(|key| hash(shown) == hash(&pass(&key, path)))
     }
@@ -208,7 +209,7 @@ impl Vault {
         (stored, recovery)
     }
 
-    /// Has a new key seal all secrets; with its recovery key.
+    /// The command that reseals all secrets with a new key, and its recovery key.
     ///
     /// # Errors
     /// If the present one does not open them.
@@ -216,7 +217,7 @@ impl Vault {
         self.rotate_for(&self.own().key, view)
     }
 
-    /// The same, for the servers once they have renewed their keys: from then on, the present ones open nothing.
+    /// Like `rotate`, for the servers' next keys: from then on, the present ones open nothing.
     ///
     /// # Errors
     /// If the present sealing key does not open the secrets.
@@ -242,7 +243,7 @@ impl Vault {
         if let Some(before) = &before {
             let before = self.open_key(before)?;
             for (name, secret) in secrets::all(view)? {
-                // What has lost its value stays so.
+                // A secret that has lost its value stays lost.
                 let value = open(&before, &purpose(&name), &secret.sealed);
                 let again = value.map(|value| seal(&key, &purpose(&name), &value));
                 sealed.insert(name, again.unwrap_or_default());
@@ -257,8 +258,8 @@ impl Vault {
         Ok((command, recovery))
     }
 
-    /// Has a new key seal what is to come, with its recovery key. The secrets that there are keep their names and lose their
-    /// values.
+    /// The command that seals future secrets with a new key, and its recovery key. Existing secrets keep their names
+    /// and lose their values.
     ///
     /// # Errors
     /// If the secrets cannot be read.
@@ -284,7 +285,7 @@ impl Vault {
             .ok_or(VaultError::OtherCluster)
     }
 
-    /// Has the cluster know a secret.
+    /// The command that stores a secret.
     ///
     /// # Errors
     /// If it has no sealing key, or one of another cluster.
@@ -298,7 +299,7 @@ impl Vault {
         })
     }
 
-    /// Has the cluster know a secret that its servers make for themselves.
+    /// The command that stores a secret that the servers make for themselves.
     ///
     /// # Errors
     /// As [`Vault::put`].
@@ -310,8 +311,8 @@ impl Vault {
         })
     }
 
-    /// The value of a secret that servers made for themselves; `None` where there is none, or nothing is made of it and
-    /// somebody else put it.
+    /// The value of a secret that the servers made for themselves; `None` if it does not exist, or is unused and was
+    /// not put by the servers.
     ///
     /// # Errors
     /// As [`Vault::open`].

@@ -18,8 +18,9 @@ struct WrongClock {
     way: &'static str,
 }
 
-/// The reason why a member's certificate is refused, where that is the time. Each member issues its own, which is valid for as
-/// long before that as after, and renews it when two thirds of the latter are over: so it tells what time it is there.
+/// Names the clock as the reason where a member's certificate is refused for its validity period. Each member issues
+/// its own, valid equally long before and after issue, and renews it after two thirds of the latter: so the certificate
+/// shows that member's time.
 pub(crate) fn naming_the_clock(error: Error) -> Error {
     let between = |earlier: UnixTime, later: UnixTime| {
         Duration::from_secs(later.as_secs().saturating_sub(earlier.as_secs()))

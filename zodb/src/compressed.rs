@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::io::Read;
 
 const MARK: &[u8] = b".z";
-/// The most bytes that a record may have. A short one can stand for very many.
+/// The largest decompressed record, in bytes. A short record can expand enormously.
 const LENGTH_MAX: u64 = 256 << 20;
 
 /// The record as its program wrote it.

@@ -1,4 +1,4 @@
-//! What ZODB writes: pickles, the messages of ZEO, and `Data.fs`. Pure, and nothing that is read is ever run.
+//! The formats of ZODB: pickles, the messages of ZEO, and `Data.fs`. Pure, and nothing that is read is ever run.
 
 mod compressed;
 pub mod filestorage;

@@ -39,14 +39,14 @@ pub fn references(record: &[u8]) -> Result<Vec<u64>, DecodeError> {
     Ok(scan.references)
 }
 
-/// What is known of a value. Byte strings and texts of 8 bytes may be object ids.
+/// The scanner's knowledge of a value. Byte strings and texts of 8 bytes may be object ids.
 #[derive(Clone, Copy)]
 enum Token {
     Other,
     Oid(u64),
-    /// A tuple that begins with what may be an object id.
+    /// A tuple whose first element may be an object id.
     Pair(u64),
-    /// How a weak reference is written, and one to another database.
+    /// A list: the form of weak references and of references to another database.
     List,
 }
 

@@ -3,7 +3,7 @@
 use crate::{messagepack, pickle};
 use bytes::Bytes;
 
-/// What a message consists of.
+/// A value in a message.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     None,

@@ -140,7 +140,7 @@ fn files_without_transactions_are_sound() {
     assert!(compressed.is_some_and(|error| error.to_string().contains("gunzip")));
 }
 
-/// Wherever a crash cut the file off, what is whole is read.
+/// Wherever a crash cut the file off, the whole transactions are read.
 #[test]
 fn a_file_may_be_cut_off_anywhere() {
     let whole = sound(EVERYTHING);
@@ -198,8 +198,8 @@ fn any_byte_may_be_wrong() {
     }
 }
 
-/// The second transaction is damaged, so that the undo of its undo has nothing to point at. What does not depend on them is
-/// found.
+/// The second transaction is damaged, so that the undo of its undo has nothing to point at. Independent transactions
+/// are still found.
 #[test]
 fn reading_goes_on_behind_damage() {
     let whole = sound(EVERYTHING);

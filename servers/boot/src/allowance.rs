@@ -1,8 +1,8 @@
-//! How much whoever reaches this node may have the log note.
+//! Rate limits for the log entries that unauthenticated clients cause.
 //!
-//! Anybody may ask for what machines boot with, for an address, for a file. That is noted, for those who run the site, and kept for
-//! as long as the event log. So each sender may have some notes at once, and after that few; and since one can pretend to be many,
-//! all of those share another allowance whom no address plan knows.
+//! Anybody may request a boot document, an address or a file. Each request is recorded for operators and kept as long
+//! as the event log. So each sender gets a burst of entries and a low rate after that; and since a sender can pose as
+//! many, all senders outside the address plan also share one allowance.
 
 use onward_statemachine::Millis;
 use onward_statemachine::machines::progress::Stage;
@@ -10,54 +10,54 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
-/// The most that are kept: who comes beyond has no allowance.
+/// The most buckets that are tracked; further senders get no allowance.
 const KEPT_MAX: usize = 1 << 17;
 
-/// Whose allowance.
+/// The key of an allowance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Bucket {
-    /// A machine at its own address, which reports.
+    /// Reports of a machine from its own address.
     Reports(IpAddr),
-    /// A machine at its own address, which boots.
+    /// Boot requests of a machine from its own address.
     Machine(IpAddr),
-    /// Somebody who names a machine, at another address.
+    /// A client that names a machine from another address.
     Other(Option<IpAddr>),
-    /// Somebody who names no machine, about one step.
+    /// A client that names no machine, for one boot stage.
     Unknown(Option<IpAddr>, Stage),
-    /// All of the last two.
+    /// All `Other` and `Unknown` clients together.
     Strangers,
-    /// Whoever takes an address out of a pool or gives it back.
+    /// Clients that lease or release this pool address.
     Lease(IpAddr),
 }
 
 impl Bucket {
-    /// How many notes there are at once, and how soon another one may follow, in ms.
+    /// The burst size, and the refill interval in ms.
     const fn terms(self) -> (u64, u64) {
         match self {
             Bucket::Reports(_) | Bucket::Machine(_) => (30, 10_000),
             Bucket::Other(_) => (10, 60_000),
             Bucket::Unknown(..) => (1, 60_000),
-            // A hall full of new machines that is switched on, each of which takes some steps.
+            // Enough for a hall of new machines that are switched on together, each with several boot steps.
             Bucket::Strangers => (10_000, 10_000),
-            // Firmware, loader and system ask one after the other, and leases of a minute are renewed each half.
+            // Firmware, loader and system ask in turn, and one-minute DHCP leases are renewed every half minute.
             Bucket::Lease(_) => (60, 15_000),
         }
     }
 }
 
-/// What is left of the allowances: when each is whole again, in ms.
+/// The remaining allowances, as the time in ms when each bucket is full again.
 #[derive(Debug, Default)]
 pub struct Allowance(Mutex<Buckets>);
 
 #[derive(Debug, Default)]
 struct Buckets {
     whole_at: HashMap<Bucket, u64>,
-    /// The minute in which those were last taken out that are whole.
+    /// The minute in which full buckets were last removed.
     minute: u64,
 }
 
 impl Allowance {
-    /// Takes a note, if one is left.
+    /// Takes one log entry from a bucket; `false` if it is empty.
     pub fn take(&self, of: Bucket, now: Millis) -> bool {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let minute = now.0 / 60_000;
@@ -78,7 +78,7 @@ impl Allowance {
         is_left
     }
 
-    /// The same for somebody whom no address plan knows.
+    /// Like `take`, for a sender outside the address plan: also charges the shared bucket.
     pub fn take_as_stranger(&self, of: Bucket, now: Millis) -> bool {
         self.take(of, now) && self.take(Bucket::Strangers, now)
     }

@@ -28,21 +28,21 @@ use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// How long it may take to note in the log that a document with secrets is given.
+/// The deadline for logging that a document with secrets is handed out.
 const GIVE_DEADLINE_MS: u64 = 5_000;
 
 /// The header that carries the revision of the state that an answer was made from.
 pub const REVISION_HEADER: HeaderName = HeaderName::from_static("onward-revision");
 
-/// Who asks: an extension of the request.
+/// The client's address, as a request extension.
 #[derive(Debug, Clone, Copy)]
 pub struct Client(pub IpAddr);
 
-/// Somebody looks at what a machine would get, and gets nothing himself: an extension of the request.
+/// A request extension that marks a preview: the caller only inspects what a machine would get.
 #[derive(Debug, Clone, Copy)]
 pub struct Preview;
 
-/// The node that is asked.
+/// The node that serves the request.
 #[derive(Clone)]
 pub(crate) struct Node {
     context: NodeContext,
@@ -58,12 +58,12 @@ impl Deref for Node {
     }
 }
 
-/// What is known of the request beside what it asks for.
+/// The context of a request, apart from its parameters.
 pub(crate) struct Caller {
-    /// Where the machine reached this node, as it said itself.
+    /// The URL under which the machine reached this node, by its own account.
     base_url: String,
     pub(crate) address: Option<IpAddr>,
-    /// Whether nobody boots with the answer: only its head is wanted, or somebody looks at it.
+    /// Whether no machine boots with the answer: a `HEAD` request or a preview.
     only_looks: bool,
 }
 
@@ -90,20 +90,20 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 /// | `/boot/v1/ignition/S` | its Ignition configuration |
 /// | `/boot/v1/cloud-init/S/user-data`, `meta-data`, `vendor-data`, `network-config` | its NoCloud documents: `ds=nocloud;s=URL/boot/v1/cloud-init/S/` |
 ///
-/// `POST /boot/v1/report/S` is for the machine itself, from its own address, once it is up; with `?failed=WHY` it is not well.
+/// A machine calls `POST /boot/v1/report/S` from its own address once it is up; `?failed=WHY` reports a failure.
 ///
-/// With both parameters the serial is looked for first, as it is registered or as firmware may give it: in other letters,
-/// padded. Of several hardware addresses the first that is known counts.
+/// With both parameters the serial is looked up first, as registered or as firmware may send it: in another case, or
+/// padded. Of several hardware addresses the first known one counts.
 ///
 /// cloud-init asks for each of its documents ten times, a second apart, before it goes on without. So `vendor-data` is
 /// always there and empty; without a template, `network-config` is empty, and `meta-data` has the serial as `instance-id`.
 ///
-/// Machines boot without a majority, so nothing is waited for. Who looks at what they would get may ask for more, as of any
-/// other read: `?consistency=linearizable`, `?at_least=REVISION`, and `?at=REVISION` for what a machine would have got then.
+/// Machines boot without a majority, so their reads never wait. A preview takes the options of any other read:
+/// `?consistency=linearizable`, `?at_least=REVISION`, and `?at=REVISION` for the document at that revision.
 ///
-/// Refusals are plain text, which iPXE gets as a script that shows it and fails: 400 for a parameter that means nothing, 403
-/// for a machine that leaves service, 404 for a machine or template that is not there, 410 for a revision that is not kept,
-/// 422 for a template that fails for the machine, 429 and 503 for what may be there when asked again.
+/// Refusals are plain text, which iPXE gets as a script that shows it and fails: 400 for an invalid parameter, 403 for
+/// a machine that leaves service, 404 for an unknown machine or template, 410 for a revision that is not kept, 422 for
+/// a template that fails for the machine, 429 and 503 where a retry may succeed.
 pub fn router(context: NodeContext) -> Router {
     Router::new()
         .route("/boot/v1/ipxe", get(ipxe))
@@ -178,9 +178,9 @@ async fn cloud_init_of(
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Document {
-    /// What a template of this kind makes.
+    /// A document rendered from a template of this kind.
     Made(Kind),
-    /// One that a machine asks for, and that nobody can write here.
+    /// A document that machines request, but that has no kind of template.
     Empty,
 }
 
@@ -197,18 +197,18 @@ async fn of_machine(
     answer(node, &request, wanted, caller).await
 }
 
-/// What a document is made from, read in one consistent view.
+/// The inputs of a document, read in one consistent view.
 struct Material {
     revision: Revision,
     machine: Option<Machine>,
-    /// Its name and text.
+    /// The template's name and text.
     template: Option<(String, String)>,
     /// The version of each asset that the machine gets.
     assets: BTreeMap<String, String>,
 }
 
 impl Material {
-    /// The machine, where a template waits for it that is for one time.
+    /// The machine's serial, if a one-time template is pending for it.
     fn waits(&self) -> Option<Serial> {
         let template = self.template.as_ref().filter(|(name, _)| name == ONCE);
         let machine = template.and(self.machine.as_ref());
@@ -238,7 +238,7 @@ fn gather(view: &dyn View, wanted: &MachineIdentity, document: Document) -> Resu
     })
 }
 
-/// Reads what a document is made from, as fresh and as of when it is asked for.
+/// Reads the inputs of a document, at the requested freshness and revision.
 async fn read(node: &Node, request: &BootRequest, document: Document) -> Result<Material, Refusal> {
     let gather = |view: &AuthorizedView<'_>| gather(view, &request.machine, document);
     match node.session.read(request.freshness, request.at, gather).await {
@@ -267,7 +267,7 @@ async fn answer(
     {
         material = match take(node, serial, kind).await {
             Ok(true) => material,
-            // This node did not know yet that it was given.
+            // This node had not yet seen that the one-time template was used.
             Ok(false) => read(node, request, document).await,
             Err(refusal) => Err(refusal),
         };
@@ -340,7 +340,7 @@ async fn make(
     let Some((name, body)) = material.template else {
         return match kind {
             Kind::NetworkConfig => Ok(String::new()),
-            // What every machine needs at least; text in JSON is text in YAML.
+            // The minimum that every machine needs; a JSON string is a valid YAML string.
             Kind::MetaData => Ok(format!("instance-id: {}\n", serde_json::Value::from(serial.0))),
             _ => Err(Refusal::NoTemplate { serial, kind }),
         };
@@ -365,7 +365,7 @@ async fn make(
     Ok(made)
 }
 
-/// Has the log say that a machine gets the template which waits for it; `false` where it got that already.
+/// Logs that a machine gets its pending one-time template; `false` if it already got it.
 async fn take(node: &NodeContext, serial: Serial, document: Kind) -> Result<bool, Refusal> {
     let give = boots::Command::GiveOnce {
         serial: serial.clone(),
@@ -378,7 +378,7 @@ async fn take(node: &NodeContext, serial: Serial, document: Kind) -> Result<bool
             let observation = node.reader.barrier(Freshness::AtLeast(revision)).await;
             observation.map(|_| false).map_err(Refusal::Read)
         }
-        // Without a majority nobody knows whether it was given: once is once.
+        // Without a majority it is unknown whether the template was used, and it must not be served twice.
         Err(error) => Err(Refusal::Once {
             serial,
             kind: document,
@@ -387,7 +387,7 @@ async fn take(node: &NodeContext, serial: Serial, document: Kind) -> Result<bool
     }
 }
 
-/// The values of the secrets in a document, for a machine that boots: once for each boot that was announced.
+/// The values of a document's secrets for a booting machine, handed out once per announced boot.
 async fn give(
     node: &Node,
     machine: &Machine,
@@ -411,7 +411,7 @@ async fn give(
         .reader
         .read(|view| boots::denial(view, machine, kind, to, now));
     let reader = format!("machine/{serial}");
-    // Another node may know of a boot that was announced just now; but strangers have nothing to ask for.
+    // Another node may know of a boot that was just announced; but unknown addresses are entitled to nothing.
     let is_allowed = match denial {
         Some(Denial::Address) => node
             .allowance
@@ -460,15 +460,16 @@ async fn give(
     values.into_iter().map(text).collect()
 }
 
-/// The script for a machine that has not said who it is yet: it loads this address again with what iPXE knows. `netX` is
-/// the port that it boots from, which may not be the one that is registered.
+/// The script for a machine that has not identified itself yet: it reloads this URL with the identifiers that iPXE
+/// knows. `netX` is the interface that it boots from, which may not be the registered one.
 fn chain_script(base_url: &str) -> String {
     format!(
         "#!ipxe\nchain --replace {base_url}/boot/v1/ipxe?serial=${{serial:uristring}}&mac=${{netX/mac}}&mac=${{net0/mac}}&uuid=${{uuid}}\n"
     )
 }
 
-/// Where the machine reached this node, as it said itself: over HTTP/2 in the request (RFC 9113, section 8.3.1), else in `Host`.
+/// The URL under which the machine reached this node: from the request's authority over HTTP/2 (RFC 9113, section
+/// 8.3.1), else from `Host`.
 fn base_url(uri: &Uri, headers: &HeaderMap) -> Result<String, Refusal> {
     let request = uri.authority().map(Authority::as_str);
     let named = || headers.get(header::HOST).and_then(|host| host.to_str().ok());

@@ -4,7 +4,7 @@
 //! Firmware or iPXE asks `GET /boot/v1/...` (see [`router`]); the answer is a boot template of the log, rendered with the
 //! machine's record. Every node answers from its own replica, so machines boot while there is no leader.
 //!
-//! A document waits for nothing that is written, and nothing is kept between requests.
+//! Serving a document waits for no write, and nothing is kept between requests.
 //!
 //! Limits: [`FUEL`] steps and [`OUTPUT_BYTES_MAX`] bytes for each document.
 

@@ -1,4 +1,4 @@
-//! Trying a template on the machines that are there, before one of them boots.
+//! Trial rendering of a template for the registered machines, before any of them boots.
 
 use crate::render::{Source, TemplateError, With, render};
 use onward_statemachine::machines::netboot::{self, Kind};
@@ -9,7 +9,7 @@ use onward_statemachine::{Fault, View};
 /// The most machines that a template is tried on.
 pub const TRIED_MAX: usize = 100;
 
-/// Stands for the address of the node that a machine would ask.
+/// A placeholder for the URL of the node that a machine would ask.
 const NODE: &str = "http://NODE:7400";
 
 /// The document that a machine would get now, or why it would get none.
@@ -41,7 +41,7 @@ pub(crate) fn template(
     Ok(netboot::body(view, &chosen.name)?.map(|body| (chosen.name, body)))
 }
 
-/// What a template is called that is for one time; no other can have the name.
+/// The reserved name of a one-time template.
 pub(crate) const ONCE: &str = "(once)";
 
 fn make(
@@ -56,8 +56,8 @@ fn make(
     Ok(render(source, machine, NODE, with).map(|(text, _)| text))
 }
 
-/// What the template called `name` fails with for the first machine that would get it and cannot, of the first
-/// [`TRIED_MAX`] that it selects; the text has the line.
+/// The first error, with its line, from rendering the template `name` for the first [`TRIED_MAX`] machines that it
+/// selects and that would get it.
 pub fn try_template(view: &dyn View, name: &str) -> Result<Option<String>, Fault> {
     let (Some(template), Some(body)) = (netboot::get(view, name)?, netboot::body(view, name)?) else {
         return Ok(None);

@@ -10,11 +10,11 @@ use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::Semaphore;
 
-/// The most notes on their way at once; further ones are lost.
+/// The most progress records in flight; further ones are dropped.
 static SLOTS: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(256)));
 const DEADLINE_MS: u64 = 5_000;
 
-/// What a node saw of a machine.
+/// A node's observation of a machine.
 #[derive(Debug, Clone, Default)]
 pub struct Observation {
     pub serial: Option<String>,
@@ -28,8 +28,8 @@ pub fn is_own(machine: &Machine, address: IpAddr) -> bool {
     machine.addresses.iter().any(|own| address == own.ip)
 }
 
-/// Has a step noted, some time. No machine waits for that: what finds no way into the log is lost, and so is what is no news, or more
-/// than whoever was seen may have noted.
+/// Records a boot step in the background. No machine waits for it: a record is dropped if it cannot reach the log, is
+/// no news, or exceeds the sender's allowance.
 pub fn note(context: &NodeContext, allowance: &Allowance, stage: Stage, observation: Observation) {
     let address = observation.address;
     let command = Command::See {
@@ -73,7 +73,7 @@ pub fn note(context: &NodeContext, allowance: &Allowance, stage: Stage, observat
     });
 }
 
-/// Takes a machine to a state; where that may not follow the one it is in, it stays there.
+/// Moves a machine to a state; if that transition is not allowed, the machine keeps its state.
 pub(crate) async fn set_state(
     context: &NodeContext,
     serial: &Serial,

@@ -1,4 +1,4 @@
-//! Why there is no document, for programs and for who stands before the console of a machine.
+//! Refusals of boot requests, for programs and for the operator at a machine's console.
 
 use crate::render::TemplateError;
 use axum::extract::Request;
@@ -113,7 +113,7 @@ impl Refusal {
     }
 }
 
-/// Goes with a response for [`for_consoles`]: why there is no document, where asking again would not help.
+/// A response extension for [`for_consoles`]: the reason of a refusal that a retry would not change.
 #[derive(Clone)]
 struct Final(String);
 
@@ -127,7 +127,7 @@ impl IntoResponse for Refusal {
             status,
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
         ) {
-            // iPXE keeps to it, too.
+            // iPXE honours this header, too.
             let headers = response.headers_mut();
             headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
         } else {
@@ -137,10 +137,10 @@ impl IntoResponse for Refusal {
     }
 }
 
-/// Gives refusals to iPXE as a script that shows them: of an answer that is no success it shows the status alone.
+/// Sends refusals to iPXE as a script that prints them: of an error response iPXE shows only the status.
 ///
-/// The script fails, as loading it would have: `chain ... || ...` goes on after the bars, and firmware with the next boot
-/// device. After one that succeeds some firmware would stay where it is.
+/// The script fails, as loading it would have: `chain ... || ...` continues after the `||`, and firmware with the next
+/// boot device. After a successful script some firmware would stop.
 pub(crate) async fn for_consoles(request: Request, next: Next) -> Response {
     let asks = is_ipxe(request.headers());
     let response = next.run(request).await;
@@ -164,7 +164,7 @@ fn is_ipxe(headers: &HeaderMap) -> bool {
     agent.is_some_and(|agent| agent.as_bytes().starts_with(b"iPXE/"))
 }
 
-/// The text as words of a command of iPXE: in one line, and without what would begin another command, a comment or a
+/// The text as arguments of an iPXE command: one line, without characters that start another command, a comment or a
 /// setting.
 fn shown(text: &str) -> String {
     let plain = |letter: char| match letter {

@@ -18,7 +18,7 @@ pub const FUEL: u64 = 200_000;
 /// The largest document, in bytes.
 pub const OUTPUT_BYTES_MAX: usize = 4 << 20;
 
-/// What a template can name.
+/// The variables of a template.
 ///
 /// `serial`, `rack`, `index`, `role`, `state`; `labels` by name; `macs` as text; `addresses`, each with `ip`, `mask_bits`,
 /// `netmask` and `gateway`; `bmc` with `kind` and `address` (`none` where there is no BMC, or no address); and `base_url`,
@@ -49,18 +49,18 @@ pub struct Source<'a> {
 /// Why a template makes no document. Lines count from 1.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
-    /// It is no template.
+    /// The template has a syntax error.
     #[error("boot template `{name}`, line {line}: {reason}")]
     Syntax {
         name: String,
         line: usize,
         reason: String,
     },
-    /// It names what no machine has.
+    /// The template names an unknown variable.
     #[error("boot template `{name}`, line {line}: there is no variable `{variable}`; there are {}", VARIABLES.join(", "))]
     UnknownVariable {
         name: String,
-        /// Where it is first named.
+        /// The line of its first use.
         line: usize,
         variable: String,
     },
@@ -71,10 +71,10 @@ pub enum TemplateError {
         line: usize,
         /// `filter` or `test`.
         what: &'static str,
-        /// What it is called there.
+        /// The name that the template uses.
         used: String,
     },
-    /// It fails for this machine.
+    /// Rendering fails for this machine.
     #[error("boot template `{name}`, line {line}, for machine `{serial}`: {reason}")]
     Failed {
         name: String,
@@ -82,14 +82,14 @@ pub enum TemplateError {
         serial: String,
         reason: String,
     },
-    /// Its document is too large.
+    /// The rendered document is too large.
     #[error("boot template `{name}` makes more than {OUTPUT_BYTES_MAX} bytes for machine `{serial}`")]
     TooLarge { name: String, serial: String },
-    /// It should make JSON.
+    /// The rendered document must be JSON and is not.
     #[error("boot template `{name}` makes no JSON: line {line} of the document, column {column}: {reason}")]
     NotJson {
         name: String,
-        /// Where, in what it made.
+        /// The line in the rendered document.
         line: usize,
         column: usize,
         reason: String,
@@ -132,8 +132,8 @@ pub fn check_template(source: Source<'_>) -> Result<(), TemplateError> {
     Ok(())
 }
 
-/// The first filter or test that there is not: its line, what it is, and its name. The engine looks them up only when a
-/// document is made, and then only in the branches that a machine takes.
+/// The first unknown filter or test: its line, kind and name. The engine looks them up only while rendering, and only
+/// in the branches that a machine takes.
 fn unknown_tool<'a>(template: &'a Template<'a, 'a>) -> Option<(usize, &'static str, &'a str)> {
     let compiled = get_compiled_template(template);
     let mut state = template.new_state();
@@ -162,10 +162,10 @@ fn unknown_tool<'a>(template: &'a Template<'a, 'a>) -> Option<(usize, &'static s
     None
 }
 
-/// What a document is made with beside the machine.
+/// The inputs of rendering besides the machine.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct With {
-    /// Their values by name. Where one is missing, its name stands in the document.
+    /// Secret values by name. A missing secret is rendered as its name.
     pub(crate) secrets: BTreeMap<String, String>,
     /// The version of each asset that the machine gets.
     pub(crate) assets: BTreeMap<String, String>,
@@ -222,7 +222,7 @@ fn environment(with: With, base_url: &str, asked: Arc<Mutex<BTreeSet<String>>>) 
     environment
 }
 
-/// What [`VARIABLES`] says, for one machine.
+/// The values of [`VARIABLES`] for one machine.
 #[derive(Serialize)]
 struct Variables<'a> {
     serial: &'a str,
@@ -320,7 +320,7 @@ fn reason(error: &Error) -> String {
     }
 }
 
-/// Takes no more than [`OUTPUT_BYTES_MAX`].
+/// An output buffer of at most [`OUTPUT_BYTES_MAX`].
 struct Bounded(Vec<u8>);
 
 impl Write for Bounded {

@@ -1,4 +1,4 @@
-//! What machines say of themselves once they are up.
+//! The reports that machines send once they are up.
 
 use crate::allowance::Bucket;
 use crate::http::{Caller, Node};
@@ -10,7 +10,8 @@ use axum::response::Response;
 use onward_statemachine::machines::progress::Stage;
 use onward_statemachine::machines::registry::{self, Machine, Serial, State as Life};
 
-/// Takes a report: the machine is ready, or, with `?failed=WHY`, it is not well. cloud-init's `phone_home` and `curl -X POST` do it.
+/// Accepts a report: the machine is ready or, with `?failed=WHY`, has failed. cloud-init's `phone_home` or `curl -X
+/// POST` sends it.
 pub(crate) async fn report(
     State(node): State<Node>,
     Path(serial): Path<String>,

@@ -1,4 +1,4 @@
-//! What a request asks for: which machine it names, and how fresh the answer has to be.
+//! Boot requests: the machine that they name, and the freshness that they require.
 
 use crate::progress::Observation;
 use crate::refusal::Refusal;
@@ -10,30 +10,30 @@ use std::fmt;
 use std::net::IpAddr;
 use uuid::Uuid;
 
-/// Which machine asks: by its serial, or else by the first of its hardware addresses that is known.
+/// The identity of the requesting machine: its serial, or else its first known hardware address.
 #[derive(Default)]
 pub(crate) struct MachineIdentity {
     serial: Option<Serial>,
     macs: Vec<MacAddress>,
     uuid: Option<Uuid>,
-    /// An address that could not be read. It matters only where nothing else tells who it is: a card may have none of six
-    /// bytes.
+    /// The error of an unparsable hardware address. It matters only if nothing else identifies the machine: a card may
+    /// have no six-byte address.
     unread: Option<MacAddressError>,
 }
 
-/// What a request asks for: of which machine, how fresh and as of when.
+/// A boot request: its machine, freshness and revision.
 pub(crate) struct BootRequest {
     pub(crate) machine: MachineIdentity,
     pub(crate) freshness: Freshness,
-    /// As of when, if not now.
+    /// The past revision to read at, if any.
     pub(crate) at: Option<Revision>,
-    /// Whether somebody wants to see what a machine would get. Machines do not say how fresh it has to be.
+    /// Whether the request is a preview. Machines do not choose a freshness.
     pub(crate) is_preview: bool,
 }
 
 impl BootRequest {
-    /// Of the machine that the path names, or that the parameters name; `None` where nothing says which. A blank
-    /// parameter is one that the firmware did not know.
+    /// Parses a request for the machine named by the path or the parameters; `None` if neither names one. A blank
+    /// parameter is a value that the firmware did not know.
     pub(crate) fn parse(query: &str, path: Option<String>) -> Result<Option<Self>, Refusal> {
         let by_path = path.is_some();
         let mut machine = MachineIdentity {
@@ -69,7 +69,7 @@ impl BootRequest {
             return Err(machine.unread.map_or(Refusal::Nobody, Refusal::Mac));
         }
         let is_preview = freshness.is_some() || at.is_some();
-        // Whoever boots gets what there is: a machine must not wait for a majority.
+        // A booting machine gets the local state: it must not wait for a majority.
         let freshness = freshness.unwrap_or(Freshness::Local);
         Ok(given.then_some(BootRequest {
             machine,
@@ -109,13 +109,13 @@ impl MachineIdentity {
             }
         }
         match self.uuid {
-            // Few ask here that nothing else tells of.
+            // Few requests here are identified by their UUID alone.
             Some(uuid) => Uuids::default().find(view, uuid),
             None => Ok(None),
         }
     }
 
-    /// The same for the log.
+    /// This identity as an observation for the log.
     pub(crate) fn observation(&self, text: String, address: Option<IpAddr>) -> Observation {
         Observation {
             serial: self.serial.as_ref().map(|serial| serial.0.clone()),
@@ -125,7 +125,7 @@ impl MachineIdentity {
         }
     }
 
-    /// What to say where it is not found.
+    /// The refusal for a machine that is not found.
     pub(crate) fn unknown(&self) -> Refusal {
         match &self.unread {
             Some(error) if self.macs.is_empty() => Refusal::Mac(error.clone()),
@@ -148,7 +148,7 @@ impl fmt::Display for MachineIdentity {
     }
 }
 
-/// `%41` and `+` undone; `None` where that leaves no UTF-8 text.
+/// Decodes `%41` and `+`; `None` if the result is not UTF-8.
 pub(crate) fn percent_decoded(text: &str) -> Option<String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

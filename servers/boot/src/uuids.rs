@@ -1,4 +1,4 @@
-//! Machines by the UUID of their firmware, for those whose hardware addresses nobody registered: their label `uuid` has it.
+//! Lookup of machines by firmware UUID (the label `uuid`), for machines without registered hardware addresses.
 
 use onward_statemachine::machines::registry::{self, Machine, Selector, Serial};
 use onward_statemachine::{Fault, Revision, View, every, system};
@@ -7,14 +7,14 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
-/// The label.
+/// The label that holds the UUID.
 const LABEL: &str = "uuid";
 /// How many machines are read at once.
 const PAGE: usize = 10_000;
-/// How long what was found is taken for right while machines change.
+/// How long the index is reused while machines change.
 const KEPT: Duration = Duration::from_secs(1);
 
-/// Who has which UUID, as of a while ago at most.
+/// A cached index of machines by UUID; it may be slightly stale.
 #[derive(Debug, Default)]
 pub struct Uuids(Mutex<UuidIndex>);
 
@@ -25,8 +25,8 @@ struct UuidIndex {
 }
 
 impl Uuids {
-    /// The machine with a UUID. Its first three parts are in either order of bytes: SMBIOS 2.6 has turned them round (7.2.1),
-    /// and firmware does as it likes.
+    /// The machine with a UUID. The first three fields match in either byte order: SMBIOS 2.6 reversed them (7.2.1),
+    /// and firmware varies.
     pub fn find(&self, view: &dyn View, uuid: Uuid) -> Result<Option<Machine>, Fault> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = system::clock(view)?.revision;

@@ -1,4 +1,4 @@
-//! What machines are told over HTTP, from registration to retirement.
+//! The boot documents that machines get over HTTP, from registration to retirement.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking, its helpers too")]
 
@@ -228,7 +228,7 @@ async fn a_document_is_shown_as_of_when_and_as_fresh_as_it_is_asked_for() {
     assert_eq!(status, StatusCode::NOT_FOUND);
     assert!(message.contains("is not there yet"), "{message}");
 
-    // A machine boots without a majority; who wants to see what is acknowledged is told that nobody knows.
+    // A machine boots without a majority; a read that requires acknowledged state fails.
     site.0.fail_barriers(Some(ReadError::NoLeader));
     assert_eq!(site.get("/boot/v1/ipxe/SN%201").await, ok("#!ipxe\necho two\n"));
     let response = site
@@ -341,14 +341,14 @@ async fn a_console_shows_why_nothing_boots_and_firmware_goes_on() {
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
         (status, String::from_utf8(body.to_vec()).unwrap())
     };
-    // What came with the request begins no command, and no setting is put in.
+    // Text from the request starts no command and expands no setting.
     let script = "#!ipxe\necho\necho Onward boots nothing here: no machine is registered under serial `a ?? b ?{c}?nnd`\n\
                   echo Going on in 10 s.\nsleep 10\nexit 1\n";
     assert_eq!(
         get("/boot/v1/ipxe?serial=a%20%7C%7C%20b%20$%7Bc%7D%0And").await,
         ok(script)
     );
-    // Others, and other documents, have their status.
+    // Other clients and other documents get the error status.
     let (status, _) = get("/boot/v1/ignition/SN2").await;
     assert_eq!(status, StatusCode::NOT_FOUND);
     site.0.fail_barriers(Some(ReadError::NoLeader));
@@ -448,7 +448,7 @@ async fn a_template_is_tried_on_the_machines_that_would_get_it() {
         failure.starts_with("boot template `t`, line 2, for machine `SN 1`: undefined value"),
         "{failure}"
     );
-    // Another one is chosen now.
+    // Another template is chosen now.
     site.template("u", Kind::Ipxe, "role=worker,zone=a", "#!ipxe\n")
         .await;
     assert_eq!(tried(), None);
@@ -519,7 +519,7 @@ async fn a_document_with_secrets_is_given_once_for_a_boot_that_was_announced() {
     assert!(status == 403 && reason.contains("given already"), "{reason}");
 }
 
-/// Asks one router, as clients of one node do, and lets it note what it notes.
+/// Sends a request to one router, as clients of one node do, and lets it record the progress.
 async fn ask(router: &Router, uri: &str, from: [u8; 4], browser: bool) -> StatusCode {
     let request = Request::get(uri).header(header::HOST, "boot.test:7400");
     let mut request = request.body(Body::empty()).unwrap();
@@ -560,7 +560,7 @@ async fn strangers_do_not_fill_the_log() {
         );
     }
     assert_eq!(revision(), before + 1, "one note of a stranger in a minute");
-    // Who names a machine that there is, but has not its address.
+    // A client that names a registered machine from another address.
     for _ in 0..300 {
         let status = ask(&router, "/boot/v1/ignition/SN%201", [10, 0, 0, 8], false).await;
         assert_eq!(status, StatusCode::FORBIDDEN);

@@ -1,4 +1,4 @@
-//! What machines report of themselves, and what becomes of those that fall silent.
+//! Reports of machines, and the handling of machines that fall silent.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking, its helpers too")]
 

@@ -1,4 +1,4 @@
-//! What a client is answered: a function of the log, the settings, and what the client asks.
+//! The answer to a client, as a function of the log, the settings and the request.
 
 use crate::link::Link;
 use crate::pools::{Pool, Subnet};
@@ -10,26 +10,26 @@ use onward_statemachine::machines::{ipam, leases};
 use onward_statemachine::{Fault, Millis, View};
 use std::net::{IpAddr, Ipv4Addr};
 
-/// An address for a client, with what it has to know to use it.
+/// An address for a client, with the network parameters to use it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Assignment {
     pub(crate) address: Ipv4Addr,
     pub(crate) subnet: Subnet,
 }
 
-/// What is to be done about a request.
+/// The decision on a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// It is not for this server, or there is nothing to give: why, for people.
+    /// No reply, since the request is for another server or there is nothing to give; with the reason.
     Silence(&'static str),
-    /// It should get an address and cannot: why, for who runs the site.
+    /// The client should get an address and cannot; with the reason, for operators.
     Nothing(&'static str),
     Offer(Assignment),
     /// The address is the client's by the plan.
     Acknowledge(Assignment),
     /// The address is the client's once the log says so.
     Lease(Assignment),
-    /// The client is to ask anew: why.
+    /// The client must start over; with the reason.
     Refuse(&'static str),
     /// Everything but an address.
     Inform,
@@ -37,10 +37,10 @@ pub(crate) enum Answer {
     Decline(Ipv4Addr),
 }
 
-/// What answers depend on besides the log.
+/// The inputs of an answer besides the log.
 pub(crate) struct Terms<'a> {
     pub(crate) pools: &'a [Pool],
-    /// The addresses of this machine, which nobody else is to have.
+    /// The addresses of this machine, which no client may get.
     pub(crate) own: &'a [Ipv4Addr],
     /// Whether an address was just offered to another client.
     pub(crate) offered: &'a dyn Fn(Ipv4Addr, MacAddress) -> bool,
@@ -131,8 +131,8 @@ fn planned(
     Ok(on_link.next())
 }
 
-/// An address that a client may have: the one that it has or had, the one that it asks for, or one that is free. Nodes that see
-/// the same request find the same.
+/// An address for a client: its current or previous one, the requested one, or a free one. Nodes that see the same
+/// request choose the same address.
 fn free(
     view: &dyn View,
     terms: &Terms<'_>,
@@ -159,7 +159,7 @@ fn free(
             return Ok(Some(given));
         }
     }
-    // What nobody has had comes before what somebody may come back for.
+    // Prefer never-leased addresses to those whose client may return.
     let start = spread(client);
     let mut second = None;
     for (pool, subnet) in pools {
@@ -174,7 +174,7 @@ fn free(
     Ok(second)
 }
 
-/// Where in a pool to look first, so that clients rarely meet: FNV-1a, folded.
+/// The pool offset to search from, so that clients rarely collide: FNV-1a, folded.
 fn spread(client: MacAddress) -> u64 {
     let hash = client.0.iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
@@ -185,7 +185,7 @@ fn spread(client: MacAddress) -> u64 {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Use {
     Free,
-    /// Its lease has run out.
+    /// The address's DHCP lease has expired.
     RunOut,
     Taken,
 }

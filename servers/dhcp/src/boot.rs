@@ -1,23 +1,23 @@
-//! What firmware loads first, by what it says of itself: options 60, 77, 93 and 175 (RFC 4578, RFC 3004, UEFI 2.10 24.7).
+//! The choice of a boot loader from the firmware's options 60, 77, 93 and 175 (RFC 4578, RFC 3004, UEFI 2.10 24.7).
 
 use dhcproto::v4::{Architecture, DhcpOption, DhcpOptions, Message, OptionCode, UnknownOption};
 use serde::{Deserialize, Serialize};
 use std::net::Ipv4Addr;
 
-/// iPXE's own options, one within the other.
+/// The option that encapsulates iPXE's own options.
 const IPXE: u8 = 175;
-/// One of them: no answer of another server is waited for.
+/// The iPXE option not to wait for another server's answer.
 const NO_PROXY: [u8; 3] = [176, 1, 1];
 
-/// What firmware loads first: the names of files below `boot/`.
+/// The boot loaders that firmware loads first, as file names below `boot/`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Loaders {
-    /// BIOS, over TFTP.
+    /// The loader file for BIOS, served over TFTP.
     pub bios: String,
-    /// UEFI on x86 with 64 bits.
+    /// The loader file for UEFI on 64-bit x86.
     pub x86_64: String,
-    /// UEFI on ARM with 64 bits.
+    /// The loader file for UEFI on 64-bit ARM.
     pub arm64: String,
 }
 
@@ -31,7 +31,7 @@ impl Default for Loaders {
     }
 }
 
-/// Who wants to boot.
+/// The kind of firmware that wants to boot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Firmware {
     /// iPXE, which takes a script over HTTP.
@@ -43,13 +43,13 @@ pub(crate) enum Firmware {
 }
 
 impl Firmware {
-    /// Who a request is from; `None` for an operating system.
+    /// The firmware that sent a request; `None` for an operating system.
     pub(crate) fn of(options: &DhcpOptions) -> Option<Firmware> {
         let user_class = match options.get(OptionCode::UserClass) {
             Some(DhcpOption::UserClass(class)) => class.as_slice(),
             _ => &[],
         };
-        // With the length of the class before it, or as iPXE writes it, without.
+        // The user class has a length prefix or, as iPXE writes it, none.
         let is_ipxe = user_class.ends_with(b"iPXE") || options.contains(OptionCode::from(IPXE));
         if is_ipxe {
             return Some(Firmware::Ipxe);
@@ -68,14 +68,14 @@ impl Firmware {
         }
     }
 
-    /// The loader for it, by name.
+    /// The file name of this firmware's loader.
     pub(crate) fn loader(self, loaders: &Loaders) -> Option<&str> {
         let (Firmware::Http(architecture) | Firmware::Pxe(architecture)) = self else {
             return None;
         };
         match architecture {
             Architecture::X86_Bios => Some(&loaders.bios),
-            // Firmware of 64 bits says 9, too (RFC 4578 has the numbers the other way round).
+            // 64-bit firmware also sends 9 (RFC 4578 has the numbers swapped).
             Architecture::X64 | Architecture::BC | Architecture::X64_Http | Architecture::BC_Http => {
                 Some(&loaders.x86_64)
             }
@@ -84,7 +84,7 @@ impl Firmware {
         }
     }
 
-    /// Says in an answer what to load from `server`, whose HTTP has `port`.
+    /// Adds to a reply the file to load from `server`, which serves HTTP on `port`.
     pub(crate) fn lead(self, reply: &mut Message, server: Ipv4Addr, port: u16, loaders: &Loaders) {
         let file = match (self, self.loader(loaders)) {
             (Firmware::Ipxe, _) => format!("http://{server}:{port}/boot/v1/ipxe"),
@@ -103,7 +103,7 @@ impl Firmware {
                 let quick = UnknownOption::new(OptionCode::from(IPXE), NO_PROXY.to_vec());
                 options.insert(DhcpOption::Unknown(quick));
             }
-            // Without it the firmware takes the answer for one to somebody else.
+            // Without this option the firmware ignores the reply as meant for another client.
             Firmware::Http(_) => {
                 options.insert(DhcpOption::ClassIdentifier(b"HTTPClient".to_vec()));
             }

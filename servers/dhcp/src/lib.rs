@@ -1,14 +1,14 @@
-//! DHCPv4 (RFC 2131): addresses for machines, and what firmware loads first.
+//! DHCPv4 (RFC 2131): addresses for machines, and boot loaders for firmware.
 //!
 //! A registered machine has its address by the plan, on whichever of its interfaces it asks. Every node answers it alike, from its
 //! own replica, with or without a leader. Others get leases out of pools. A lease is acknowledged once it is in the log, so
 //! that no two clients are ever given one address, whichever nodes they ask and whoever leads.
 //!
-//! Relays are answered by their own address, and may choose the subnet (RFC 3527, RFC 3011) and stand between (RFC 5107). Clients
-//! without an address are answered by broadcast. Beside another server ([`Mode::Proxy`]), only firmware is answered, with what
-//! to load and no address.
+//! Relays are answered at their own address, and may select the subnet (RFC 3527, RFC 3011) and override the server
+//! identifier (RFC 5107). Clients without an address are answered by broadcast. Beside another server
+//! ([`Mode::Proxy`]), only firmware is answered, with a boot file and no address.
 //!
-//! Limit: [`REQUESTS_MAX`] under way; more are dropped, and come again.
+//! Limit: [`REQUESTS_MAX`] in flight; more are dropped, and their clients retry.
 
 mod answer;
 mod boot;
@@ -49,44 +49,44 @@ use tokio_util::sync::CancellationToken;
 const REQUESTS_MAX: usize = 4096;
 /// The longest request, in bytes.
 const REQUEST_BYTES_MAX: usize = 4096;
-/// How long a lease may look for its way into the log: clients ask again after 4 s.
+/// The deadline for committing a DHCP lease: clients retry after 4 s.
 const PROPOSE_MS: u64 = 3_000;
 /// How long a declined address is quarantined.
 const DECLINED_MS: u64 = 24 * 3_600_000;
-/// Where clients and relays listen.
+/// The ports of clients and relays.
 const CLIENT_PORT: u16 = 68;
 const RELAY_PORT: u16 = 67;
-/// What a relay says in option 82 if it is to be answered at the port that it asks from.
+/// The sub-option of option 82 by which a relay asks for replies at its source port.
 const SOURCE_PORT: u8 = 19;
-/// Where firmware asks a proxy again.
+/// The port at which firmware repeats its request to a proxy.
 const PROXY_PORT: u16 = 4011;
 
-/// Addresses for machines, by DHCP.
+/// The settings of the DHCP server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// Where it is served: `0.0.0.0:67` for clients of all interfaces.
+    /// The address and port that the DHCP server listens on; `0.0.0.0:67` serves clients on all interfaces.
     pub listen: SocketAddr,
-    /// The interfaces that are served; all by default.
+    /// The names of the network interfaces to serve; all by default.
     pub interfaces: Vec<String>,
     pub mode: Mode,
-    /// Addresses for machines that nobody registered: `10.0.0.100-10.0.0.200`, with `/24 via 10.0.0.1` where the address plan does
-    /// not say that.
+    /// The address ranges leased to unregistered machines, such as `10.0.0.100-10.0.0.200`. Append `/24 via 10.0.0.1`
+    /// if the address plan does not give the subnet and router.
     pub pools: Vec<String>,
-    /// How long an address is given, in seconds.
+    /// The duration of a DHCP lease, in seconds.
     pub lease_s: u32,
-    /// The DNS servers that clients are told.
+    /// The addresses of the DNS servers that are announced to clients.
     pub dns: Vec<Ipv4Addr>,
 }
 
-/// What DHCP is served for.
+/// The role of the DHCP server.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
-    /// Addresses, and what to load.
+    /// Hands out addresses and boot files.
     #[default]
     Server,
-    /// Only what to load, beside another server that has the addresses.
+    /// Hands out only boot files, beside another server that assigns the addresses.
     Proxy,
 }
 
@@ -116,14 +116,14 @@ pub enum DhcpError {
     Bind { listen: SocketAddrV4, source: io::Error },
 }
 
-/// A server that has its ports and answers nobody yet.
+/// A server that has bound its ports and does not answer yet.
 pub struct Bound {
     config: Config,
     pools: Vec<Pool>,
     sockets: Vec<(SocketAddrV4, Socket)>,
 }
 
-/// Takes the ports; `None` where another server of this machine has the default one. To be called within a tokio runtime.
+/// Binds the ports; `None` if another server on this machine has the default port. To be called within a tokio runtime.
 pub fn bind(config: &Config) -> Result<Option<Bound>, DhcpError> {
     let pools = config.pools.iter().map(|pool| pool.parse());
     let pools = pools
@@ -255,7 +255,7 @@ impl Server {
                 return;
             }
         };
-        // Behind a relay that stands between, the client is told the address of that.
+        // Behind a relay that overrides the server identifier, the client gets the relay's address.
         let is_own = |address: &Ipv4Addr| interface.addresses.iter().any(|(own, _)| own == address);
         let own = [link.server, packet_info.to].into_iter().find(is_own);
         let from = own.unwrap_or(interface.addresses[0].0);
@@ -276,7 +276,7 @@ impl Server {
         }
     }
 
-    /// What the log has for a request.
+    /// Decides a request from the replica's state.
     fn decide(&self, request: &Request, link: &Link) -> Answer {
         let own = self.interfaces.all();
         let own = own.values().flat_map(|interface| &interface.addresses);
@@ -313,7 +313,7 @@ impl Server {
                     address: given.address.into(),
                     client,
                     host: request.host(),
-                    // Beyond what the client is told, so that the clocks of both need not agree.
+                    // Longer than the duration that the client gets, so that the two clocks need not agree.
                     duration_ms: u64::from(self.config.lease_s) * 1000 + 60_000,
                 };
                 match self.propose(take).await? {
@@ -346,7 +346,7 @@ impl Server {
         }
     }
 
-    /// What firmware is to load, and no address.
+    /// A proxy reply: a boot file and no address.
     fn proxy(&self, request: &Request, link: &Link) -> Result<Message, String> {
         let kind = match request.kind {
             MessageType::Discover => MessageType::Offer,
@@ -358,7 +358,7 @@ impl Server {
         let firmware = Firmware::of(request.message.opts()).ok_or("it does not boot")?;
         let mut reply = begun(request, link, kind);
         reply.set_ciaddr(request.message.ciaddr());
-        // Boot server discovery is off (RFC 4578 and PXE 2.1, 2.4.4): the file is all that there is to know.
+        // Boot server discovery is off (RFC 4578 and PXE 2.1, 2.4.4): the firmware needs only the file name.
         let options = reply.opts_mut();
         options.insert(DhcpOption::VendorExtensions(vec![6, 1, 8, 255]));
         options.insert(DhcpOption::ClassIdentifier(b"PXEClient".to_vec()));
@@ -382,7 +382,7 @@ impl Server {
         reply
     }
 
-    /// Adds what does not depend on the address.
+    /// Adds the options that do not depend on the address.
     fn tell(&self, request: &Request, link: &Link, reply: &mut Message) {
         if !self.config.dns.is_empty() {
             let servers = DhcpOption::DomainNameServer(self.config.dns.clone());
@@ -393,7 +393,7 @@ impl Server {
         }
     }
 
-    /// Has the log know of a machine that boots.
+    /// Records in the log that a machine boots.
     fn note(&self, request: &Request, reply: &Message) {
         let boots = Firmware::of(request.message.opts()).is_some();
         if boots && reply.opts().has_msg_type(MessageType::Ack) {
@@ -407,7 +407,7 @@ impl Server {
         }
     }
 
-    /// Has the log note something; a refusal is an answer, too. What nothing comes of is not asked of the log.
+    /// Proposes a command; the inner error is its refusal. A command that would change nothing is not proposed.
     async fn propose(&self, command: leases::Command) -> Result<Result<(), String>, String> {
         let (Command::Take { address, .. }
         | Command::Release { address, .. }
@@ -439,7 +439,7 @@ impl Server {
     }
 }
 
-/// An answer with what every answer has.
+/// A reply with the fields that all replies share.
 fn begun(request: &Request, link: &Link, kind: MessageType) -> Message {
     let (asked, none) = (&request.message, Ipv4Addr::UNSPECIFIED);
     let mut reply = Message::new_with_id(asked.xid(), none, none, none, asked.giaddr(), asked.chaddr());
@@ -471,12 +471,12 @@ fn refused(request: &Request, link: &Link, why: &str) -> Message {
     reply
 }
 
-/// Where an answer goes, and through which interface where no route says that.
+/// The destination of a reply, and the interface to use if no route determines it.
 fn destination(reply: &Message, packet_info: &PacketInfo) -> (SocketAddrV4, u32) {
     let (refuses, interface) = (reply.opts().has_msg_type(MessageType::Nak), packet_info.interface);
     if !reply.giaddr().is_unspecified() {
         let port = match reply.opts().get(OptionCode::RelayAgentInformation) {
-            // RFC 8357: the relay does not listen where relays do.
+            // RFC 8357: the relay listens on a non-standard port.
             Some(DhcpOption::RelayAgentInformation(relay))
                 if relay.get(RelayCode::from(SOURCE_PORT)).is_some() =>
             {

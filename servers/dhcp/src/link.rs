@@ -1,4 +1,4 @@
-//! Where a client is: in which subnet, and by which address it is to know this server.
+//! A client's link: its subnet, and the address by which it knows this server.
 
 use dhcproto::v4::relay::{RelayCode, RelayInfo};
 use dhcproto::v4::{DhcpOption, Message, OptionCode};
@@ -11,14 +11,14 @@ use std::time::{Duration, Instant};
 /// How long the addresses of the machine are remembered.
 const REMEMBERED: Duration = Duration::from_secs(2);
 
-/// Where a request came from.
+/// The link that a request came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Link {
     /// The address that the client is to use for this server.
     pub(crate) server: Ipv4Addr,
     /// An address in the subnet of the client.
     pub(crate) place: Ipv4Addr,
-    /// The subnet, where the client is on one of this machine's own.
+    /// The subnet, if this machine is directly attached to it.
     pub(crate) net: Option<Ipv4Net>,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct Interface {
 }
 
 impl Interfaces {
-    /// All of them, by index.
+    /// All interfaces, by index.
     pub(crate) fn all(&self) -> Arc<ByIndex> {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((at, found)) = &*seen
@@ -73,14 +73,14 @@ fn look() -> ByIndex {
 }
 
 impl Link {
-    /// Where a request came from that an interface has received, at one of its addresses or as a broadcast. `None` where the
-    /// interface has no address, so that nobody could answer.
+    /// The link of a request that an interface received, at one of its addresses or as a broadcast. `None` if the
+    /// interface has no address to reply from.
     pub(crate) fn of(request: &Message, addresses: &Addresses, to: Ipv4Addr) -> Option<Link> {
         let relay = match request.opts().get(OptionCode::RelayAgentInformation) {
             Some(DhcpOption::RelayAgentInformation(relay)) => Some(relay),
             _ => None,
         };
-        // RFC 3527, and RFC 3011 for clients that ask for others.
+        // RFC 3527, and RFC 3011 for clients that ask on behalf of others.
         let selected = match relay.and_then(|relay| relay.get(RelayCode::LinkSelection)) {
             Some(RelayInfo::LinkSelection(place)) => Some(*place),
             _ => match request.opts().get(OptionCode::SubnetSelection) {
@@ -102,7 +102,7 @@ impl Link {
                 net: None,
             });
         }
-        // Who renews has an address already, in whichever subnet.
+        // A renewing client already has an address, in whichever subnet.
         let renews = Some(request.ciaddr()).filter(|address| !address.is_unspecified());
         let place = selected.or(renews);
         let at_place = |(_, net): &&(Ipv4Addr, Ipv4Net)| place.is_some_and(|place| net.contains(&place));

@@ -1,4 +1,4 @@
-//! What was offered lately, and to whom: nobody else is offered the same until then.
+//! Recent offers: an offered address is reserved for its client until the offer expires.
 
 use onward_statemachine::machines::registry::MacAddress;
 use std::collections::HashMap;
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 /// How long an offer holds.
 const HOLDS: Duration = Duration::from_secs(10);
-/// Fewer are not worth a look at which are over.
+/// Below this number of offers, expired ones are not purged.
 const FEW: usize = 4096;
 
 #[derive(Debug, Default)]
@@ -17,7 +17,7 @@ pub(crate) struct Offers(Mutex<OfferTable>);
 #[derive(Debug, Default)]
 struct OfferTable {
     to: HashMap<Ipv4Addr, (MacAddress, Instant)>,
-    /// With how many to look next which are over.
+    /// The number of offers at which expired ones are next purged.
     look_at: usize,
 }
 

@@ -1,4 +1,4 @@
-//! The addresses for machines that nobody registered.
+//! Address pools for unregistered machines.
 
 use ipnet::Ipv4Net;
 use onward_statemachine::machines::ipam::AddressPlan;
@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 /// The most addresses of a pool.
 const ADDRESSES_MAX: u32 = 1 << 16;
-/// The size of a subnet of which nothing is known.
+/// The prefix length of a subnet whose size is unknown.
 const BITS_DEFAULT: u8 = 24;
 
 /// `FIRST-LAST`, with `/BITS` where neither the address plan nor an interface says how large the subnet is, and `via ROUTER`.
@@ -19,7 +19,7 @@ pub(crate) struct Pool {
     router: Option<Ipv4Addr>,
 }
 
-/// What a client has to know of its subnet.
+/// The subnet parameters that a client needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Subnet {
     pub(crate) net: Ipv4Net,
@@ -27,7 +27,7 @@ pub(crate) struct Subnet {
 }
 
 impl Pool {
-    /// Its subnet, by what is set, the plan, or the interface that a request came by.
+    /// The pool's subnet, from its setting, the plan, or the interface that received the request.
     pub(crate) fn subnet(&self, plan: Option<&AddressPlan>, interface: Option<Ipv4Net>) -> Subnet {
         let of_plan = plan
             .map(|plan| &plan.machines)
@@ -50,7 +50,7 @@ impl Pool {
         (self.first..=self.last).contains(&address)
     }
 
-    /// Its addresses, from the `start`th on and around.
+    /// The pool's addresses from offset `start`, wrapping around.
     pub(crate) fn from(&self, start: u64) -> impl Iterator<Item = Ipv4Addr> + use<> {
         let (first, count) = (u32::from(self.first), self.count());
         let start = (start % u64::from(count)) as u32;

@@ -1,4 +1,4 @@
-//! Requests of clients, as far as they can be read.
+//! Parsing of client requests.
 
 use dhcproto::v4::{DhcpOption, HType, Message, MessageType, Opcode, OptionCode};
 use dhcproto::{Decodable, Decoder};
@@ -13,7 +13,7 @@ const HOSTNAME: u8 = 12;
 const PAD: u8 = 0;
 const END: u8 = 255;
 
-/// What a client asks for.
+/// A client's request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Request {
     pub(crate) message: Message,
@@ -67,7 +67,7 @@ impl Request {
         }
     }
 
-    /// What the client calls itself.
+    /// The client's host name.
     pub(crate) fn host(&self) -> Option<String> {
         match self.message.opts().get(OptionCode::Hostname) {
             Some(DhcpOption::Hostname(name)) if !name.is_empty() => Some(name.clone()),
@@ -76,7 +76,7 @@ impl Request {
     }
 }
 
-/// Takes out names that are no UTF-8, as some systems send them: the options behind would not be read.
+/// Blanks names that are not UTF-8, as some systems send them: else the options after them would not be parsed.
 fn blank_odd_names(options: &mut [u8]) {
     let mut at = 0;
     while let Some(&code) = options.get(at) {
@@ -129,7 +129,7 @@ mod tests {
     fn rubbish_is_no_request() {
         let whole = discover();
         for length in 0..whole.len() {
-            // Cut short, it is read or not, and never trips anybody.
+            // A truncated request may parse or not, but never panics.
             let _ = Request::read(&mut whole[..length].to_vec());
         }
         for place in 0..OPTIONS {

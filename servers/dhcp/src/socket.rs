@@ -16,7 +16,7 @@ const RECEIVE_BYTES: usize = 16 << 20;
 #[derive(Debug)]
 pub(crate) struct Socket(UdpSocket);
 
-/// How a request came.
+/// The interface and addresses by which a request arrived.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PacketInfo {
     pub(crate) interface: u32,
@@ -32,7 +32,7 @@ impl Socket {
         socket.set_nonblocking(true)?;
         socket.set_broadcast(true)?;
         setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?;
-        // Without the right to more, the system gives what it allows.
+        // Without the privilege to exceed its limit, the kernel grants what it allows.
         if setsockopt(&socket, sockopt::RcvBufForce, &RECEIVE_BYTES).is_err() {
             setsockopt(&socket, sockopt::RcvBuf, &RECEIVE_BYTES)?;
         }

@@ -30,21 +30,21 @@ impl Rrset {
     }
 }
 
-/// What is answered.
+/// The answer to a query, before encoding.
 #[derive(Debug, Clone)]
 pub(crate) struct Resolution {
-    /// Of which state it is, where that can be told.
+    /// The zone state that the answer is from, if known.
     pub(crate) source: Option<Source>,
     pub(crate) code: OptRcode,
     pub(crate) is_authoritative: bool,
-    /// Whether it comes from others, whom this server asked.
+    /// Whether the answer comes from upstream servers.
     pub(crate) is_resolved: bool,
-    /// Whether they checked its signatures.
+    /// Whether the upstream servers validated its signatures.
     pub(crate) is_authentic: bool,
     pub(crate) answers: Vec<Rrset>,
     pub(crate) authorities: Vec<Rrset>,
     pub(crate) additionals: Vec<Rrset>,
-    /// Whether the client gets nowhere without the additional records (RFC 9471).
+    /// Whether the additional records are required glue (RFC 9471).
     pub(crate) needs_additionals: bool,
 }
 
@@ -63,7 +63,7 @@ impl Resolution {
         }
     }
 
-    /// An answer of others.
+    /// An answer from upstream servers.
     pub(crate) fn resolved(code: OptRcode) -> Self {
         Resolution {
             is_resolved: true,
@@ -72,7 +72,7 @@ impl Resolution {
     }
 }
 
-/// Notes of what led to an answer, where somebody wants to know.
+/// Optional notes that explain an answer.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Notes<'a>(pub(crate) Option<&'a RefCell<Vec<String>>>);
 
@@ -84,24 +84,24 @@ impl Notes<'_> {
     }
 }
 
-/// How large an answer may be, and what else goes into it.
+/// The size limit and EDNS parameters of an answer.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Form {
     pub(crate) limit: usize,
-    /// Whether what does not fit can be asked for in another way.
+    /// Whether the client can retry over TCP if the answer does not fit.
     pub(crate) is_udp: bool,
     /// Whether the client speaks EDNS, and then whether it wants signatures.
     pub(crate) edns: Option<bool>,
-    /// What is kept free for what others add.
+    /// The bytes reserved for later additions to the message.
     pub(crate) reserve: usize,
 }
 
-/// A message that takes additional records yet.
+/// A message that still accepts additional records.
 pub(crate) type Builder = AdditionalBuilder<StaticCompressor<Vec<u8>>>;
 
-/// The message that answers `request` with what was found. Of what does not fit, as much is sent as does: of additional records,
-/// which nobody asked for, without a word (RFC 2181, 9); and of answers, over UDP, with the bit that has clients ask again over
-/// TCP. Who cannot do that has some of the instances of a service, and each time others.
+/// Encodes `found` as the answer to `request`, with as many records as fit. Additional records are dropped silently
+/// (RFC 2181, 9); dropped answers set the truncation bit over UDP, so that clients retry over TCP. A client that cannot
+/// retry gets some of a service's instances, different ones each time.
 pub(crate) fn message(request: &Message<[u8]>, found: &Resolution, form: Form) -> Result<Builder, PushError> {
     let target = StaticCompressor::new(Vec::with_capacity(512));
     let mut builder = MessageBuilder::from_target(target).map_err(|_| PushError::ShortBuf)?;
@@ -132,7 +132,7 @@ pub(crate) fn message(request: &Message<[u8]>, found: &Resolution, form: Form) -
     if is_whole {
         let count = push(&found.additionals, |record| section.push(record));
         if count < found.additionals.len() {
-            // Without the set that did not fit as a whole.
+            // Drop the RRset that fitted only in part.
             section.rewind();
             push(&found.additionals[..count], |record| section.push(record));
             is_whole = !found.needs_additionals;
@@ -160,7 +160,7 @@ pub(crate) fn finish(builder: Builder) -> Vec<u8> {
 
 type Record<'a> = (&'a Domain<Vec<u8>>, Class, Ttl, Raw<'a>);
 
-/// Pushes sets, and says how many went in whole.
+/// Pushes RRsets, and returns how many fitted completely.
 pub(crate) fn push(sets: &[Rrset], mut push: impl FnMut(Record<'_>) -> Result<(), PushError>) -> usize {
     for (count, Rrset { name, kind, set }) in sets.iter().enumerate() {
         let name = domain(name);
@@ -174,7 +174,8 @@ pub(crate) fn push(sets: &[Rrset], mut push: impl FnMut(Record<'_>) -> Result<()
     sets.len()
 }
 
-/// The TTL of a signature, which is that of what it covers: those of one name have several (RFC 4034, 3).
+/// The TTL of a signature, which is that of the RRset it covers: the signatures of one name may differ in TTL (RFC
+/// 4034, 3).
 pub fn ttl_of_signature(data: &[u8]) -> Option<u32> {
     let original = data.get(4..8)?;
     Some(u32::from_be_bytes(original.try_into().ok()?))
@@ -191,7 +192,7 @@ pub(crate) struct Raw<'a> {
 }
 
 impl Raw<'_> {
-    /// Whether others know how to read compressed names in it (RFC 3597, 4).
+    /// Whether the type is well known, so that names in its data may be compressed (RFC 3597, 4).
     fn is_well_known(&self) -> bool {
         matches!(self.kind, 2..=9 | kind::PTR | 14 | kind::MX)
     }

@@ -1,7 +1,7 @@
-//! Answers that were given before, for as long as the zone that they are from has not changed since.
+//! A cache of encoded answers, each valid until its zone changes.
 //!
-//! What a question asks for is told by its first bytes, so a known one costs no decoding and encoding. Who asks, and the options of
-//! EDNS, which change with each client, make no difference to the answer.
+//! The key is taken from a query's first bytes, so a hit costs no decoding or encoding. The client's address and the
+//! EDNS options, which vary by client, do not affect the answer.
 
 use crate::responder::Transport;
 use foldhash::fast::RandomState;
@@ -19,33 +19,33 @@ const OPT_BYTES: usize = 11;
 /// The longest question: a name, a type and a class.
 const QUESTION_BYTES_MAX: usize = 255 + 4;
 const SHARDS: usize = 16;
-/// The most answers of a shard; one that is full begins anew.
+/// The most answers in a shard; a full shard is cleared.
 const ANSWERS_MAX: usize = 8192;
 
-/// Of which state of which zone an answer is.
+/// The zone and revision that an answer is from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Source {
     pub(crate) zone: Name,
     pub(crate) modified: Revision,
-    /// When a zone last came or went: it may be one in the place of this.
+    /// When a zone was last created or deleted: it may supersede this one.
     pub(crate) zones: Revision,
 }
 
 impl Source {
-    /// Whether it is what a view has, too.
+    /// Whether this source is still current in a view.
     pub(crate) fn is_present(&self, view: &dyn View) -> Result<bool, Fault> {
         Ok(zones::changed(view)? == self.zones && zones::modified(view, &self.zone)? == Some(self.modified))
     }
 }
 
-/// What a question asks for.
+/// The cache key of a query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Question {
     bytes: [u8; KEY_BYTES_MAX],
     length: usize,
 }
 
-/// What is asked for besides a question: the flags, the transport, and four bytes of EDNS.
+/// The key's bytes besides the question: the flags, the transport, and four bytes of EDNS.
 const ABOUT_BYTES: usize = 3 + 4;
 const KEY_BYTES_MAX: usize = ABOUT_BYTES + QUESTION_BYTES_MAX;
 
@@ -56,7 +56,7 @@ impl Question {
 }
 
 impl Question {
-    /// Reads the usual kind of query, and the options of its EDNS; `None` for any other, which is no fault.
+    /// Parses an ordinary query and its EDNS options; `None` for any other query, which is not an error.
     pub(crate) fn read(query: &[u8], transport: Transport) -> Option<(Question, &[u8])> {
         let (header, rest) = query.split_first_chunk::<HEADER_BYTES>()?;
         let [_, _, first, second, counts @ ..] = header;
@@ -103,7 +103,7 @@ struct AnswerCounter {
     /// Counts the queries of this zone and type.
     count: Arc<AtomicU64>,
     answer: Vec<u8>,
-    /// The last revision at which it was known to be right.
+    /// The last revision at which the answer was known to be valid.
     checked: AtomicU64,
 }
 
@@ -120,7 +120,7 @@ impl Cache {
         &self.shards[self.hasher.hash_one(question.as_slice()) as usize % SHARDS]
     }
 
-    /// The answer to a query, if its source `is_present`, which is asked once for each revision that is `applied`.
+    /// The cached answer to a query, if its source `is_present`; that is checked once per `applied` revision.
     pub(crate) fn get(
         &self,
         question: &Question,
@@ -171,7 +171,7 @@ impl Cache {
 mod tests {
     use super::*;
 
-    /// `www.x A`, with what stands in the header before the counts.
+    /// A query for `www.x A` with the given header flags and counts.
     fn query(flags: [u8; 2], counts: [u8; 8], behind: &[u8]) -> Vec<u8> {
         let name = b"\x03www\x01x\0\0\x01\0\x01";
         [&[7, 7][..], &flags, &counts, name, behind].concat()
@@ -199,7 +199,7 @@ mod tests {
         };
         assert_eq!(edns(&[0, 0]), edns(&[0, 5, 0, 10, 0, 1, 9]));
         assert!(edns(&[0, 0]).is_some() && edns(&[0, 0]) != plain);
-        // These are somebody else's business.
+        // The cache does not handle these queries.
         for other in [
             query([0x80, 0], one, &[]),
             query([0x28, 0], one, &[]),

@@ -1,4 +1,4 @@
-//! Asks other servers, over streams.
+//! A client for other name servers, over streams.
 
 use crate::tsig::{TsigKey, now};
 use domain::base::message_builder::{AdditionalBuilder, MessageBuilder};
@@ -23,7 +23,7 @@ pub struct Conversation {
 }
 
 impl Conversation {
-    /// Asks for records of a type, or for a zone; `soa` is the start of authority that we have of it.
+    /// Queries records of a type, or a zone; `soa` is the SOA record of our copy.
     pub async fn ask(
         server: SocketAddr,
         zone: &Name,
@@ -55,7 +55,7 @@ impl Conversation {
         Ok(Conversation { stream, id, sequence })
     }
 
-    /// The next message, which is ours and signed if the question was.
+    /// The next message, checked to answer our query and to be signed if the query was.
     pub async fn next(&mut self) -> io::Result<Message<Vec<u8>>> {
         let read = async {
             let length = self.stream.read_u16().await?;

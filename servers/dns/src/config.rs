@@ -8,37 +8,37 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 
-/// The DNS server.
+/// The settings of the DNS server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// Where it listens, UDP and TCP.
+    /// The address and port that the DNS server listens on, for UDP and TCP.
     pub listen: SocketAddr,
-    /// Where it listens for queries over TLS.
+    /// The address and port that the DNS server listens on for DNS over TLS.
     pub listen_tls: SocketAddr,
-    /// The zone that it is the authority of.
+    /// The name of the zone of services and machines, for which the server is authoritative.
     pub zone: String,
-    /// The addresses of `ns.ZONE`, the zone's name server; by default the one that the query was sent to.
+    /// The addresses of `ns.ZONE`, the zone's name server; by default the address that the query was sent to.
     pub addresses: Vec<IpAddr>,
-    /// Who is answered: addresses or networks; everybody by default.
+    /// The client addresses or networks whose queries are answered; all by default.
     pub networks: Networks,
-    /// Who may have whole zones (AXFR, IXFR): addresses or networks; nobody by default.
+    /// The client addresses or networks that may transfer zones (AXFR, IXFR); none by default.
     pub transfers: Networks,
-    /// The servers that are told when a zone changes.
+    /// The name servers that are sent a NOTIFY when a zone changes.
     pub notify: Vec<Server>,
-    /// How many answers of one kind a network may have over UDP in a second, unless it is private; 0 for any number.
+    /// The most UDP answers of one kind per second to one client network; 0 for no limit. Private networks are exempt.
     pub rate_limit: u32,
-    /// Who may ask for names of others: addresses or networks; nobody by default.
+    /// The client addresses or networks that may resolve names outside this server's zones; none by default.
     pub resolve: Networks,
-    /// Whether names that have no suffix in `forward` are asked for from the root on.
+    /// Whether external names that match no suffix in `forward` are resolved recursively from the root servers.
     pub recursion: bool,
-    /// The root servers; by default those of the internet.
+    /// The addresses of the root servers for recursion; by default those of the internet.
     pub roots: Vec<IpAddr>,
-    /// Where names of others are asked for, by suffix; `.` has all.
+    /// The name servers that queries for external names are forwarded to, by domain suffix; `.` matches all names.
     pub forward: BTreeMap<String, Vec<Server>>,
 }
 
-/// Another name server, at port 53 unless it is told.
+/// The address of another name server; the port is 53 by default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Server(pub SocketAddr);
 
@@ -68,7 +68,7 @@ impl<'de> Deserialize<'de> for Server {
     }
 }
 
-/// Flags of `onward serve`, which stand above the settings.
+/// Flags of `onward serve`, which override the settings.
 #[derive(Debug, Default, clap::Args)]
 #[group(skip)]
 pub struct Flags {
@@ -100,7 +100,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Takes over what the flags say.
+    /// Overrides the settings with the flags.
     pub fn set(&mut self, flags: &Flags) {
         self.listen = flags.dns_listen.unwrap_or(self.listen);
         if let Some(zone) = &flags.dns_zone {

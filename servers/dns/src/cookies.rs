@@ -1,4 +1,4 @@
-//! Cookies (RFC 7873, RFC 9018): a client that sends one back has the address that it says.
+//! Cookies (RFC 7873, RFC 9018): a client that returns one proves its source address.
 
 use siphasher::sip::SipHasher24;
 use std::hash::Hasher;
@@ -8,30 +8,30 @@ use std::net::IpAddr;
 pub(crate) const OPTION: u16 = 10;
 const CLIENT_BYTES: usize = 8;
 const SERVER_BYTES: usize = 16;
-/// What a cookie takes in an answer.
+/// The size of a cookie in an answer, in bytes.
 pub(crate) const ANSWER_BYTES: usize = 4 + CLIENT_BYTES + SERVER_BYTES;
-/// For how long one is valid, and how far it may be ahead, in seconds (RFC 9018, 4.3).
+/// How long a cookie is valid, and how far its time may be ahead, in seconds (RFC 9018, 4.3).
 const AGE_MAX: u32 = 3600;
 const AHEAD_MAX: u32 = 300;
-/// The version, and three bytes for later ones.
+/// The version, and three reserved bytes.
 const HEAD: [u8; 4] = [1, 0, 0, 0];
 
-/// Makes cookies that each server with the same secret knows again.
+/// Makes cookies that every server with the same secret recognizes.
 pub(crate) struct Cookies([u8; 16]);
 
-/// What a client sent.
+/// The cookie that a client sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Cookie<'a> {
     client: &'a [u8],
     server: &'a [u8],
 }
 
-/// Whether a cookie can have so many bytes (RFC 7873, 4).
+/// Whether this is a valid length for a cookie (RFC 7873, 4).
 pub(crate) fn is_sound(length: usize) -> bool {
     matches!(length, CLIENT_BYTES | 16..=40)
 }
 
-/// The cookie among the options of EDNS; an error where it is none (RFC 7873, 5.2.2).
+/// The cookie among the EDNS options; an error if it is malformed (RFC 7873, 5.2.2).
 pub(crate) fn read(mut options: &[u8]) -> Result<Option<Cookie<'_>>, ()> {
     while let Some((head, rest)) = options.split_first_chunk::<4>() {
         let length = usize::from(u16::from_be_bytes([head[2], head[3]]));
@@ -74,7 +74,7 @@ impl Cookies {
         cookie
     }
 
-    /// Whether a client has its cookie from here.
+    /// Whether a client's cookie was issued here.
     pub(crate) fn is_known(&self, cookie: Cookie<'_>, address: IpAddr, now: u32) -> bool {
         let Some(time) = cookie.server.get(4..8) else {
             return false;
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn cookies_are_those_of_rfc_9018() {
-        // Its appendix A.1.
+        // The example of the RFC's appendix A.1.
         let secret = 0xe5e9_73e5_a6b2_a43f_48e7_dc84_9e37_bfcf_u128.to_be_bytes();
         let cookies = Cookies::new(secret);
         let client = 0x2464_c4ab_cf10_c957_u64.to_be_bytes();

@@ -1,5 +1,5 @@
-//! Queries over UDP. Threads of their own wait for them: with many clients, a tenth of what an answer costs would be tokio's looks
-//! for more, and as much is saved by taking and sending several at once.
+//! Queries over UDP, served by dedicated threads: with many clients, tokio's polling would be a tenth of an answer's
+//! cost, and receiving and sending in batches saves as much again.
 
 use crate::responder::{Reply, Responder, Transport};
 use crate::socket::{BATCH, PacketInfo, QUERY_BYTES_MAX, Socket};
@@ -13,12 +13,12 @@ use tokio::sync::Semaphore;
 
 /// The most threads.
 const THREADS_MAX: usize = 4;
-/// The most queries whose answers take a while.
+/// The most queries with a deferred answer.
 const LATER_MAX: usize = 2000;
-/// How long to leave a socket alone that fails.
+/// The pause after a socket error.
 const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
-/// What the threads share.
+/// The state that the threads share.
 struct Shared {
     socket: Socket,
     responder: Arc<Responder>,
@@ -73,7 +73,7 @@ impl Drop for Datagrams {
         self.shared.is_over.store(true, Relaxed);
         self.shared.socket.wake();
         for thread in self.threads.drain(..) {
-            // What it panicked over is in the log.
+            // A panic of the thread is already logged.
             let _ = thread.join();
         }
     }

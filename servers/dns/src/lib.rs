@@ -1,4 +1,4 @@
-//! The DNS server. It answers from the local replica: for the zones of the log ([`records`]), for the names of others
+//! The DNS server. It answers from the local replica: for the zones of the log ([`records`]), for external names
 //! ([`resolve`]), and for the zone of services and machines, which has these names:
 //!
 //! | name under the zone | answers |
@@ -67,25 +67,25 @@ use zone::Zone;
 
 /// The largest answer over UDP, in bytes: what fits into one IPv6 packet on any link, so that nothing is fragmented.
 pub const UDP_BYTES_MAX: u16 = 1232;
-/// The most TCP connections at a time. A further one takes the place of the oldest, so that nobody keeps others out by silence.
+/// The most TCP connections at a time. A further one replaces the oldest, so that idle clients cannot lock others out.
 pub const TCP_CONNECTIONS_MAX: usize = 256;
 /// How long a TCP connection may take for its next message.
 pub const TCP_IDLE: Duration = Duration::from_secs(10);
 /// The most records in one answer. Of more instances, the lottery draws as many.
 pub const ANSWERS_MAX: usize = 200;
-/// The longest zone, in bytes on the wire: with it, the longest name under the zone still is one.
+/// The longest zone name, in bytes on the wire: the longest name under such a zone is still valid.
 pub const ZONE_BYTES_MAX: usize = 120;
-/// How long others may keep an answer, positive or negative, in seconds.
+/// How long resolvers may cache an answer, positive or negative, in seconds.
 pub const TTL_SECONDS: u32 = 5;
 
 /// Why DNS is not served.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
-    /// The zone is no domain name.
+    /// The zone is not a valid domain name.
     #[error("DNS zone `{zone}` is not served: {reason}")]
     Zone {
         zone: String,
-        /// What is wrong with it.
+        /// Why the name is invalid.
         reason: String,
     },
     /// The address cannot be listened on.
@@ -94,24 +94,24 @@ pub enum ServeError {
         listen: SocketAddr,
         /// UDP or TCP.
         transport: &'static str,
-        /// The system's words.
+        /// The operating system's error.
         source: io::Error,
     },
 }
 
-/// A server that has its port and answers nobody yet.
+/// A server that has bound its port and does not answer yet.
 #[derive(Debug)]
 pub struct Bound {
     zone: Zone,
     address: SocketAddr,
     udp: Socket,
     tcp: TcpListener,
-    /// `None` where nobody chose the address, and somebody else has it.
+    /// `None` if the address is the default and is already in use.
     tls: Option<TcpListener>,
     config: Config,
 }
 
-/// Takes the port, and says before anything else begins what is wrong with the zone or the address. To be called within a
+/// Binds the port, so that an invalid zone or address is reported before anything else starts. To be called within a
 /// tokio runtime.
 pub fn bind(config: &Config) -> Result<Bound, ServeError> {
     let zone = Zone::new(config)?;
@@ -143,12 +143,13 @@ pub fn bind(config: &Config) -> Result<Bound, ServeError> {
 }
 
 impl Bound {
-    /// Where it listens, over UDP and TCP.
+    /// The address that the server listens on, for UDP and TCP.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Answers until `stop`: what runs, and who answers queries that come in another way. `tls` is what clients are shown.
+    /// Serves until `stop`. Returns the future to run, and a handle for queries that arrive another way. `tls` has the
+    /// certificate shown to clients.
     pub fn start(
         self,
         context: NodeContext,
@@ -166,7 +167,7 @@ impl Bound {
     }
 }
 
-/// Answers queries that others received.
+/// Answers queries that another server of this node received.
 #[derive(Clone)]
 pub struct Queries(Arc<Responder>);
 
@@ -176,12 +177,12 @@ impl Queries {
         self.0.keys.clone()
     }
 
-    /// The zones whose primaries have told this server of a change.
+    /// The zones whose primaries have notified this server of a change.
     pub fn notifications(&self) -> Arc<Notifications> {
         Arc::clone(&self.0.notifications)
     }
 
-    /// The answer to a query over HTTPS, and for how many seconds it is valid; `None` where there is nobody to answer.
+    /// The answer to a query over HTTPS, and its TTL in seconds; `None` if the query gets no reply.
     pub async fn answer(&self, query: &[u8], client: Option<IpAddr>) -> Option<(Vec<u8>, u32)> {
         let ends = Ends { here: None, client };
         let answers = match self.0.respond(query, Transport::Https, ends) {
@@ -189,7 +190,7 @@ impl Queries {
             Reply::Now(answer) => vec![answer],
             Reply::Later(work) => work.await?,
         };
-        // A whole zone has no place in one answer.
+        // A zone transfer does not fit in one answer.
         let [answer] = <[Vec<u8>; 1]>::try_from(answers).ok()?;
         let ttl = trace::shortest_ttl(&answer);
         Some((answer, ttl))

@@ -1,27 +1,27 @@
-//! Response rate limiting: answers over UDP can be turned on whoever a sender pretends to be, so that nobody gets too many of a
-//! kind. A resolver that is held up asks again over TCP, or sends the cookie that it was given.
+//! Response rate limiting: UDP answers can be reflected at a spoofed address, so each network gets only so many of a
+//! kind. A limited resolver retries over TCP, or sends the cookie that it was given.
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 const SLOTS: usize = 1 << 16;
-/// One in so many answers that are too many is sent, without records, so that those who really asked do so over TCP.
+/// One in this many excess answers is sent truncated, so that real clients retry over TCP.
 const SLIP: u64 = 2;
 
 pub(crate) struct Limits {
-    /// Answers of one kind for each network, in a second; 0 for any number.
+    /// The most answers of one kind per network and second; 0 for no limit.
     rate: u32,
     hasher: RandomState,
-    /// The second in the upper half, and how many answers it had. Some networks share one.
+    /// Each slot has the second in its upper half, and that second's count of answers. Networks may share a slot.
     slots: Box<[AtomicU64]>,
 }
 
-/// What becomes of an answer.
+/// The rate limiter's decision on an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Send,
-    /// Without records: the client is to come over TCP.
+    /// Send it without records, so that the client retries over TCP.
     Cut,
     Drop,
 }
@@ -36,7 +36,7 @@ impl Limits {
         }
     }
 
-    /// Whether anybody is limited whose address this is: nobody on this machine or in a private network, whose senders a site knows.
+    /// Whether this client is limited. Loopback and private addresses are not, since a site knows those senders.
     pub(crate) fn concern(&self, client: IpAddr) -> bool {
         let is_near = match client.to_canonical() {
             IpAddr::V4(ip) => ip.is_loopback() || ip.is_private() || ip.is_link_local(),
@@ -45,7 +45,7 @@ impl Limits {
         self.rate > 0 && !is_near
     }
 
-    /// Counts an answer to `client` in this second. What `kind` tells apart is counted apart.
+    /// Counts an answer to `client` in this second. Each `kind` is counted separately.
     pub(crate) fn check(&self, client: IpAddr, kind: &[u8], second: u32) -> Verdict {
         if !self.concern(client) {
             return Verdict::Send;

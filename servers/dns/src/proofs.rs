@@ -1,4 +1,4 @@
-//! What has clients believe an answer: signatures, and that there is no such name (RFC 4035, 3.1; RFC 5155, 7.2).
+//! The DNSSEC proofs of an answer: signatures and denial of existence (RFC 4035, 3.1; RFC 5155, 7.2).
 
 use crate::answer::{Rrset, one, ttl_of_signature};
 use crate::signer::{Signer, apex};
@@ -10,12 +10,12 @@ use onward_statemachine::{Fault, View};
 use sha1::{Digest, Sha1};
 use std::cell::Cell;
 
-/// The most further iterations of the hashes of another signer: RFC 9276 has none, and each costs.
+/// The most extra hash iterations accepted from another signer: RFC 9276 recommends none, and each costs time.
 const ITERATIONS_MAX: u16 = 100;
 /// The hash of `NSEC3`: SHA-1.
 const HASH_SHA1: u8 = 1;
 
-/// Proves what a zone says.
+/// Makes the signatures and denial proofs for one zone.
 pub(crate) struct Prover<'a> {
     view: &'a dyn View,
     zone: &'a Name,
@@ -24,7 +24,7 @@ pub(crate) struct Prover<'a> {
     by: By<'a>,
     /// How long a negative answer is valid.
     ttl: u32,
-    /// Whether this server lacks what it takes.
+    /// Whether signing failed because this server lacks the keys.
     pub(crate) is_unable: Cell<bool>,
 }
 
@@ -56,7 +56,7 @@ impl<'a> Prover<'a> {
         })
     }
 
-    /// The signatures of a set of the zone, which are shown at another name where a wildcard stands for it.
+    /// The signatures of an RRset of the zone; for a wildcard match they are shown at the queried name.
     pub(crate) fn signature(
         &self,
         owner: &Name,
@@ -79,7 +79,7 @@ impl<'a> Prover<'a> {
         Ok(signatures.map(|set| Rrset::new(shown, kind::RRSIG, &set)))
     }
 
-    /// What shows what is at a name, or around it where it is not there; with its own name.
+    /// The denial record, with its owner name, that matches a name or covers it if it does not exist.
     pub(crate) fn denial(&self, name: &Name) -> Result<Option<Rrset>, Fault> {
         match &self.by {
             By::Us(signing, _) if signing.denial == Denial::Nsec => self.nsec(name).map(Some),
@@ -98,7 +98,7 @@ impl<'a> Prover<'a> {
         }
     }
 
-    /// Whether names are told by their hashes.
+    /// Whether the zone uses hashed names (`NSEC3`).
     pub(crate) fn is_hashed(&self) -> bool {
         match &self.by {
             By::Us(signing, _) => signing.denial == Denial::Nsec3,
@@ -120,7 +120,7 @@ impl<'a> Prover<'a> {
         Ok(self.proof(&owner, &sets, &next))
     }
 
-    /// What shows which types a name has, and that there is nothing until the next one.
+    /// The `NSEC` record that lists a name's types and the next name.
     pub(crate) fn proof(&self, owner: &Name, sets: &Sets, next: &Name) -> Rrset {
         let own = match owner == self.zone {
             true => apex(self.zone, self.row).into_keys().chain([kind::SOA]).collect(),
@@ -142,7 +142,7 @@ impl<'a> Prover<'a> {
         let next = zones::next_hash(self.view, &self.content, &hash)?.unwrap_or_else(|| hash.clone());
         let sets = self.sets(&name)?;
         let mut kinds: Vec<u16> = self.kinds(&name, &sets).collect();
-        // A delegation to a zone that is not signed has nothing that would be.
+        // A delegation to an unsigned zone has no signed records.
         if kinds.iter().any(|kind| *kind != kind::NS) || (name == *self.zone) {
             kinds.push(kind::RRSIG);
         }
@@ -169,7 +169,7 @@ impl<'a> Prover<'a> {
         Ok(sets)
     }
 
-    /// The types at a name that the zone is the authority of.
+    /// The types at a name for which the zone is authoritative.
     fn kinds<'s>(&self, name: &Name, sets: &'s Sets) -> impl Iterator<Item = u16> + use<'s> {
         let is_cut = name != self.zone && sets.contains_key(&kind::NS);
         let is_own = move |kind: &u16| !is_cut || [kind::NS, kind::DS].contains(kind);
@@ -177,7 +177,7 @@ impl<'a> Prover<'a> {
     }
 }
 
-/// How long others may take nothing for nothing (RFC 2308, 5), in seconds.
+/// The TTL of negative answers (RFC 2308, 5), in seconds.
 pub(crate) fn negative_ttl(soa: &Set) -> u32 {
     let data = soa.data.iter().next().unwrap_or_default();
     let minimum = data
@@ -186,7 +186,7 @@ pub(crate) fn negative_ttl(soa: &Set) -> u32 {
     soa.ttl.min(minimum)
 }
 
-/// Those signatures that are of a type.
+/// The signatures that cover a type.
 fn of_kind(all: &Set, kind: u16) -> Set {
     let is_it = |data: &&[u8]| data.starts_with(&kind.to_be_bytes());
     Set {
@@ -244,7 +244,7 @@ mod tests {
             let [high, low] = iterations.to_be_bytes();
             parameters(&one(0, vec![1, 0, high, low, 4, 0xaa, 0xbb, 0xcc, 0xdd]))
         };
-        // Its appendix A.
+        // The example of the RFC's appendix A.
         let (salt, iterations) = parameters_of(12).expect("they are usual");
         let hash = hash(&name, &salt, iterations);
         assert_eq!(base32(&hash), "35mthgpgcu1qg68fab165klnsnk3dpvl");

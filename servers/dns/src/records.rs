@@ -16,7 +16,7 @@ const HINFO: u16 = 13;
 const A: u16 = 1;
 const AAAA: u16 = 28;
 const ANY: u16 = 255;
-/// `HINFO` for those who ask for everything (RFC 8482): the word, and nothing more.
+/// The `HINFO` data for `ANY` queries (RFC 8482): `RFC8482` and an empty string.
 const HINFO_8482: &[u8] = b"\x07RFC8482\x00";
 
 /// The answer of a zone. With a signer, the client wants signatures.
@@ -59,7 +59,7 @@ pub(crate) fn answer(
     }
 }
 
-/// The answer to those who ask for everything.
+/// The answer to an `ANY` query.
 pub(crate) fn everything(name: &Name, ttl: u32) -> Rrset {
     Rrset::new(name, HINFO, &one(ttl, HINFO_8482.to_vec()))
 }
@@ -71,22 +71,22 @@ struct Question<'a> {
     top: &'a Apex,
     content: Content,
     kind: u16,
-    /// Where the client wants signatures and the zone has some.
+    /// Present if the client wants signatures and the zone is signed.
     prover: Option<Prover<'a>>,
     notes: Notes<'a>,
 }
 
-/// Where the way to a name ends.
+/// The result of looking up a name in a zone.
 enum End {
-    /// At the name, or at the wildcard that stands for it, which is below this name.
+    /// The RRsets of the name, or of the matching wildcard below the given encloser.
     Sets(Sets, Option<Name>),
-    /// There is nothing at the name, and something below it.
+    /// An empty non-terminal: no records at the name, but names below it.
     Empty(Option<Name>),
-    /// There is nothing below this name that would be on the way.
+    /// The name does not exist; this is its closest encloser.
     None(Name),
-    /// Others are the authority from here on.
+    /// A delegation at this name.
     Referral(Name, Sets),
-    /// All below this name is elsewhere.
+    /// A `DNAME` at this name redirects all names below it.
     Moved(Name, Set),
 }
 
@@ -136,7 +136,7 @@ impl Question<'_> {
                 End::Moved(from, set) => {
                     self.notes
                         .add(|| format!("all below {from} is elsewhere (DNAME)"));
-                    // In a loop it is met again.
+                    // In a loop the same `DNAME` is met again.
                     let moved = Rrset::new(&from, kind::DNAME, &set);
                     if !found.answers.contains(&moved) {
                         self.add(&mut found.answers, &from, moved)?;
@@ -159,7 +159,7 @@ impl Question<'_> {
         Ok(found)
     }
 
-    /// Goes from the zone down to a name.
+    /// Walks from the zone's apex down to a name.
     fn packet_info(&self, name: &Name) -> Result<End, Fault> {
         let last = name.depth();
         for depth in self.origin.depth()..=last {
@@ -192,7 +192,7 @@ impl Question<'_> {
         Ok(End::None(self.origin.clone()))
     }
 
-    /// What stands for all names that are not there below one that is.
+    /// Looks up the wildcard below a closest encloser.
     fn wildcard(&self, encloser: &Name) -> Result<End, Fault> {
         let Some(wildcard) = encloser.below(b"*") else {
             return Ok(End::None(encloser.clone()));
@@ -204,7 +204,7 @@ impl Question<'_> {
         })
     }
 
-    /// Answers with what is at a name; or says where its alias leads.
+    /// Answers with the records at a name, or returns the target of its alias.
     fn records(
         &self,
         name: &Name,
@@ -256,7 +256,7 @@ impl Question<'_> {
         Ok(alias.data.iter().next().and_then(target_of))
     }
 
-    /// Signatures and proofs are answers, too, where somebody asks for them.
+    /// Signatures and proofs as answers, for queries of their types.
     fn proofs_asked_for(&self, name: &Name, sets: &Sets) -> Result<Option<Vec<Rrset>>, Fault> {
         let Some(prover) = self.prover.as_ref().filter(|_| self.zone.signing.is_some()) else {
             return Ok(None);
@@ -278,7 +278,7 @@ impl Question<'_> {
         Ok((!found.is_empty()).then_some(found))
     }
 
-    /// Adds a set, and its signatures where they are wanted. `owner` is whose they are.
+    /// Adds an RRset and, if wanted, its signatures, which belong to `owner`.
     fn add(&self, section: &mut Vec<Rrset>, owner: &Name, set: Rrset) -> Result<(), Fault> {
         let signatures = match &self.prover {
             Some(prover) => prover.signature(owner, set.kind, &set.set, &set.name)?,
@@ -289,7 +289,7 @@ impl Question<'_> {
         Ok(())
     }
 
-    /// Shows that there is no such name, where a wildcard answers instead.
+    /// For a wildcard answer, proves that the name itself does not exist.
     fn instead(&self, name: &Name, encloser: Option<&Name>, found: &mut Resolution) -> Result<(), Fault> {
         match encloser {
             Some(encloser) => self.prove(&[next_closer(name, encloser)], found),
@@ -297,8 +297,8 @@ impl Question<'_> {
         }
     }
 
-    /// Adds the start of authority, which says how long nothing may be taken for nothing (RFC 2308, 5), and the proofs. What is
-    /// there ends at `encloser`, if it is not the name itself.
+    /// Adds the SOA record, which gives the negative TTL (RFC 2308, 5), and the proofs. `encloser` is the closest
+    /// existing name, unless that is the name itself.
     fn nothing(&self, name: &Name, encloser: Option<&Name>, found: &mut Resolution) -> Result<(), Fault> {
         let before = found.authorities.len();
         let soa = Rrset::new(self.origin, kind::SOA, &self.zone.soa);
@@ -321,7 +321,7 @@ impl Question<'_> {
         self.prove(&names, found)
     }
 
-    /// Adds what shows what is at these names, or around them.
+    /// Adds the denial records that match or cover these names.
     fn prove(&self, names: &[Name], found: &mut Resolution) -> Result<(), Fault> {
         let Some(prover) = &self.prover else {
             return Ok(());
@@ -337,7 +337,7 @@ impl Question<'_> {
         Ok(())
     }
 
-    /// Tells who is the authority from a name on, and whether it has keys.
+    /// Adds a referral: the name servers of a delegation, and whether it has keys.
     fn refer(&self, cut: &Name, sets: &Sets, found: &mut Resolution) -> Result<(), Fault> {
         found.is_authoritative = !found.answers.is_empty();
         let Some(servers) = sets.get(&kind::NS) else {
@@ -355,7 +355,7 @@ impl Question<'_> {
         Ok(())
     }
 
-    /// Adds the addresses of those names in the data that the zone has, which stand so many bytes from its beginning.
+    /// Adds the zone's addresses for the names in the record data, which start at byte `from`.
     fn addresses(&self, set: &Set, from: usize, found: &mut Resolution) -> Result<(), Fault> {
         for target in set.data.iter().filter_map(|data| target_of(data.get(from..)?)) {
             if !target.is_within(self.origin) {
@@ -372,12 +372,12 @@ impl Question<'_> {
     }
 }
 
-/// The first name that is not there on the way from one that is.
+/// The next closer name: the first nonexistent name on the way down from `encloser`.
 fn next_closer(name: &Name, encloser: &Name) -> Name {
     name.up_to(encloser.depth() + 1)
 }
 
-/// The name that data begins with; none is compressed.
+/// The name at the start of record data, which is never compressed.
 pub(crate) fn target_of(data: &[u8]) -> Option<Name> {
     let mut end = 0;
     loop {

@@ -33,7 +33,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 const PLAIN_BYTES_MAX: u16 = 512;
 const HEADER_BYTES: usize = 12;
 
-/// What a query came over.
+/// The transport of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Transport {
     Udp,
@@ -42,21 +42,21 @@ pub(crate) enum Transport {
     Https,
 }
 
-/// Between whom a query went, as far as that is known.
+/// The server and client addresses of a query, as far as known.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Ends {
     /// The address that was asked.
     pub(crate) here: Option<IpAddr>,
-    /// Who asks.
+    /// The client's address.
     pub(crate) client: Option<IpAddr>,
 }
 
-/// What becomes of a query.
+/// The reply to a query.
 pub(crate) enum Reply {
-    /// Nothing: there is nobody to answer.
+    /// No reply is sent.
     None,
     Now(Vec<u8>),
-    /// An answer after a while; there is more than one message where a whole zone was asked for.
+    /// A deferred answer; a zone transfer may have several messages.
     Later(BoxFuture<'static, Option<Vec<Vec<u8>>>>),
 }
 
@@ -64,11 +64,11 @@ pub(crate) enum Reply {
 pub(crate) struct Responder {
     zone: Zone,
     pub(crate) context: NodeContext,
-    /// Who is answered; the others are refused.
+    /// The clients that are answered; others are refused.
     networks: Networks,
-    /// Who may have whole zones.
+    /// The clients that may transfer zones.
     transfers: Networks,
-    /// Makes each lottery another one.
+    /// A counter that varies each lottery.
     turn: AtomicU64,
     cache: Cache,
     zone_index: ZoneIndex,
@@ -81,7 +81,7 @@ pub(crate) struct Responder {
     pub(crate) tally: Tally,
 }
 
-/// What a request says of itself.
+/// A parsed request.
 struct Request {
     message: Message<Vec<u8>>,
     name: Name,
@@ -98,7 +98,7 @@ impl Responder {
     pub(crate) fn new(zone: Zone, config: &Config, context: NodeContext) -> Self {
         let signer = Arc::new(Signer::new(context.secrets.clone()));
         let keys = Keys::new(context.reader.clone(), context.secrets.clone(), signer.clone());
-        // Servers that share the secret know each other's cookies; the others each have their own.
+        // Servers that share the secret accept each other's cookies; without it, each server has its own.
         let secret = match signer.seed() {
             Some(seed) => seed.shared("cookies", 0, 16),
             None => RandomState::new().hash_one(0).to_be_bytes().repeat(2),
@@ -125,9 +125,9 @@ impl Responder {
         self.zone.name().clone()
     }
 
-    /// What becomes of `query`. Less than a header is no message, and nobody answers an answer.
+    /// The reply to `query`. Responses, and anything shorter than a header, get none.
     ///
-    /// Should a query prove this wrong in what it believes, that one query goes unanswered, and not all that come after.
+    /// A panic leaves only this query unanswered, not the later ones.
     pub(crate) fn respond(self: &Arc<Self>, query: &[u8], transport: Transport, ends: Ends) -> Reply {
         catch_unwind(AssertUnwindSafe(|| self.process(query, transport, ends))).unwrap_or_else(|_| {
             tracing::error!(
@@ -155,7 +155,7 @@ impl Responder {
             },
         };
         let now = seconds();
-        // Others may be signed, and go as they are.
+        // Unusual queries may be signed, so their answers are sent unchanged.
         if let (Some((_, cookie)), Some(client)) = (usual, ends.client) {
             if transport == Transport::Udp
                 && !cookie.is_some_and(|cookie| self.cookies.is_known(cookie, client, now))
@@ -178,7 +178,7 @@ impl Responder {
         ends.client.is_none_or(|client| self.networks.allow(client))
     }
 
-    /// Answers what is not known yet; `None` where there is nobody to answer.
+    /// Answers a query that is not cached; `None` if it gets no reply.
     fn consider(self: &Arc<Self>, query: &[u8], transport: Transport, ends: Ends) -> Option<Reply> {
         let mut request = Request {
             message: Message::from_octets(query.to_vec()).ok()?,
@@ -264,7 +264,7 @@ impl Responder {
         }
     }
 
-    /// What this server is the authority of; `None` for names of others.
+    /// The authoritative answer; `None` for external names.
     fn find(
         &self,
         name: &Name,
@@ -274,7 +274,7 @@ impl Responder {
         notes: Notes<'_>,
     ) -> Option<Resolution> {
         let signer = wants_signatures.then(|| {
-            // Before the state is read, for this reads it, too.
+            // Load the seed before reading the state, since loading reads the state too.
             self.signer.seed();
             &*self.signer
         });
@@ -292,7 +292,7 @@ impl Responder {
         })
     }
 
-    /// What a client would be told, and why.
+    /// The answer that a client would get, with an explanation.
     pub(crate) async fn explain(&self, name: Name, kind: u16, client: IpAddr) -> QueryTrace {
         let notes = RefCell::default();
         let found = self.find(&name, kind, None, false, Notes(Some(&notes)));
@@ -324,7 +324,7 @@ impl Responder {
         }
     }
 
-    /// Gives whole zones, or what changed in them.
+    /// Serves a full or incremental zone transfer.
     fn transfer(self: &Arc<Self>, mut request: Request) -> Option<Reply> {
         let by_key = request.sequence.as_ref().is_some_and(|sequence| {
             let key = sequence.wrapped_key();
@@ -355,13 +355,13 @@ impl Responder {
             reader
                 .read(|view| transfer::transfer(view, &message, &name, serial, (&this.signer, own), sequence))
         };
-        // A signed zone takes its time.
+        // Transferring a signed zone is slow.
         Some(Reply::Later(Box::pin(async move {
             tokio::task::spawn_blocking(work).await.ok()
         })))
     }
 
-    /// Looks at once for what is new in a zone that others have changed (RFC 1996).
+    /// Handles a NOTIFY: has the zone refreshed at once (RFC 1996).
     fn notified(&self, mut request: Request) -> Option<Reply> {
         let origin = self
             .context
@@ -386,7 +386,7 @@ impl Responder {
         request.reply(&found)
     }
 
-    /// Changes records for those who have a key for it (RFC 2136).
+    /// Handles a dynamic update from a client with a key for it (RFC 2136).
     fn update(self: &Arc<Self>, mut request: Request) -> Option<Reply> {
         let Some(key) = request
             .sequence
@@ -411,7 +411,7 @@ impl Responder {
 }
 
 impl Request {
-    /// Takes note of EDNS, and returns its version; an error for a message that is none.
+    /// Reads the EDNS record and returns its version; an error for a malformed message.
     fn read_edns(&mut self) -> Result<u8, ()> {
         let mut version = None;
         for record in self.message.iter() {
@@ -436,7 +436,7 @@ impl Request {
         Ok(version.unwrap_or_default())
     }
 
-    /// Takes note of what is asked for, and returns its class; `None` where that is not one thing.
+    /// Reads the question and returns its class; `None` unless there is exactly one.
     fn read_question(&mut self) -> Option<Class> {
         let asked = self.message.sole_question().ok()?;
         let (name, kind, class) = (updates::name_of(asked.qname())?, asked.qtype(), asked.qclass());
@@ -484,7 +484,7 @@ impl Request {
     }
 }
 
-/// What answers are counted apart by: the code, and of an answer with records what was asked.
+/// The rate-limiting key of an answer: its code and, if it has records, its question.
 fn kind_of(answer: &[u8]) -> &[u8] {
     let has_records = answer.get(6..8).is_some_and(|count| count != [0, 0]);
     let end = match has_records {
@@ -503,7 +503,7 @@ fn question_end(answer: &[u8]) -> Option<usize> {
     Some(end + 5)
 }
 
-/// Leaves the question, and the bit that has clients ask over TCP.
+/// Truncates an answer to its question, and sets the bit that has clients retry over TCP.
 fn cut(answer: &mut Vec<u8>) {
     if let Some(end) = question_end(answer).filter(|end| *end <= answer.len()) {
         answer.truncate(end);

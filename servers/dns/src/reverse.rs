@@ -1,4 +1,4 @@
-//! The names of addresses: those of machines, where no zone has them.
+//! Reverse lookups of machine addresses that no zone covers.
 
 use crate::answer::{Notes, Resolution, Rrset, one};
 use crate::{TTL_SECONDS, zone};

@@ -1,7 +1,7 @@
-//! What changed in a signed zone, with its signatures and proofs, for servers that have it as it was (RFC 1995).
+//! Incremental transfers of a signed zone, with signatures and proofs (RFC 1995).
 //!
-//! The log keeps what people changed. Signatures follow from that, and the proofs of a name from the names around it, as they were
-//! and as they are.
+//! The log keeps only the changes that users made. Signatures are derived from those, and a name's proofs from its
+//! neighbours before and after the change.
 
 use crate::answer::Rrset;
 use crate::proofs::Prover;
@@ -10,7 +10,7 @@ use onward_statemachine::{Fault, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// What changed from one start of authority to another.
+/// The difference between two SOA serials.
 #[derive(Debug)]
 pub(crate) struct Step {
     pub(crate) before: Set,
@@ -35,7 +35,7 @@ impl From<Change> for Step {
     }
 }
 
-/// All changes at once; `None` where more changed than can be told name by name.
+/// All changes as one step; `None` if they cannot be expressed name by name.
 pub(crate) fn step(
     view: &dyn View,
     zone: &Name,
@@ -46,7 +46,7 @@ pub(crate) fn step(
     let Some(first) = changes.first() else {
         return Ok(None);
     };
-    // The TTL of all proofs is from there.
+    // The TTL of all proofs comes from the SOA record.
     if zones::with_serial_of(&first.before, 0) != zones::with_serial_of(&row.soa, 0) {
         return Ok(None);
     }
@@ -56,7 +56,7 @@ pub(crate) fn step(
             .iter()
             .flat_map(|change| change.removed.iter().chain(&change.added))
     };
-    // Below a delegation that comes or goes, all proofs do.
+    // Adding or removing a delegation changes all proofs below it.
     let is_cut = |(name, kind): &(Name, u16)| name != zone && [kind::NS, kind::DNAME].contains(kind);
     if prover.is_hashed() || places().any(|(place, _)| is_cut(place)) {
         return Ok(None);
@@ -79,7 +79,7 @@ pub(crate) fn step(
     let content = &content;
     let mut older = BTreeSet::new();
     for (name, _) in before.iter().filter(|(_, sets)| !sets.is_empty()) {
-        // No delegation came or went: what is below one now was so before.
+        // No delegation changed: a name below one now was below it before.
         if !zones::is_hidden(view, content, name)? {
             older.insert(name.clone());
         }
@@ -134,12 +134,12 @@ fn present(view: &dyn View, content: &Content, name: &Name) -> Result<Sets, Faul
     })
 }
 
-/// The zone as it is, or as it was: with these sets at some names.
+/// The current zone, or its earlier state, with the RRsets of `before` at some names.
 struct Then<'a> {
     view: &'a dyn View,
     content: &'a Content,
     before: Option<&'a BTreeMap<Name, Sets>>,
-    /// Those of these names that had something, and that the zone is the authority of.
+    /// The names in `before` that had records and for which the zone is authoritative.
     older: BTreeSet<Name>,
 }
 
@@ -160,7 +160,7 @@ impl Then<'_> {
                 .is_some_and(Sets::is_empty)
     }
 
-    /// The name before one, of those that have something.
+    /// The previous name that has records.
     fn previous(&self, name: &Name) -> Result<Name, Fault> {
         let mut present = zones::before(self.view, self.content, name)?;
         while self.is_gone(&present) {
@@ -170,7 +170,7 @@ impl Then<'_> {
         Ok(older.cloned().map_or(present.clone(), |older| older.max(present)))
     }
 
-    /// The name after one; the zone itself after the last.
+    /// The next name; the apex after the last.
     fn next(&self, name: &Name) -> Result<Name, Fault> {
         let zone = &self.content.zone;
         let mut present = zones::after(self.view, self.content, name, &self.sets(name)?)?;

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 const SHARDS: usize = 16;
-/// The most signatures that are remembered in a shard; one that is full begins anew.
+/// The most cached signatures in a shard; a full shard is cleared.
 const SIGNATURES_MAX: usize = 8192;
 const CLASS_IN: u16 = 1;
 /// SHA-256 in `DS` records (RFC 4509).
@@ -23,7 +23,7 @@ pub(crate) struct Signer {
     secrets: Option<Arc<dyn Secrets>>,
     seed: RwLock<Option<Arc<DnsSeed>>>,
     keys: RwLock<Keys>,
-    /// Signatures by the hash of key and what is signed.
+    /// Signatures by the hash of the key and the signed data.
     made: [Mutex<SignatureCache>; SHARDS],
 }
 
@@ -37,7 +37,7 @@ impl Signer {
         }
     }
 
-    /// What keys are made of, if there is something. Not to be called while the state is read, for it reads the state.
+    /// The seed of the keys, if there is one. It reads the state, so it must not be called during a read.
     pub(crate) fn seed(&self) -> Option<Arc<DnsSeed>> {
         if let Some(seed) = &*self.seed.read().unwrap_or_else(PoisonError::into_inner) {
             return Some(Arc::clone(seed));
@@ -56,7 +56,7 @@ impl Signer {
         let seed = self.seed.read().unwrap_or_else(PoisonError::into_inner).clone()?;
         let made = seed.zone_key(&zone.to_string(), key.algorithm, key.number)?;
         if made.public() != key.public {
-            // The secret is another one by now.
+            // The secret has changed since.
             *self.seed.write().unwrap_or_else(PoisonError::into_inner) = None;
             return None;
         }
@@ -66,7 +66,7 @@ impl Signer {
         Some(made)
     }
 
-    /// The signatures of a set; `None` where this server has not what it takes.
+    /// The signatures of an RRset; `None` if this server lacks the keys.
     pub(crate) fn sign(
         &self,
         zone: &Name,
@@ -133,7 +133,7 @@ impl Signer {
     }
 }
 
-/// What a zone has at its name because it is signed: its keys, and what the zone above is to vouch for.
+/// The apex records of a signed zone: its keys, and the records for its parent to vouch for.
 pub fn apex(name: &Name, zone: &Zone) -> Sets {
     let Some(signing) = &zone.signing else {
         return Sets::new();
@@ -161,7 +161,7 @@ pub fn apex(name: &Name, zone: &Zone) -> Sets {
         );
         vouched.push(dnskey);
     }
-    // The zone above is to vouch for nobody any more (RFC 8078, 4).
+    // Asks the parent zone to delete its `DS` records (RFC 8078, 4).
     if digests.is_empty() {
         digests.push(vec![0; 5]);
         vouched.push(vec![0, 0, 3, 0, 0]);

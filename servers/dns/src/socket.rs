@@ -15,7 +15,7 @@ use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::os::fd::AsRawFd;
 
-/// The largest query that is read; what is longer is cut, and then does not parse.
+/// The largest query that is read; a longer one is truncated, and then does not parse.
 pub(crate) const QUERY_BYTES_MAX: usize = 4096;
 /// The most datagrams that are taken or sent at once.
 pub(crate) const BATCH: usize = 32;
@@ -24,23 +24,23 @@ pub(crate) const BATCH: usize = 32;
 #[derive(Debug)]
 pub(crate) struct Socket {
     socket: UdpSocket,
-    /// Where it listens, if that is one address. Answers leave from there by themselves.
+    /// The listening address, if it is a single one. Answers then leave from it automatically.
     only: Option<IpAddr>,
 }
 
-/// Between whom a datagram went.
+/// The source and destination of a datagram.
 pub(crate) struct PacketInfo {
     peer: SocketAddr,
     here: Here,
 }
 
-/// An address of this machine, as the system tells it and takes it.
+/// A local address, in the form that the kernel reports and accepts.
 enum Here {
     Unknown,
-    /// The only one that the socket has.
+    /// The socket's only address.
     Only(IpAddr),
     V4(libc::in_pktinfo),
-    /// For IPv4 too, where the socket is one of both.
+    /// Also for IPv4 on a dual-stack socket.
     V6(libc::in6_pktinfo),
 }
 
@@ -92,13 +92,13 @@ impl Socket {
         Ok(received)
     }
 
-    /// Ends the waiting of all threads.
+    /// Wakes all waiting threads.
     pub(crate) fn wake(&self) {
-        // It says that the socket is not connected, and wakes them all the same.
+        // The call fails with "not connected", but still wakes the threads.
         let _ = shutdown(self.socket.as_raw_fd(), Shutdown::Both);
     }
 
-    /// Answers to where datagrams came from, from where they were sent to. What follows after one that fails is sent nevertheless.
+    /// Answers each datagram at its source, from its destination address. A failed send does not stop the rest.
     pub(crate) fn answer<'a>(
         &self,
         answers: &'a [(Vec<u8>, PacketInfo)],
@@ -123,7 +123,7 @@ impl Socket {
             let mut messages: Vec<_> = messages
                 .map(|((peer, slice), control)| MMsgHdr::new_with_addr(peer, slice, control))
                 .collect();
-            // An error is that of the first one.
+            // An error refers to the first message.
             let count = sendmmsg(&self.socket, &mut messages, SendFlags::empty()).unwrap_or(0);
             rest = &rest[count..];
             if count == 0 {
@@ -184,7 +184,7 @@ impl std::fmt::Display for PacketInfo {
 }
 
 impl Here {
-    /// The interface is left to the routes, as for any answer; only an address that is one of each link needs it.
+    /// Routing chooses the interface, as for any answer; only a link-local address needs it set.
     fn of(message: &ControlMessageOwned) -> Option<Here> {
         match message {
             ControlMessageOwned::Ipv4PacketInfo(info) => Some(Here::V4(libc::in_pktinfo {

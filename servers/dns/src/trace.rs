@@ -1,4 +1,4 @@
-//! What is counted of queries, and some of them as they were.
+//! Query counters, and a sample of recent queries.
 
 use crate::responder::{Ends, Transport};
 use crate::updates::name_of;
@@ -19,7 +19,7 @@ const CODES: [&str; 11] = [
     "NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED", "YXDOMAIN", "YXRRSET", "NXRRSET",
     "NOTAUTH", "NOTZONE",
 ];
-/// The most zones and types that are told apart; those that come later are counted as of the root.
+/// The most pairs of zone and type with their own counter; later ones are counted under the root.
 const SERIES_MAX: usize = 1000;
 /// How many queries are kept, and how many of each second.
 const SEEN_MAX: usize = 500;
@@ -30,13 +30,13 @@ const SEEN_PER_SECOND: u64 = 20;
 pub(crate) struct Tally {
     answers: [[AtomicU64; CODES.len()]; TRANSPORTS.len()],
     queries: Mutex<HashMap<(Name, u16), Arc<AtomicU64>>>,
-    /// The last second with a query that is kept, in the upper half, and how many.
+    /// The last second with a sampled query, in the upper half, and its number of samples.
     second: AtomicU64,
     seen: Mutex<VecDeque<RecentQuery>>,
 }
 
 impl Tally {
-    /// What counts queries of a type in a zone; names of others are in the root.
+    /// The counter for queries of a type in a zone; external names count under the root.
     pub(crate) fn of(&self, zone: &Name, kind: u16) -> Arc<AtomicU64> {
         let mut queries = self.queries.lock().unwrap_or_else(PoisonError::into_inner);
         let key = match queries.len() < SERIES_MAX || queries.contains_key(&(zone.clone(), kind)) {

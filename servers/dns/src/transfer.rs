@@ -1,4 +1,4 @@
-//! Zones for other servers, over streams: whole (AXFR, RFC 5936), or what changed since the serial that they have (IXFR, RFC 1995).
+//! Zone transfers over streams: full (AXFR, RFC 5936), or incremental from the secondary's serial (IXFR, RFC 1995).
 
 use crate::answer::{Raw, Rrset, domain, ttl_of_signature};
 use crate::proofs::Prover;
@@ -20,7 +20,7 @@ const PAGE: usize = 10_000;
 /// The most bytes of a message: what follows can be compressed only within the first 16 KiB.
 const MESSAGE_BYTES_MAX: usize = 32_768;
 
-/// The serial that the other server has, as it says when it asks for changes.
+/// The secondary's serial, from its IXFR request.
 pub(crate) fn serial(request: &Message<Vec<u8>>) -> Option<u32> {
     let soa = request.authority().ok()?.limit_to::<Soa<_>>().next()?.ok()?;
     Some(soa.data().serial().into())
@@ -49,7 +49,7 @@ pub(crate) fn transfer(
         return Ok(out.refuse(OptRcode::NOTAUTH));
     };
     let zone = &top.zone;
-    // The signatures of others are records of the zone.
+    // Another signer's signatures are ordinary records of the zone.
     let prover = match &zone.signing {
         Some(_) => Prover::new(view, &top, signer),
         None => None,
@@ -57,7 +57,7 @@ pub(crate) fn transfer(
     let start = |out: &mut Messages<'_>| out.add(name, kind::SOA, &zone.soa);
     start(&mut out);
     let changes = match theirs {
-        // They have what there is, or something later of another server.
+        // The secondary is up to date, or has a later serial from another server.
         Some(theirs) if theirs.wrapping_sub(zone.serial()) < 1 << 31 => return Ok(out.finish()),
         Some(theirs) => zones::changes(view, name, theirs)?,
         None => None,
@@ -111,10 +111,10 @@ fn whole(
 ) -> Result<(), Fault> {
     let content = row.content(zone);
     let mut after = None;
-    // Below it, names belong to others.
+    // Names below this cut are delegated.
     let mut cut: Option<Name> = None;
     if let Some(prover) = prover {
-        // The zone's own name may have nothing that is stored.
+        // The apex may have no stored records.
         let mut own = apex(zone, row);
         own.insert(kind::SOA, row.soa.clone());
         sign(prover, zone, zone, &own, out)?;
@@ -168,7 +168,7 @@ fn whole(
     Ok(())
 }
 
-/// Adds the signatures of what the zone is the authority of at a name.
+/// Adds the signatures of the authoritative RRsets at a name.
 fn sign(
     prover: &Prover<'_>,
     zone: &Name,

@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-/// How long to leave a socket alone that fails.
+/// The pause after a socket error.
 const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
 /// Answers until `stop`.

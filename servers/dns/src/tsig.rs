@@ -1,4 +1,4 @@
-//! Keys by which others sign what they ask (TSIG, RFC 8945).
+//! The keys with which clients sign their requests (TSIG, RFC 8945).
 
 use crate::signer::Signer;
 use domain::base::name::ToName;
@@ -79,7 +79,7 @@ impl KeyStore for Keys {
     }
 }
 
-/// What signatures take for the time.
+/// The current time, as TSIG signatures have it.
 pub(crate) fn now() -> Time48 {
     Time48::now()
 }

@@ -1,4 +1,4 @@
-//! Dynamic updates (RFC 2136) as commands of the log, and what came of them as its codes.
+//! Dynamic updates (RFC 2136) as commands of the log, and their outcomes as response codes.
 
 use domain::base::iana::{Class, OptRcode, Rtype};
 use domain::base::name::{ParsedName, ToLabelIter};
@@ -23,7 +23,7 @@ pub fn name_of(name: &impl ToLabelIter) -> Option<Name> {
     )
 }
 
-/// The data of a record, with all names in full; `None` where it is not what its type has.
+/// The data of a record, with names uncompressed; `None` if it is invalid for its type.
 pub fn data_of(record: &ParsedRecord<'_, [u8]>) -> Option<Vec<u8>> {
     let record = record
         .to_any_record::<AllRecordData<&[u8], ParsedName<&[u8]>>>()
@@ -123,7 +123,7 @@ fn steps(message: &Message<[u8]>) -> Result<Vec<Step>, OptRcode> {
     Ok(steps)
 }
 
-/// Has the log do it, and waits until this node has it, too: what it acknowledged is in its next answer.
+/// Proposes the update and waits until this node has applied it, so that the next answer shows an acknowledged change.
 pub(crate) async fn update(context: &NodeContext, key: &Name, command: Command) -> OptRcode {
     let proposal = Proposal::new(Actor::new(&format!("dns:{key}")), AnyCommand::Zones(command));
     match context.proposer.propose(proposal, DEADLINE_MS).await {

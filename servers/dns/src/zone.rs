@@ -1,4 +1,4 @@
-//! What each name of the zone holds: a function of the state.
+//! The records of each name in the zone, as a function of the state.
 
 use crate::answer::{Notes, Resolution, Rrset, one};
 use crate::records::everything;
@@ -15,10 +15,10 @@ use std::net::IpAddr;
 
 /// How many rows are read at once.
 const PAGE: usize = 1000;
-/// What secondary servers would go by, in seconds: refresh, retry, expire (RIPE-203).
+/// The SOA timers for secondaries, in seconds: refresh, retry, expire (RIPE-203).
 const SOA_TIMES: (u32, u32, u32) = (86_400, 7200, 3_600_000);
 
-/// What is found at a name.
+/// The result of looking up a name.
 #[derive(Debug)]
 enum Answer {
     /// Records of the type asked for.
@@ -68,13 +68,13 @@ impl Zone {
         })
     }
 
-    /// The name of a machine; `None` where it is no label.
+    /// The name of a machine; `None` if its serial is not a valid label.
     pub(crate) fn machine(&self, serial: &Serial) -> Option<Name> {
         let label = Name::from_labels([serial.0.as_bytes(), b"node"])?;
         self.origin.join(&label)
     }
 
-    /// All that there is, as a client would be told that asked for each: what other servers take over.
+    /// All records of the zone as queries would return them, for zone transfers.
     pub(crate) fn all(&self, view: &dyn View, asked: Option<IpAddr>) -> Result<Vec<Rrset>, Fault> {
         let mut all = Vec::new();
         let mut add = |labels: &[&str], kinds: &[u16]| -> Result<(), Fault> {
@@ -119,7 +119,7 @@ impl Zone {
         Ok(all)
     }
 
-    /// The addresses of the name server; of one that was given none, the one that was asked, which the asker reaches.
+    /// The addresses of the name server; if none is configured, the queried address, which the client can reach.
     fn server_addresses(&self, asked: Option<IpAddr>) -> Vec<IpAddr> {
         let link_local = |ip: &IpAddr| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
         match self.addresses.is_empty() {
@@ -200,7 +200,7 @@ impl Zone {
             turn,
             notes,
         };
-        // From the zone on.
+        // The labels are in order from the apex down.
         Ok(match labels[..] {
             [] => question.apex(asked)?,
             ["ns"] => question.addresses(&self.server_addresses(asked)),
@@ -379,7 +379,7 @@ impl Question<'_> {
         }
     }
 
-    /// Where a service speaks HTTPS (RFC 9460): on the ports that are called so.
+    /// The `HTTPS` records of a service (RFC 9460), for its ports of that name.
     fn https(&self, mut instances: Vec<(Id, Instance)>) -> Answer {
         instances.retain(|(_, instance)| instance.spec.port_name.as_deref() == Some("https"));
         let record = |(id, Instance { spec, .. }): (Id, Instance)| {
@@ -388,7 +388,7 @@ impl Question<'_> {
                 IpAddr::V4(address) => (SVC_IPV4_HINT, address.octets().to_vec()),
                 IpAddr::V6(address) => (SVC_IPV6_HINT, address.octets().to_vec()),
             };
-            // 0 would be an alias.
+            // Priority 0 would mean an alias.
             let mut data = [&spec.priority.saturating_add(1).to_be_bytes()[..], &target.wire()].concat();
             for (key, value) in [(SVC_PORT, &spec.port.to_be_bytes()[..]), (hint, &address)] {
                 data.extend_from_slice(&key.to_be_bytes());
@@ -478,7 +478,7 @@ fn text(instance: &Instance) -> Vec<u8> {
     data
 }
 
-/// The name of `labels` below `origin`, the one next to it first.
+/// The name of `labels` below `origin`; the first label is next to `origin`.
 fn below(origin: &Name, labels: &[&str]) -> Name {
     let labels = labels.iter().rev().map(|label| label.as_bytes());
     let inside = Name::from_labels(labels).and_then(|inside| origin.join(&inside));

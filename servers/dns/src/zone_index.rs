@@ -13,13 +13,13 @@ const PAGE: usize = 10_000;
 pub(crate) struct Apex {
     pub(crate) name: Name,
     pub(crate) zone: Zone,
-    /// What is at its name, besides the start of authority.
+    /// The RRsets at the apex, besides the SOA record.
     pub(crate) sets: Sets,
-    /// When a zone last came or went.
+    /// When a zone was last created or deleted.
     pub(crate) changed: Revision,
 }
 
-/// What is known of one revision.
+/// The cached data of one revision.
 #[derive(Debug, Default)]
 struct IndexSnapshot {
     revision: Revision,
@@ -32,14 +32,14 @@ struct IndexSnapshot {
 pub(crate) struct ZoneIndex(RwLock<Arc<IndexSnapshot>>);
 
 impl ZoneIndex {
-    /// The zone that is asked for records of a type at a name.
+    /// The zone that answers for a name and type.
     pub(crate) fn of(&self, view: &dyn View, name: &Name, kind: u16) -> Result<Option<Arc<Apex>>, Fault> {
         let known = self.known(view)?;
         let mut above = (0..=name.depth()).rev().map(|depth| name.up_to(depth));
         let Some(mut zone) = above.find(|zone| known.names.contains(zone)) else {
             return Ok(None);
         };
-        // The keys of a zone are vouched for by the one above it (RFC 4035, 3.1.4.1).
+        // `DS` records belong to the parent zone (RFC 4035, 3.1.4.1).
         if kind == kind::DS && zone == *name {
             zone = above.find(|zone| known.names.contains(zone)).unwrap_or(zone);
         }

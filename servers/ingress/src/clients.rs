@@ -23,15 +23,15 @@ use tokio_util::sync::CancellationToken;
 /// How long a client may take to send a request's head, and how long its connection may be idle. Proxies keep idle
 /// connections for a shorter time, so none of them sends a request into a connection that the ingress is closing.
 const IDLE: Duration = Duration::from_secs(180);
-/// How long connections are left open that are idle when the node goes down.
+/// How long idle connections stay open when the node goes down.
 const LAST_CALL: Duration = Duration::from_secs(1);
 /// How long requests under way may take when the node goes down.
 const SHUTDOWN: Duration = Duration::from_secs(10);
 /// How long requests may take that arrived while the ingress was draining.
 const SHUTDOWN_LAST: Duration = Duration::from_secs(3);
-/// How long a peer may be silent until the kernel asks whether it is still there, in seconds.
+/// How long a peer may be silent before the first keepalive probe, in seconds.
 const PROBE_AFTER_S: u32 = 60;
-/// The time between two such questions, in seconds.
+/// The time between two keepalive probes, in seconds.
 const PROBE_EVERY_S: u32 = 15;
 
 /// Drains an ingress before its node stops: requests under way are finished, and new clients are served meanwhile.
@@ -53,12 +53,12 @@ impl Drain {
 #[derive(Default)]
 struct Group {
     graceful: GracefulShutdown,
-    /// Whether those that have not sent anything yet are closed.
+    /// Cancelled to close the connections that have not sent anything yet.
     closing: CancellationToken,
 }
 
 impl Group {
-    /// Ends all of them, each after the request that it has.
+    /// Ends all connections, each after its current request.
     async fn end(self) {
         let last_call = Instant::now() + LAST_CALL;
         while self.graceful.count() > 0 && Instant::now() < last_call {
@@ -204,7 +204,7 @@ pub(crate) fn notice_loss(stream: &TcpStream) -> std::io::Result<()> {
 
 fn prepare(stream: &TcpStream, timeout: Duration) -> std::io::Result<()> {
     notice_loss(stream)?;
-    // This ends connections whose client takes nothing of what it is sent.
+    // This ends connections whose client does not accept the data sent to it.
     let timeout = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
     setsockopt(stream, sockopt::TcpUserTimeout, &timeout)?;
     Ok(())

@@ -75,7 +75,8 @@ pub(crate) fn wants_upgrade<B>(request: &Request<B>) -> bool {
         && connection_options(headers).any(|option| option.eq_ignore_ascii_case("upgrade"))
 }
 
-/// Whether the body has a transfer coding besides `chunked`. The instance would get it without a word about that.
+/// Whether the body has a transfer coding besides `chunked`. The instance would get it without the header that names
+/// it.
 pub(crate) fn is_coded(headers: &HeaderMap) -> bool {
     list(headers, &header::TRANSFER_ENCODING).any(|coding| !coding.eq_ignore_ascii_case("chunked"))
 }
@@ -123,7 +124,7 @@ pub(crate) fn forwards_left(method: &Method, headers: &HeaderMap) -> Option<u64>
     headers.get(header::MAX_FORWARDS)?.to_str().ok()?.parse().ok()
 }
 
-/// Makes a client's request one to an instance: in origin form, with its host, and with headers about its client.
+/// Rewrites a client's request for an instance: in origin form, with its host, and with headers about its client.
 pub(crate) fn prepare(
     parts: &mut http::request::Parts,
     sender: Sender,

@@ -44,7 +44,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use upstream::Upstream;
 
-/// The least time between two looks at a log that moves on: each wakes the node.
+/// The least time between two polls of an advancing log: each wakes the node.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// The most requests under way; more are answered 503.
 pub const REQUESTS_MAX: usize = 16_384;
@@ -69,16 +69,16 @@ struct Shared {
     draining: CancellationToken,
 }
 
-/// What is set about an ingress.
+/// The settings of an ingress.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// Every app is reachable as `NAME.DOMAIN` below this domain, whatever routes it has.
     pub domain: Option<String>,
     /// The networks of trusted proxies, whose headers about their clients are kept (`X-Forwarded-For` and its like).
     pub trusted_proxies: Networks,
-    /// How long an instance may neither take nor send a byte before it answers.
+    /// How long an instance may neither read nor send a byte before its answer begins.
     pub timeout: Duration,
-    /// How many connections clients may have at once. Each may take another one to an instance.
+    /// The most client connections at once. Each may need a second connection, to an instance.
     pub connections_max: usize,
 }
 
@@ -100,7 +100,7 @@ pub fn loopback() -> Networks {
 }
 
 impl Ingress {
-    /// An ingress of what a replica says, with an empty table.
+    /// An ingress that routes by a replica, starting with an empty table.
     pub fn new(mut settings: Settings, reader: Arc<dyn Reader>, reach: Reach) -> Self {
         let domain = settings.domain.take();
         settings.domain = domain.map(|domain| domain.trim_matches('.').to_ascii_lowercase());
@@ -135,7 +135,7 @@ impl Ingress {
         requests + self.shared.reach.under_way(app, ordinal)
     }
 
-    /// Puts in force what the replica says now, if the table is older.
+    /// Rebuilds the table from the replica, if the table is older.
     fn refresh(&self) {
         // Held until the swap, so that no older table replaces a newer one.
         let mut known = self.known();
@@ -152,7 +152,7 @@ impl Ingress {
         }
     }
 
-    /// Puts a routing in force.
+    /// Replaces the table with that of a routing.
     fn swap(&self, known: &mut HashMap<Key, Arc<Upstream>>, routing: instances::Routing) {
         let table = Arc::new(Table::new(routing, self.shared.settings.domain.clone(), known));
         self.shared.table.send_replace(Arc::clone(&table));
@@ -188,7 +188,7 @@ impl Ingress {
     }
 }
 
-/// Resolves when the log says something new about deployments.
+/// Resolves when the deployments in the log change.
 pub async fn deployments_changed(reader: &dyn Reader, mut after: Revision, seen: Option<Revision>) {
     loop {
         after = reader.changed(after).await;

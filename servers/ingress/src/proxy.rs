@@ -1,4 +1,4 @@
-//! One request: find its instance, send it there, bring back what comes, and count it until its last byte.
+//! Proxying of one request: find its instance, send it there, return the answer, and count it until its last byte.
 
 use crate::headers::{self, Sender};
 use crate::reach::Reach;
@@ -23,7 +23,7 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-/// How long an instance that cannot be connected to is tried for, with a look at the table each time.
+/// How long an unreachable instance is retried, with a new table lookup each time.
 const CONNECT_RETRY: Duration = Duration::from_secs(5);
 /// How long a request waits for the next instance of an app that never runs twice.
 const HOLD: Duration = Duration::from_secs(30);
@@ -36,7 +36,7 @@ type Refusal = (StatusCode, String);
 /// How an attempt to send a request ended.
 enum AttemptResult {
     Answered(Response<Incoming>, AbortHandle),
-    /// No byte left; here it is again.
+    /// No byte was sent; the request is handed back.
     Unsent(Request<Body>),
     Broken(hyper::Error),
     TimedOut,
@@ -127,7 +127,7 @@ impl Ingress {
 
     /// The client, or the proxy in front of it.
     fn sender(&self, peer: SocketAddr) -> Sender {
-        // A socket that listens for both has IPv4 clients as ::ffff:192.0.2.1.
+        // A dual-stack socket shows IPv4 clients as `::ffff:192.0.2.1`.
         let address = peer.ip().to_canonical();
         Sender {
             address,
@@ -135,7 +135,7 @@ impl Ingress {
         }
     }
 
-    /// What the table has for a request; where that is no instance, what the replica has, which may be a moment ahead.
+    /// The route of a request from the table; if that has no instance, from the replica, which may be a moment ahead.
     fn find(&self, table: &mut watch::Receiver<Arc<Table>>, host: &str, path: &str) -> RouteMatch {
         let found = table.borrow_and_update().find(host, path);
         if let RouteMatch::Upstream(_) = found {
@@ -222,7 +222,7 @@ struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    /// Sends over connections that wait, as long as they turn out closed, and then over a new one.
+    /// Tries idle connections for as long as they turn out closed, and then a new one.
     async fn run(&self, mut request: Request<Body>) -> Result<(Response<Incoming>, AbortHandle), Failed> {
         while let Some(link) = self.upstream.reuse() {
             let spare = repeatable(&request);
@@ -281,7 +281,7 @@ impl Attempt<'_> {
         Failed::Answered((StatusCode::BAD_GATEWAY, detail))
     }
 
-    /// The status tells the client from the instance as the one that was waited for (RFC 9110 sections 15.5.9, 15.6.5).
+    /// The status says whether the client or the instance timed out (RFC 9110 sections 15.5.9, 15.6.5).
     fn timed_out(&self) -> Failed {
         let seconds = self.timeout.as_secs_f64();
         Failed::Answered(if self.upload.waits_for_client() {
@@ -330,7 +330,7 @@ fn lost_race(error: &hyper::Error) -> bool {
         || error.source().is_some_and(reset)
 }
 
-/// What a request holds until the last byte of its answer.
+/// The resources that a request holds until the last byte of its answer.
 struct Exchange {
     progress: Arc<Progress>,
     /// The connection to the instance.
@@ -348,7 +348,7 @@ impl Drop for Exchange {
     }
 }
 
-/// Brings back what the instance answered.
+/// Returns the instance's answer to the client.
 fn answer(
     mut response: Response<Incoming>,
     client_upgrade: Option<OnUpgrade>,

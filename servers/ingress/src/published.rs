@@ -1,7 +1,8 @@
-//! Ports of apps that speak something else than HTTP: every node listens on them, beside its ingress, and hands each
-//! connection to a copy of the app.
+//! Published ports of apps that do not speak HTTP: every node listens on them, beside its ingress, and hands each
+//! connection to an instance of the app.
 //!
-//! A connection that finds no copy, as between two releases of an app with one, waits for the next for [`RETRY`].
+//! A connection that finds no instance, as between two releases of a single-instance app, waits up to [`RETRY`] for the
+//! next.
 
 use crate::reach::Reach;
 use crate::{deployments_changed, notice_loss};
@@ -23,13 +24,13 @@ use tokio_util::sync::CancellationToken;
 
 /// The most connections at once; further ones wait in the kernel's queue.
 const CONNECTIONS_MAX: usize = 16_384;
-/// How long a connection waits for a copy that takes it.
+/// How long a connection waits for an instance to accept it.
 const RETRY: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(100);
 /// How long until a port that is taken is tried again.
 const AGAIN: Duration = Duration::from_secs(5);
 
-/// Where a port leads: to this port of a container, or to the app's own.
+/// The target of a published port: an app, and a port of its container or else its own port.
 type Target = (Name, Option<u16>);
 
 /// The published ports of this node.
@@ -53,7 +54,7 @@ impl Drop for Open {
 }
 
 impl Published {
-    /// Listens where apps want it, for as long as it is polled.
+    /// Listens on the ports that apps publish, for as long as it is polled.
     pub async fn run(self, task: Task) {
         let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let mut open: BTreeMap<u16, Open> = BTreeMap::new();
@@ -126,7 +127,7 @@ impl Published {
     }
 }
 
-/// The ports that apps want which run.
+/// The ports that running apps publish.
 fn wanted(view: &dyn View) -> Result<BTreeMap<u16, Target>, Fault> {
     let mut wanted = BTreeMap::new();
     for (name, app) in apps::list(view, None, usize::MAX)?.items {
@@ -166,7 +167,7 @@ async fn accept(
     }
 }
 
-/// Hands a connection to a copy that takes it.
+/// Hands a connection to an instance that accepts it.
 async fn pass(
     mut client: TcpStream,
     app: &Name,
@@ -198,7 +199,7 @@ async fn pass(
     }
 }
 
-/// All copies, each connection beginning with another one.
+/// All instances, rotated so that each connection starts with a different one.
 fn in_turn(mut copies: Vec<Active>) -> Vec<Active> {
     static TURN: AtomicUsize = AtomicUsize::new(0);
     if !copies.is_empty() {

@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
-/// What the service between members is called.
+/// The name of the service between members.
 const SERVICE: &str = "apps";
 /// How long an instance may take to accept a connection.
 pub const CONNECT: Duration = Duration::from_secs(2);
@@ -34,7 +34,7 @@ pub struct Reach {
     under_way: Arc<UnderWay>,
 }
 
-/// Connections to published ports of instances, as far as this node has a part in them: what is drained waits for these.
+/// Counts of this node's connections to published ports, by instance; a drain waits for them.
 #[derive(Debug, Default)]
 struct UnderWay(Mutex<HashMap<(Name, Ordinal), usize>>);
 
@@ -72,7 +72,7 @@ impl Drop for ConnectionGuard {
 }
 
 impl Reach {
-    /// Opens the way for the other nodes, too.
+    /// Also starts serving the other nodes' connections.
     pub fn new(node: NodeId, members: Arc<dyn Members>, reader: Arc<dyn Reader>) -> Self {
         let here = Arc::clone(&reader);
         let under_way = Arc::<UnderWay>::default();
@@ -111,7 +111,7 @@ impl Reach {
         self.connect_to(app, active, None).await
     }
 
-    /// Connects to this port of its container, or to the one that it serves on.
+    /// Connects to an instance, at this port of its container or else at its serving port.
     pub async fn connect_to(&self, app: &Name, active: &Active, port: Option<u16>) -> io::Result<Stream> {
         // Nodes of earlier releases serve no such connections, and their instances listen where others reach them.
         let through_node = active.node != self.node

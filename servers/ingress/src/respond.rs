@@ -1,4 +1,4 @@
-//! Answers of the ingress itself: short, and with what is wrong.
+//! The ingress's own answers: short, and stating the problem.
 
 use crate::upstream::Body;
 use bytes::Bytes;
@@ -37,7 +37,7 @@ pub(crate) fn problem(status: StatusCode, accepts: &HeaderMap, detail: &str) -> 
     response
 }
 
-/// What the ingress itself says to `OPTIONS`: it has no methods of its own, and hands on all but `CONNECT`.
+/// The ingress's own answer to `OPTIONS`: it has no methods of its own, and forwards all but `CONNECT`.
 pub(crate) fn allowed() -> Response<Body> {
     let mut response = Response::new(Empty::new().map_err(|never| match never {}).boxed());
     let methods = HeaderValue::from_static("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS, TRACE");

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// An instance as the ingress tells it from others.
+/// The identity of an instance in the ingress.
 pub(crate) type Key = (Name, Ordinal, Revision);
 
 /// Where requests go, as of one revision.
@@ -20,7 +20,7 @@ pub(crate) struct Table {
     hosts: HashMap<String, Vec<(String, Target)>>,
     /// Active HTTP instances by app, for `NAME.DOMAIN`.
     upstreams: HashMap<Name, Vec<Arc<Upstream>>>,
-    /// Apps without an upstream that will have the next in a moment.
+    /// Apps without an upstream whose next instance is about to start.
     replaced: BTreeSet<Name>,
     /// The domain below which every app has a name.
     domain: Option<String>,
@@ -128,9 +128,9 @@ impl Table {
     }
 }
 
-/// The copy with the fewest requests under way, among those that could be reached lately if there are any.
+/// The instance with the fewest requests under way, preferring those that were reachable lately.
 fn least_busy(copies: &[Arc<Upstream>]) -> Option<&Arc<Upstream>> {
-    // Else all requests of a quiet app went to the same copy.
+    // Otherwise all requests of a quiet app would go to the same instance.
     static TURN: AtomicUsize = AtomicUsize::new(0);
     let first = match copies.len() {
         0 | 1 => return copies.first(),

@@ -349,7 +349,7 @@ async fn upgraded_connections_are_tunnels() {
     server.await.unwrap();
 }
 
-/// What is answered to a request whose client sends all of it before it reads.
+/// The answer to a request whose client sends all of it before it reads.
 async fn ask(address: SocketAddr, head: &str, body: usize) -> String {
     let mut client = TcpStream::connect(address).await.unwrap();
     let head = format!("{head}connection: close\r\n\r\n");
@@ -462,7 +462,7 @@ async fn new_clients_are_served_while_the_ingress_drains() {
     };
     let (slow, (), ()) = tokio::join!(bed.get("/slow"), drains, async {
         bed.ingress.shared.draining.cancelled().await;
-        // Its connection is not for more requests, which its client has to know.
+        // The connection takes no more requests, which its client has to know.
         let mut client = TcpStream::connect(bed.address).await.unwrap();
         client
             .write_all(b"GET / HTTP/1.1\r\nhost: h\r\n\r\n")
@@ -474,6 +474,6 @@ async fn new_clients_are_served_while_the_ingress_drains() {
         release.cancel();
     });
     assert_eq!(slow, served);
-    // Until the node is through with all else.
+    // The ingress serves until the rest of the node has stopped.
     assert_eq!(bed.get("/").await, served);
 }

@@ -14,13 +14,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::AbortHandle;
 
-/// What goes to and comes from an instance.
+/// The body of a request to an instance, or of its answer.
 pub(crate) type Body = BoxBody<Bytes, hyper::Error>;
 
 /// How long a connection may be idle. Servers close idle connections themselves, gunicorn after two seconds, and a request
 /// that is sent into a connection that is being closed may be lost.
 const IDLE: Duration = Duration::from_secs(1);
-/// How long other copies are tried before one that could not be connected to.
+/// How long other instances are preferred to one that could not be connected to.
 const AVOIDED: Duration = Duration::from_secs(2);
 /// The most idle connections of one instance.
 const IDLE_MAX: usize = 256;
@@ -34,9 +34,9 @@ pub(crate) struct Upstream {
     /// Whether requests go to another instance now, so that no connection is kept.
     retired: AtomicBool,
     idle: Mutex<Vec<(Instant, Link)>>,
-    /// Whether a task closes what has been in `idle` for too long.
+    /// Whether a task is running that closes expired connections in `idle`.
     watched: AtomicBool,
-    /// When it could not be connected to.
+    /// When a connection attempt last failed.
     missed: Mutex<Option<Instant>>,
 }
 
@@ -96,7 +96,7 @@ impl Upstream {
         self.missed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether it could not be connected to lately, so that other copies are tried first.
+    /// Whether a connection attempt failed lately, so that other instances are tried first.
     pub(crate) fn is_out_of_reach(&self) -> bool {
         self.missed().is_some_and(|at| at.elapsed() < AVOIDED)
     }

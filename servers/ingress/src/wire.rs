@@ -48,7 +48,7 @@ impl LastByte {
 pub(crate) struct Wire<S> {
     stream: S,
     last_byte: Arc<LastByte>,
-    /// Whether the instance has closed the connection for what it is sent.
+    /// Whether the instance has closed the connection to further writes.
     write_closed: bool,
     /// Whether its answer was read to the end.
     read_closed: bool,

@@ -1,9 +1,9 @@
-//! TFTP for firmware that loads over nothing else: the files of the cluster below `boot/`, read only.
+//! TFTP for firmware that supports nothing else: the cluster's files below `boot/`, read only.
 //!
 //! RFC 1350 with the options of RFC 2347 to 2349 and RFC 7440. Each transfer has a port of its own.
 //!
-//! Limit: [`TRANSFERS_MAX`] at once. A further one takes the place of a transfer of the client that has the most, so that no
-//! client keeps the others out; where each has one, it is told to come again.
+//! Limit: [`TRANSFERS_MAX`] at once. A further transfer replaces one of the client that has the most, so that no client
+//! locks others out; if each client has only one, the new client is asked to retry.
 
 mod packet;
 mod transfer;
@@ -24,7 +24,7 @@ use tokio::net::UdpSocket;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Where files lie that machines load without credentials.
+/// The folder of the files that machines load without credentials.
 pub const FOLDER: &str = "boot/";
 /// The most transfers at once.
 const TRANSFERS_MAX: usize = 1024;
@@ -33,11 +33,11 @@ const OTHER: u16 = 0;
 const NOT_FOUND: u16 = 1;
 const NOT_ALLOWED: u16 = 2;
 
-/// Files for firmware, by TFTP.
+/// The settings of the TFTP server, which serves boot files to firmware.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// Where it is served: `0.0.0.0:69` for clients of all interfaces.
+    /// The address and port that the TFTP server listens on; `0.0.0.0:69` serves clients on all interfaces.
     pub listen: SocketAddr,
 }
 
@@ -48,10 +48,10 @@ impl Default for Config {
     }
 }
 
-/// A server that has its port and answers nobody yet.
+/// A server that has bound its port and does not answer yet.
 pub struct Bound(UdpSocket);
 
-/// Takes the port; `None` where another server of this machine has the default one. To be called within a tokio runtime.
+/// Binds the port; `None` if another server on this machine has the default port. To be called within a tokio runtime.
 pub fn bind(config: &Config) -> io::Result<Option<Bound>> {
     let socket = match std::net::UdpSocket::bind(config.listen) {
         Ok(socket) => socket,
@@ -89,7 +89,7 @@ impl Bound {
 struct Server {
     context: NodeContext,
     files: Arc<dyn Files>,
-    /// Where transfers come from.
+    /// The local address that transfers are sent from.
     address: IpAddr,
     task: Task,
     networks: Networks,
@@ -139,10 +139,10 @@ impl Server {
         }
     }
 
-    /// Sends a file, and answers with its size.
+    /// Sends a file, and returns its size.
     async fn transfer(&self, client: SocketAddr, file: &str, options: &Options) -> Result<u64, String> {
         let text = |error: io::Error| error.to_string();
-        // Another port, which names the transfer.
+        // A new port, which identifies the transfer.
         let socket = UdpSocket::bind((self.address, 0)).await.map_err(text)?;
         socket.connect(client).await.map_err(text)?;
         let refuse = async |code, why: String| {
@@ -187,7 +187,7 @@ impl Transfers {
         self.0.entry(client).or_default().push(transfer);
     }
 
-    /// Whether a further transfer fits below `limit`, if need be in the place of one that is ended for it.
+    /// Whether a further transfer fits below `limit`, if need be by ending another.
     fn make_room(&mut self, limit: usize) -> bool {
         self.0.retain(|_, transfers| {
             transfers.retain(|transfer| !transfer.is_finished());

@@ -13,29 +13,29 @@ const OPTIONS: u16 = 6;
 pub(crate) const BLOCK_DEFAULT: usize = 512;
 /// The largest block that fits into a frame of Ethernet: fragments are what boot ROMs choke on.
 const BLOCK_MAX: usize = 1468;
-/// The most blocks that are on their way.
+/// The most blocks in flight.
 const WINDOW_MAX: usize = 64;
 
-/// What a client begins with.
+/// A client's first packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Opening {
     Read {
         file: String,
         options: Options,
     },
-    /// Files are read only.
+    /// A write request; files are read only.
     Write,
-    /// Nothing that begins a transfer.
+    /// A packet that starts no transfer.
     Other,
 }
 
-/// What was agreed on for a transfer: RFC 2348, 2349 and 7440.
+/// The negotiated options of a transfer: RFC 2348, 2349 and 7440.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Options {
     pub(crate) block: usize,
     pub(crate) window: usize,
     pub(crate) timeout: Duration,
-    /// What the client named, in its order, to be confirmed.
+    /// The options that the client named, in its order, to be confirmed.
     named: Vec<&'static str>,
 }
 
@@ -61,7 +61,7 @@ impl Opening {
             _ => return Opening::Other,
         }
         let mut texts = rest.split(|byte| *byte == 0).map(String::from_utf8_lossy);
-        // The mode is behind the name: what is served are bytes, whichever it is.
+        // The mode follows the name; files are served as bytes in any mode.
         let (Some(file), Some(_mode)) = (texts.next(), texts.next()) else {
             return Opening::Other;
         };
@@ -103,7 +103,7 @@ impl Options {
         }
     }
 
-    /// The packet that confirms what the client named; `None` if that was nothing.
+    /// The packet that confirms the client's options; `None` if there are none.
     pub(crate) fn confirmed(&self, size: u64) -> Option<Vec<u8>> {
         let mut packet = OPTIONS.to_be_bytes().to_vec();
         for name in &self.named {
@@ -122,7 +122,7 @@ impl Options {
     }
 }
 
-/// A block; its number goes round behind 65535.
+/// A data packet; its block number wraps after 65535.
 pub(crate) fn data(number: u64, bytes: &[u8]) -> Vec<u8> {
     [&DATA.to_be_bytes()[..], &(number as u16).to_be_bytes(), bytes].concat()
 }

@@ -7,7 +7,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::UdpSocket;
 use tokio::time::Instant;
 
-/// How often the same is sent to a client that does not answer.
+/// How often the same packets are sent to a client that does not answer.
 const TRIES: u32 = 6;
 
 /// Why a transfer ended early.
@@ -52,7 +52,7 @@ pub(crate) async fn send(
     Ok(())
 }
 
-/// Sends packets until the client acknowledges one of them, and answers with the number of that.
+/// Sends packets until the client acknowledges one, and returns its block number.
 async fn exchange(
     socket: &UdpSocket,
     packets: &VecDeque<Vec<u8>>,
@@ -67,7 +67,7 @@ async fn exchange(
         let give_up = Instant::now() + options.timeout;
         while let Ok(received) = tokio::time::timeout_at(give_up, socket.recv(&mut answer)).await {
             let heard = acknowledged(&answer[..received?]).map_err(TransferError::GaveUp)?;
-            // Acknowledgements of what was sent before may come late.
+            // Acknowledgements of earlier blocks may arrive late.
             let numbers = begins..begins + packets.len() as u64;
             if let Some(number) = numbers.rev().find(|number| heard == Some(*number as u16)) {
                 return Ok(number);

@@ -21,7 +21,7 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// The next one; `None` of Python where there is no more.
+    /// The next argument; Python's `None` if there are no more.
     pub fn next(&mut self) -> Value {
         self.place += 1;
         self.rest.next().unwrap_or(Value::None)
@@ -78,7 +78,7 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// Text, as bytes if an old program has it so.
+    /// The next argument as text, which an old program may send as bytes.
     pub fn words(&mut self) -> Result<Vec<u8>, PythonException> {
         Ok(self.optional_bytes()?.unwrap_or_default().into())
     }
@@ -90,7 +90,7 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// Seconds, for example.
+    /// The next argument as a number, such as seconds.
     pub fn number(&mut self) -> Result<f64, PythonException> {
         match self.next() {
             Value::Int(number) => Ok(number as f64),

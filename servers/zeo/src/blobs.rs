@@ -1,4 +1,4 @@
-//! Blobs on their way: to the members while a client sends them, and to a client that wants one.
+//! Blob transfers: from a client to the members, and to a client that requests one.
 
 use bytes::Bytes;
 use onward_node::{FilePieces, FileStore, UploadHeader};
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// How many pieces wait for the disk before the client does.
+/// How many pieces are queued for the disk before the client has to wait.
 const PIECES: usize = 16;
 
 /// A blob that a client sends.
@@ -32,12 +32,12 @@ impl Incoming {
         Incoming { pieces, kept }
     }
 
-    /// Where to send the next piece. If nobody takes it, the end says why.
+    /// The channel for the next piece. If it is closed, `end` returns the reason.
     pub fn pieces(&self) -> mpsc::Sender<Bytes> {
         self.pieces.clone()
     }
 
-    /// Waits until the blob is kept.
+    /// Waits until the blob is stored.
     pub async fn end(self) -> Result<Blob, String> {
         drop(self.pieces);
         let kept = self.kept.await.map_err(|error| error.to_string())?;
@@ -68,7 +68,7 @@ impl Outgoing {
     }
 }
 
-/// What has the cluster keep blobs for a storage.
+/// The commands that make the cluster retain a storage's blobs.
 pub fn holds(storage: Storage, blobs: &[(Oid, Blob)]) -> Vec<files::Command> {
     let hold = |(_, Blob { digest, size }): &(Oid, Blob)| files::Command::Hold {
         holder: objects::blob_holder(storage, *digest),

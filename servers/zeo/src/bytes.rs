@@ -1,4 +1,4 @@
-//! Oids and tids as messages have them: eight bytes, the highest first.
+//! Oids and tids in messages: eight bytes, big-endian.
 
 use bytes::Bytes;
 use onward_statemachine::objects::{Oid, Tid};

@@ -178,7 +178,7 @@ impl Session {
             "ping" => {
                 let reader = self.server.context.reader.clone();
                 self.next(id, async move {
-                    // What others were told is done must be told here before the answer.
+                    // A commit that was acknowledged to others must be announced here before the answer.
                     let fresh = reader.barrier(Freshness::Linearizable).await;
                     fresh.map_err(|error| PythonException::storage_error(error.to_string()))?;
                     Ok(Value::None)
@@ -369,7 +369,7 @@ impl Session {
         })
     }
 
-    /// What a client that saw all up to `tid` has to drop from its cache; nothing to tell where that is too long ago.
+    /// The cache invalidations for a client that saw everything up to `tid`; none can be given if that is too long ago.
     fn stale_after(&self, storage: &OpenStorage, tid: Tid) -> Value {
         let most = self.server.config.invalidation_queue_size.unwrap_or(usize::MAX);
         let (mut seen, mut transactions) = (tid, 0);

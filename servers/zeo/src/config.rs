@@ -3,28 +3,30 @@ use serde::{Deserialize, Serialize};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-/// The server of ZEO's protocol.
+/// The settings of the ZEO server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// Where programs connect.
+    /// The address and port that the ZEO server listens on.
     pub listen: SocketAddr,
-    /// Whether a storage is made when a program first asks for it. The storage `1` is always there.
+    /// Whether a storage is created when a client first asks for it. The storage `1` always exists.
     pub create: bool,
-    /// Whether messages are written as MessagePack, which is for clients that have the package `msgpack`. All have pickles.
+    /// Whether messages are encoded as MessagePack instead of pickles. Clients then need the package `msgpack`; all
+    /// clients support pickles.
     pub msgpack: bool,
     /// Whether clients may only read.
     pub read_only: bool,
-    /// How many transactions back the cache of a client that returns is checked; without it, any number.
+    /// The number of missed transactions at which a reconnecting client drops its whole cache; no limit if unset.
     pub invalidation_queue_size: Option<usize>,
-    /// How long a transaction may take from its vote to its end, in seconds; without it, as long as its client lives.
+    /// The longest time from a transaction's vote to its end, in seconds; if unset, as long as its client stays
+    /// connected.
     pub transaction_timeout_s: Option<u64>,
-    /// With a certificate and its key, in PEM, clients speak TLS.
+    /// The PEM file of the server's certificate. With it and its `key`, clients must connect over TLS.
     pub certificate: Option<PathBuf>,
     pub key: Option<PathBuf>,
-    /// The certificates of the clients that may connect, or of who issues them: a file in PEM, or a folder of these.
+    /// A PEM file, or a folder of them, with the certificates of the clients that may connect or of their issuers.
     pub clients: Option<PathBuf>,
-    /// From where programs may connect; from anywhere if it is empty.
+    /// The addresses or networks that clients may connect from; any if empty.
     #[serde(skip_serializing_if = "Networks::is_empty")]
     pub networks: Networks,
 }

@@ -1,4 +1,4 @@
-//! Who is connected, for those who look after the server.
+//! The list of connected programs, for operators.
 
 use crate::server::Server;
 use crate::storages::Counts;
@@ -16,7 +16,7 @@ pub struct Connected {
 }
 
 impl Connected {
-    /// Adds a program, and answers with its number.
+    /// Adds a program, and returns its number.
     pub fn add(&self, program: Program) -> u64 {
         let number = self.next.fetch_add(1, Relaxed);
         self.with(|all| all.insert(number, program));

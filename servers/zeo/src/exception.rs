@@ -1,4 +1,4 @@
-//! Errors as a client raises them: the name of a class of Python, and what it is made of (`ZEO.asyncio.marshal`).
+//! Errors as a client raises them: the name of a Python class, and its arguments (`ZEO.asyncio.marshal`).
 
 use crate::bytes::{oid, tid};
 use onward_statemachine::objects::{Conflict, Failure, Oid, Refusal};
@@ -9,7 +9,8 @@ use onward_zodb::Value;
 pub struct PythonException {
     class: &'static str,
     made_of: Value,
-    /// Whether the connection is to end, because programs try a transaction again whose server was lost, and after nothing else.
+    /// Whether to close the connection: programs retry a transaction after losing their server, and after no other
+    /// error.
     pub is_lost: bool,
 }
 
@@ -83,7 +84,7 @@ impl PythonException {
         }
     }
 
-    /// What a reply has that carries it.
+    /// The exception as the value of a reply.
     pub fn into_value(self) -> Value {
         Value::Tuple(vec![text(self.class), self.made_of])
     }

@@ -1,4 +1,4 @@
-//! What was committed lately in a storage, for all clients of this node that have its objects in their caches.
+//! The recent commits of a storage, for invalidating the caches of this node's clients.
 
 use onward_node::Reader;
 use onward_statemachine::Revision;
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 /// The most transactions that are kept in memory, and that are read at a time.
 const RECENT_MAX: usize = 1000;
 
-/// A committed transaction: its tid, and what it wrote.
+/// A committed transaction: its tid, and the oids that it wrote.
 pub type Written = (Tid, Arc<[Oid]>);
 
 pub struct Feed {
@@ -20,21 +20,21 @@ pub struct Feed {
     news: watch::Sender<Notification>,
 }
 
-/// What clients have to be told of.
+/// The state of a storage that clients are notified of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Notification {
     /// The last transaction that is known here.
     pub last: Tid,
-    /// How many packs ended since this node serves the storage: its size has changed then.
+    /// How many packs have ended since this node began to serve the storage; each changes its size.
     pub packs: u64,
 }
 
 #[derive(Default)]
 struct Recent {
-    /// Up to which revision of the log the storage was looked at.
+    /// The log revision up to which the storage was read.
     seen: Revision,
     last: Tid,
-    /// What came after this transaction is there.
+    /// All transactions after this one are in memory.
     floor: Tid,
     written: VecDeque<Written>,
     is_packing: bool,
@@ -53,7 +53,7 @@ impl Feed {
         }
     }
 
-    /// Begins anew with what there is now, for the first client after a time without any.
+    /// Restarts from the current state, for the first client after a time without any.
     pub fn restart(&self) {
         let head = self.reader.read(|view| objects::head(view, self.storage));
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
@@ -64,7 +64,7 @@ impl Feed {
         };
     }
 
-    /// Tells of what happens from now on.
+    /// Subscribes to changes from now on.
     pub fn watch(&self) -> watch::Receiver<Notification> {
         self.news.subscribe()
     }
@@ -117,7 +117,7 @@ impl Feed {
         recent
     }
 
-    /// What was committed after `tid`, oldest first, at most `limit` transactions.
+    /// The transactions committed after `tid`, oldest first, at most `limit`.
     pub fn after(&self, tid: Tid, limit: usize) -> Vec<Written> {
         let recent = self.catch_up();
         if tid >= recent.floor {

@@ -1,25 +1,25 @@
-//! Messages in a stream: four bytes with the length, the highest first, and then the message.
+//! Message framing: a four-byte big-endian length, and then the message.
 
 use bytes::{Buf, Bytes, BytesMut};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// The longest message, in bytes: the largest object with what is said of it.
+/// The longest message, in bytes: the largest object plus its metadata.
 pub const MESSAGE_BYTES_MAX: usize = (64 << 20) + (1 << 20);
 /// How much is read at a time.
 const READ_BYTES: usize = 64 << 10;
 
-/// What came.
+/// A received frame.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Frame {
     Message(Bytes),
-    /// A message beyond [`MESSAGE_BYTES_MAX`], which is passed over.
+    /// A message over [`MESSAGE_BYTES_MAX`], which is skipped.
     TooLong {
         length: usize,
     },
 }
 
-/// What was read and not yet taken.
+/// The bytes that were read and not yet consumed.
 #[derive(Default)]
 pub struct Frames {
     buffer: BytesMut,

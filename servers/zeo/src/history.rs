@@ -1,4 +1,4 @@
-//! What happened to objects, and what can be undone, as `ZODB.FileStorage` tells it.
+//! Object history and the undo log, as `ZODB.FileStorage` reports them.
 
 use crate::bytes::{bytes, oid as oid_value, tid as tid_value};
 use crate::exception::PythonException;
@@ -11,7 +11,7 @@ use onward_zodb::{Value, pickle};
 
 type Pairs = Vec<(Value, Value)>;
 
-/// The bytes of a transaction and of a record in a `Data.fs` besides what they hold.
+/// The overhead of a transaction and of a record in a `Data.fs`, in bytes.
 const TRANSACTION_BYTES: u64 = 23;
 const RECORD_BYTES: u64 = 42;
 const POINTER_BYTES: u64 = 8;
@@ -20,7 +20,7 @@ fn text(text: &str) -> Value {
     Value::Text(text.to_owned())
 }
 
-/// The extension of a transaction, which is a dictionary; nothing where it is none that could be read without running it.
+/// The extension dictionary of a transaction; empty if it is not one that can be read without running code.
 pub fn extension(bytes: &[u8]) -> Pairs {
     match pickle::loads(bytes) {
         Ok(Value::Dict(pairs)) => pairs,
@@ -46,7 +46,7 @@ fn time(tid: Tid) -> Value {
     Value::Float((minute + FROM_1900) as f64 + second - FROM_1900 as f64)
 }
 
-/// What a transaction says of itself, over which its extension has the last word.
+/// The description of a transaction; its extension overrides the other fields.
 fn described(tid: Tid, metadata: Metadata, mut fields: Pairs) -> Value {
     fields.extend([
         (text("time"), time(tid)),
@@ -103,7 +103,7 @@ pub fn of_object(
     Ok(Ok(Value::List(entries?)))
 }
 
-/// How clients name a transaction that they want undone.
+/// The id by which clients name a transaction to undo.
 fn undo_name(tid: Tid) -> Value {
     bytes(STANDARD.encode(tid.0.to_be_bytes()).into_bytes())
 }
@@ -139,7 +139,7 @@ pub fn undo_log(
         let own = [&metadata.user, &metadata.description, &metadata.extension];
         let mut length = TRANSACTION_BYTES + own.map(|part| part.len() as u64).iter().sum::<u64>();
         for oid in objects::written(view, storage, tid)?.unwrap_or_default() {
-            // A pointer is there in the place of data.
+            // The record has a pointer instead of data.
             let data = Some(size(view, storage, oid, tid)?).filter(|size| *size > 0);
             length += RECORD_BYTES + data.unwrap_or(POINTER_BYTES);
         }

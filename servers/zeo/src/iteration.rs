@@ -1,4 +1,4 @@
-//! Walks over all transactions of a storage, which clients take step by step.
+//! Iterators over the transactions of a storage, which clients advance step by step.
 
 use crate::bytes::{bytes, oid, tid as tid_value};
 use crate::exception::PythonException;
@@ -18,7 +18,7 @@ pub struct Iterators {
 
 enum Walk {
     Transactions {
-        /// The last one that was handed out, or that comes before the first.
+        /// The tid last returned, or the one before the first.
         after: Option<Tid>,
         stop: Tid,
     },
@@ -40,7 +40,7 @@ impl Iterators {
         Value::Int(id)
     }
 
-    /// Over the transactions from `start` to `stop`, which belong to them.
+    /// Starts an iterator over the transactions from `start` to `stop`, inclusive.
     pub fn start(&mut self, start: Option<Tid>, stop: Tid) -> Value {
         let after = start.and_then(|start| start.0.checked_sub(1)).map(Tid);
         self.add(Walk::Transactions { after, stop })
@@ -78,7 +78,7 @@ impl Iterators {
         ]))
     }
 
-    /// Over what the transaction wrote that was handed out last.
+    /// Starts an iterator over the records of the transaction last returned.
     pub fn records(
         &mut self,
         reader: &Arc<dyn Reader>,

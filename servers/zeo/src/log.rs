@@ -1,4 +1,4 @@
-//! Commands for the log, for as long as it takes: a client's connection outlives a change of leaders.
+//! Proposing commands with retries: a client's connection outlives a change of leader.
 
 use onward_node::{NodeContext, Proposal, ProposeError};
 use onward_statemachine::objects::{self, Refusal};
@@ -21,7 +21,7 @@ pub enum CommitError {
     Other(String),
 }
 
-/// What the log answered: the revision, and what the area tells.
+/// The result of a command: its revision, and the area's reply.
 pub type Done = (Revision, Option<objects::Reply>);
 
 /// Puts a command of this area into the log, and waits until this node has applied it. It is done once, however often it is sent.
@@ -33,7 +33,7 @@ pub async fn propose(
     propose_any(context, actor, Command::Objects(command)).await
 }
 
-/// The same after commands for files, in one batch.
+/// Like `propose`, preceded by commands for files in the same batch.
 pub async fn propose_with(
     context: &NodeContext,
     actor: &Actor,

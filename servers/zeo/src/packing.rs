@@ -5,9 +5,9 @@ use onward_node::NodeContext;
 use onward_statemachine::objects::{self, Command, Storage, Tid};
 use onward_statemachine::{Actor, Millis};
 
-/// The last transaction that a pack looks at which somebody asks for at a time, in seconds since 1970.
+/// The last tid covered by a pack to a time, given in seconds since 1970.
 pub fn until(seconds: f64) -> Tid {
-    // Tids of one millisecond differ in less.
+    // Tids are finer than a millisecond.
     let next_ms = (seconds.max(0.0) * 1000.0) as u64 + 1;
     Tid(Tid::at(Millis(next_ms)).0 - 1)
 }

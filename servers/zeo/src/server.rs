@@ -1,4 +1,4 @@
-//! The server: who connects, and what is left of those who went.
+//! The server: accepts clients, and cleans up after those that left.
 
 use crate::config::Config;
 use crate::connected::Connected;
@@ -28,12 +28,12 @@ use tokio_util::task::TaskTracker;
 const CLIENTS_MAX: usize = 16_384;
 /// How long a client may take to say which protocol it speaks, and then to say which storage it uses.
 pub const HANDSHAKE: Duration = Duration::from_secs(30);
-/// How often transactions are looked for that nobody knows any more.
+/// The interval between sweeps for orphaned transactions.
 const SWEEP: Duration = Duration::from_secs(5);
 /// How long to wait for a leader before asking again.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// What all connections share.
+/// The state that all connections share.
 pub struct Server {
     pub config: Config,
     pub context: NodeContext,
@@ -60,14 +60,14 @@ pub enum BindError {
     Incomplete,
 }
 
-/// A server that has its port and answers nobody yet.
+/// A server that has bound its port and does not answer yet.
 pub struct Bound {
     config: Config,
     listener: Option<TcpListener>,
     tls: Option<Tls>,
 }
 
-/// Takes the port. To be called within a tokio runtime.
+/// Binds the port. To be called within a tokio runtime.
 pub fn bind(config: &Config) -> Result<Bound, BindError> {
     let clients = config.clients.as_deref();
     let tls = match (&config.certificate, &config.key) {
@@ -81,7 +81,7 @@ pub fn bind(config: &Config) -> Result<Bound, BindError> {
     });
     let listener = match listener {
         Ok(listener) => Some(listener),
-        // Nobody chose the address, and somebody else has it.
+        // The address is the default, and is already in use.
         Err(error) if is_default_taken(&error, config.listen, Config::default().listen) => None,
         Err(error) => {
             let listen = config.listen;
@@ -101,7 +101,7 @@ impl Bound {
         self.tls.as_ref().map(|tls| Arc::clone(&tls.files))
     }
 
-    /// Serves until `stop`: what runs, and who can tell of the programs that are connected.
+    /// Serves until `stop`. Returns the future to run, and a handle that lists the connected programs.
     pub fn start(
         self,
         context: NodeContext,
@@ -179,7 +179,7 @@ impl Server {
         }
     }
 
-    /// Shows the certificate that lies in the files, whenever it is renewed.
+    /// Reloads the certificate whenever its files are renewed.
     async fn renew_certificate(&self) {
         match &self.tls {
             Some(tls) => Arc::clone(&tls.files).follow().await,
@@ -187,8 +187,8 @@ impl Server {
         }
     }
 
-    /// Whether somebody from there may connect. Where the cluster requires that clients sign in, those of ZEO show a certificate, or
-    /// an operator vouches for their network.
+    /// Whether a client may connect from this address. If the cluster requires sign-in, ZEO clients show a certificate,
+    /// or an operator vouches for their network.
     fn admit(&self, address: SocketAddr) -> Result<(), &'static str> {
         if !self.config.networks.allow(address.ip()) {
             return Err("it is not from `zeo.networks`");
@@ -202,7 +202,7 @@ impl Server {
     }
 
     async fn serve(self: Arc<Self>, stream: TcpStream, address: SocketAddr) {
-        // Answers are small, and somebody waits for each.
+        // Answers are small, and a client waits for each.
         let _ = stream.set_nodelay(true);
         let ended = match &self.tls {
             None => self.talk(stream, address).await,
@@ -221,7 +221,7 @@ impl Server {
         }
     }
 
-    /// The server says which protocol it speaks, and the client repeats it; or it asks how the server is.
+    /// The handshake: the server announces its protocol, and the client repeats it or asks for the server's status.
     async fn talk(
         self: Arc<Self>,
         mut stream: impl AsyncRead + AsyncWrite + Unpin,
@@ -282,11 +282,11 @@ impl Server {
         }
     }
 
-    /// Gives up transactions of this node that no connection knows: those of clients that were there before it was restarted, and
-    /// those whose end did not reach the log.
+    /// Aborts this node's transactions that no connection owns: those from before a restart, and those whose end did
+    /// not reach the log.
     async fn sweep(&self) {
         let actor = Actor::new(&format!("applier:objects@{}", self.node));
-        // What this process has not begun is from before.
+        // A transaction that this process has not begun is from before the restart.
         while self
             .context
             .reader
@@ -337,7 +337,7 @@ impl Server {
         Value::Dict(self.length_and_size(storage).into())
     }
 
-    /// What a client learns of the storage when it connects.
+    /// The storage information that a client gets when it connects.
     pub fn info(&self, storage: &OpenStorage) -> Value {
         let interface = |name: &str| Value::Tuple(vec![text("ZODB.interfaces"), text(name)]);
         let interfaces = [

@@ -1,4 +1,4 @@
-//! How storages are, by the names that ZEO's monitoring has for it (`ZEO.nagios`).
+//! The status of storages, under the names that ZEO's monitoring uses (`ZEO.nagios`).
 
 use crate::server::{Server, text};
 use crate::storages::OpenStorage;
@@ -12,7 +12,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 impl Server {
-    /// What clients of this node did in a storage since it started, and what goes on in the cluster.
+    /// A storage's status: the activity of this node's clients since it started, and the current activity in the
+    /// cluster.
     pub fn status(&self, storage: &OpenStorage) -> Value {
         let counts = &storage.counts;
         let numbers = [
@@ -54,7 +55,7 @@ impl Server {
         Value::Dict(fields)
     }
 
-    /// The same of all storages, as JSON.
+    /// The status of all storages, as JSON.
     pub fn health(&self) -> Json {
         let all = |view: &dyn View| -> Result<BTreeMap<String, Storage>, Fault> {
             let opened = every(|after| objects::storages(view, after, 100));

@@ -18,7 +18,7 @@ pub struct OpenStorage {
     pub name: String,
     pub feed: Feed,
     pub counts: Counts,
-    /// Oids that nobody has yet, the first and how many.
+    /// Unassigned oids: the first, and their count.
     oids: tokio::sync::Mutex<(Oid, u32)>,
 }
 
@@ -29,7 +29,7 @@ impl Deref for OpenStorage {
     }
 }
 
-/// What clients of this node did in a storage since it started.
+/// Counts of the activity of this node's clients in a storage since the node started.
 #[derive(Default)]
 pub struct Counts {
     pub connections: AtomicU64,
@@ -38,7 +38,7 @@ pub struct Counts {
     pub commits: AtomicU64,
     pub aborts: AtomicU64,
     pub conflicts: AtomicU64,
-    /// Conflicts after which the client voted again, and all was well.
+    /// Conflicts after which the client voted again, with success.
     pub resolved: AtomicU64,
 }
 
@@ -50,7 +50,7 @@ pub fn count(counter: &AtomicU64) {
 pub struct Storages(Mutex<BTreeMap<Storage, Arc<OpenStorage>>>);
 
 impl Storages {
-    /// A storage that is there, whether a client of this node uses it or not.
+    /// An existing storage, whether a client of this node uses it or not.
     pub fn served(&self, context: &NodeContext, storage: Storage, name: &str) -> Arc<OpenStorage> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let served = all.entry(storage).or_insert_with(|| {
@@ -64,7 +64,7 @@ impl Storages {
         Arc::clone(served)
     }
 
-    /// Those that clients of this node use.
+    /// The storages that clients of this node use.
     pub fn in_use(&self) -> Vec<Arc<OpenStorage>> {
         let mut all = self.all();
         all.retain(|storage| storage.counts.connections.load(Relaxed) > 0);
@@ -126,7 +126,7 @@ impl OpenStorage {
             let free = used.map_or(u64::MAX, |Oid(used)| used - first);
             let count = free.min(u64::from(left)).min((wanted - oids.len()) as u64);
             oids.extend((first..first + count).map(Oid));
-            // The next one has an object already, if all that are free were taken.
+            // If all free oids were taken, the next oid already has an object.
             let passed = count + u64::from(count == free);
             *pool = (Oid(first + passed), left.saturating_sub(passed as u32));
         }

@@ -26,7 +26,7 @@ pub enum TlsError {
     Own(#[from] FilesError),
 }
 
-/// What the server speaks TLS with.
+/// The server's TLS configuration.
 pub struct Tls {
     pub acceptor: TlsAcceptor,
     /// Its own certificate, which may be renewed while it runs.
@@ -78,8 +78,8 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     }
 }
 
-/// Lets in who shows one of these certificates, or one that an authority among them has issued. The former are often issued by
-/// themselves, which the usual rules refuse.
+/// Accepts a client that shows one of these certificates, or one issued by an authority among them. The former are
+/// often self-signed, which the usual rules refuse.
 #[derive(Debug)]
 struct ClientVerifier {
     certificates: Vec<CertificateDer<'static>>,

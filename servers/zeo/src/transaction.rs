@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// How much of the data go to the log at a time, in bytes.
 const PART_BYTES: usize = 1 << 20;
 
-/// What transactions are made with.
+/// The access to the log that transactions use.
 #[derive(Clone)]
 pub struct Log {
     pub context: NodeContext,
@@ -32,7 +32,7 @@ pub struct Log {
 }
 
 pub struct Transaction {
-    /// What its client calls it.
+    /// The client's id for the transaction.
     pub id: Value,
     ballot: VoteRequest,
     /// Data that are not in the log yet.
@@ -44,23 +44,23 @@ pub struct Transaction {
     ops: usize,
     /// The revision that it began with in the log.
     pub began: Option<Revision>,
-    /// What went wrong before the vote, which tells the client.
+    /// An error from before the vote, which the vote reports to the client.
     pub failed: Option<PythonException>,
     pub is_ready: bool,
     /// Whether its last vote found conflicts.
     pub had_conflicts: bool,
 }
 
-/// What a vote came to, for the client.
+/// The result of a vote, for the client.
 pub struct VoteReply {
     pub began: Option<Revision>,
     pub answer: Result<VoteOutcome, PythonException>,
 }
 
 pub enum VoteOutcome {
-    /// These were written by taking back what others did.
+    /// No conflicts; with the oids that undo wrote.
     Ready(Vec<objects::Oid>),
-    /// Each with the data that the client wanted to write.
+    /// The conflicts, each with the data that the client wanted to write.
     Conflicts(Vec<(Conflict, Vec<u8>)>),
 }
 
@@ -86,7 +86,7 @@ impl Transaction {
         }
     }
 
-    /// Adds something that it does. What is over a limit fails it at once, and its client learns that from the vote.
+    /// Adds an operation. Exceeding a limit fails the transaction at once, and the vote reports that to the client.
     pub fn add(&mut self, op: Op) {
         self.ops += 1;
         if self.ops > objects::OPS_MAX {
@@ -99,12 +99,12 @@ impl Transaction {
         }
     }
 
-    /// Adds a file that belongs to an object which it stores.
+    /// Adds the blob of an object that the transaction stores.
     pub fn add_blob(&mut self, oid: objects::Oid, blob: objects::Blob) {
         self.ballot.blobs.push((oid, blob));
     }
 
-    /// Takes data, and answers with their number.
+    /// Buffers data, and returns their number.
     pub fn take(&mut self, data: &[u8]) -> u32 {
         let length = data.len() as u64;
         self.total += length;
@@ -184,7 +184,7 @@ impl Transaction {
 }
 
 impl Log {
-    /// Sends a part of the data ahead of the vote; answers with the revision that the transaction began with.
+    /// Sends a part of the data ahead of the vote; returns the revision that the transaction began with.
     pub async fn store(&self, command: Command) -> Result<Revision, PythonException> {
         match propose(&self.context, &self.actor, command).await {
             Ok((_, Some(Reply::Stored { transaction }))) => {
@@ -232,7 +232,7 @@ impl Log {
         }
     }
 
-    /// Waits for others that have objects of the transaction; `Waiting` if it was given up meanwhile.
+    /// Waits for other transactions that hold its objects; `Waiting` if it was aborted meanwhile.
     async fn settled(&self, transaction: Revision) -> VoteResult {
         let mut seen = self.context.reader.stamp().applied;
         loop {
@@ -340,7 +340,7 @@ impl Log {
         }
     }
 
-    /// Gives a transaction up. What this does not reach is given up later, because nobody knows it any more.
+    /// Aborts a transaction. If that fails, a later sweep aborts it as an orphan.
     pub async fn abort(self, transaction: Revision) {
         let abort = Command::Abort {
             storage: self.storage,
@@ -353,7 +353,7 @@ impl Log {
     }
 }
 
-/// The data that are in conflict with what is there.
+/// The data that conflict with the stored state.
 struct ConflictingData {
     conflict: Conflict,
     data: Vec<u8>,

@@ -1,4 +1,4 @@
-//! What may be wrong with a file, or with what is to be written.
+//! Errors in reading and writing a `Data.fs`.
 
 use std::fmt;
 use std::io;
@@ -10,10 +10,10 @@ pub enum ReadError {
     Io { position: u64, source: io::Error },
     #[error("the data begin with `{0}`, but a Data.fs with FS21 or FS30")]
     Format(String),
-    /// As `repozo` writes it when it is told to.
+    /// The file is compressed, as `repozo` optionally writes it.
     #[error("the data are compressed with gzip: decompress them first, with `gunzip`")]
     Compressed,
-    /// Nothing follows what was cut off: a crash or a running commit leaves such files, and ZODB ignores the rest.
+    /// The file ends within a transaction: a crash or a running commit leaves such files, and ZODB ignores the rest.
     #[error("the file ends before its last transaction does, which begins at byte {position}; {sound}")]
     CutOff { position: u64, sound: Sound },
     /// There may be sound transactions behind it, which [`Reader::recover`](super::Reader::recover) finds.
@@ -47,7 +47,7 @@ impl fmt::Display for Sound {
     }
 }
 
-/// What breaks the format.
+/// A violation of the format.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
     #[error("the transaction {tid:016x} follows {last:016x}, but tids must grow")]

@@ -1,4 +1,4 @@
-//! The parts of fixed length, as bytes.
+//! The fixed-length headers, as bytes.
 
 /// The length of a transaction's header without the texts.
 pub(super) const TRANSACTION: usize = 23;
@@ -49,7 +49,7 @@ pub(super) struct RecordHeader {
     pub previous: u64,
     /// The position of the transaction.
     pub transaction: u64,
-    /// The length of the name of a version, which ZODB has had no more since 3.9.
+    /// The length of the version name; ZODB dropped versions in 3.9.
     pub version: u16,
     pub length: u64,
 }

@@ -1,4 +1,4 @@
-//! Which records a file has: 16 bytes of memory for each, and 24 for each transaction.
+//! The index of a file's records: 16 bytes of memory for each, and 24 for each transaction.
 
 /// The transactions in the order of the file.
 #[derive(Default)]
@@ -28,7 +28,7 @@ impl Index {
         &self.records[self.whole..]
     }
 
-    /// The transaction that was under way is whole. It began at `position`.
+    /// Completes the transaction that is under way, which began at `position`.
     pub(super) fn finish(&mut self, tid: u64, position: u64) {
         let first = self.whole;
         self.records[first..].sort_unstable();

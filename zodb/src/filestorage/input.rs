@@ -1,10 +1,10 @@
-//! A stream that can be looked into before it is taken.
+//! A stream with lookahead.
 
 use std::io::{self, Read};
 
 pub(super) struct Input<R> {
     source: R,
-    /// What was read ahead, from `next` on.
+    /// The bytes read ahead, from `next` on.
     buffer: Vec<u8>,
     next: usize,
     position: u64,
@@ -12,7 +12,7 @@ pub(super) struct Input<R> {
 
 /// How much is read at a time.
 const CHUNK: u64 = 1 << 16;
-/// How much memory is reserved for data before they are there.
+/// The most memory that is reserved for data before they are read.
 const TRUSTED: u64 = 1 << 20;
 
 impl<R: Read> Input<R> {
@@ -51,7 +51,7 @@ impl<R: Read> Input<R> {
         Ok(())
     }
 
-    /// Takes bytes that were looked at.
+    /// Consumes bytes that were peeked at.
     pub(super) fn take(&mut self, count: usize) {
         self.next += count;
         self.position += count as u64;

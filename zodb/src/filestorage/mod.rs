@@ -37,7 +37,7 @@ pub use writer::Writer;
 
 use bytes::Bytes;
 
-/// What a file says of a transaction itself.
+/// The metadata of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
     pub tid: u64,
@@ -50,7 +50,7 @@ pub struct Transaction {
     pub extension: Vec<u8>,
 }
 
-/// What a transaction did to an object.
+/// A transaction's change to one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     pub oid: u64,
@@ -61,7 +61,7 @@ pub struct Record {
 pub enum Data {
     /// The object's new pickles. Never empty.
     Bytes(Bytes),
-    /// The same as what the transaction with this tid wrote to the object: undo does that.
+    /// The data that the transaction with this tid wrote to the object; undo writes such records.
     Same(u64),
     /// The object was deleted, or its creation undone.
     Gone,
@@ -78,6 +78,6 @@ impl Record {
     }
 }
 
-/// The file begins with it.
+/// The first bytes of the file.
 const MAGIC: &[u8; 4] = b"FS30";
 const MAGIC_PYTHON_2: &[u8; 4] = b"FS21";

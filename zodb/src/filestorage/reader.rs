@@ -29,9 +29,9 @@ struct Open {
 
 /// The longest beginning of a transaction up to and with the header of its first record.
 const LONGEST: usize = header::TRANSACTION + 3 * u16::MAX as usize + header::RECORD;
-/// What gzip begins with (RFC 1952, section 2.3.1).
+/// The magic bytes of gzip (RFC 1952, section 2.3.1).
 const GZIP: [u8; 2] = [0x1f, 0x8b];
-/// How far the search behind damage looks at once.
+/// The window size of the search past damage, in bytes.
 const WINDOW: usize = 1 << 19;
 
 impl<R: Read> Reader<R> {
@@ -108,10 +108,10 @@ impl<R: Read> Reader<R> {
         }))
     }
 
-    /// Goes on behind damage: to the next place where a transaction begins, which it returns, or to the end of the file.
+    /// Skips damage: to the start of the next transaction, whose position it returns, or to the end of the file.
     ///
-    /// What was read of the damaged transaction does not count. A later one that points back to it is damaged, too. So is one
-    /// whose tid is not above that of the last sound transaction.
+    /// The records read from the damaged transaction are void. A later transaction that points back to it is damaged,
+    /// too, as is one whose tid is not above that of the last sound transaction.
     pub fn recover(&mut self) -> Result<Option<u64>, ReadError> {
         self.index.abandon();
         self.open = None;
@@ -189,7 +189,7 @@ impl<R: Read> Reader<R> {
         Ok(Some(transaction))
     }
 
-    /// Takes a record whose header was looked at.
+    /// Reads a record whose header was peeked at.
     fn data(&mut self, header: &RecordHeader) -> Result<Data, ReadError> {
         if header.length > 0 {
             self.input.take(header::RECORD);

@@ -1,27 +1,27 @@
-//! What a `Data.fs` holds, and whether it is sound.
+//! A summary of the contents and soundness of a `Data.fs`.
 
 use super::{Data, ReadError, Reader, Sound};
 use crate::records::class_name;
 use std::collections::HashMap;
 use std::io::Read;
 
-/// What was found up to the end of the file or its first damage.
+/// The findings up to the end of the file or its first damage.
 #[derive(Debug)]
 pub struct Summary {
     pub transactions: usize,
     /// Revisions of objects, deletions included.
     pub records: usize,
     pub objects: usize,
-    /// What the revisions of each class take, the most first.
+    /// The space used by each class, largest first.
     pub classes: Vec<Class>,
     pub first_tid: Option<u64>,
     /// The last whole transaction.
     pub last: Sound,
-    /// What is wrong behind it.
+    /// The damage after that transaction, if any.
     pub damage: Option<ReadError>,
 }
 
-/// What the revisions of a class take.
+/// The space used by the revisions of a class.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Class {
     /// Its dotted name; empty where the data name none.
@@ -61,7 +61,7 @@ pub fn summarize(source: impl Read) -> Result<Summary, ReadError> {
     })
 }
 
-/// Reads the next transaction, if there is one, and adds what its revisions take to that of their classes.
+/// Reads the next transaction, if there is one, and adds the sizes of its revisions to their classes.
 fn transaction(
     reader: &mut Reader<impl Read>,
     taken: &mut HashMap<String, (usize, u64)>,

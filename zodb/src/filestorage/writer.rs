@@ -20,7 +20,7 @@ pub struct Writer<W> {
     latest: HashMap<u64, u64>,
     /// The last transaction, which may be under way.
     tid: u64,
-    /// Where it begins.
+    /// The position of that transaction.
     transaction: u64,
     /// Its length without the last 8 bytes.
     length: u64,

@@ -5,12 +5,12 @@ use super::read::Slot;
 use crate::value::Value;
 use std::collections::{HashMap, HashSet};
 
-/// What is remembered while a pickle is read. Values are trees here, so that what occurs again is copied.
+/// The memo while a pickle is read. Values are trees here, so a repeated value is copied.
 pub(super) struct Memo {
-    /// The numbers that are asked for at all: most of those that Python writes never are.
+    /// The memo keys that the pickle reads back; most keys that Python writes never are.
     wanted: Option<HashSet<u64>>,
     kept: HashMap<u64, Slot>,
-    /// What may still grow, and is remembered when it leaves the stack. In the order of the stack.
+    /// Values that may still grow, and are memoized when they leave the stack. In stack order.
     open: Vec<Open>,
     /// How many more values may be copied, so that a small pickle cannot unfold to a huge value.
     room: usize,
@@ -35,7 +35,7 @@ impl Memo {
         }
     }
 
-    /// Remembers the top of the stack. `rest` is what follows in the pickle.
+    /// Memoizes the top of the stack. `rest` is the remainder of the pickle.
     pub(super) fn put(&mut self, key: u64, stack: &[Slot], rest: &[u8]) -> Result<(), &'static str> {
         if !self.wanted.get_or_insert_with(|| asked_for(rest)).contains(&key) {
             return Ok(());
@@ -55,7 +55,7 @@ impl Memo {
         Ok(())
     }
 
-    /// What was remembered.
+    /// The value memoized under a key.
     pub(super) fn get(&mut self, key: u64, stack: &[Slot]) -> Result<Slot, &'static str> {
         if let Some(slot) = self.kept.get(&key) {
             take_room(&mut self.room, slot)?;
@@ -68,7 +68,7 @@ impl Memo {
         self.copy(&stack[place])
     }
 
-    /// Must be called before what is in the stack from `place` on leaves it.
+    /// Must be called before the values from `place` on leave the stack.
     #[inline]
     pub(super) fn leave(&mut self, place: usize, stack: &[Slot]) -> Result<(), &'static str> {
         while let Some(open) = self.open.pop_if(|open| open.place >= place) {
@@ -115,7 +115,7 @@ fn weight(value: &Value) -> usize {
     }
 }
 
-/// The numbers that are asked for in the rest of a pickle, up to its end or what is no pickle.
+/// The memo keys that the rest of a pickle reads, up to its end or the first invalid data.
 fn asked_for(rest: &[u8]) -> HashSet<u64> {
     let (mut keys, mut at) = (HashSet::new(), 0);
     while let Ok((code, argument)) = opcodes::next(rest, &mut at)

@@ -2,14 +2,14 @@
 
 use crate::value::DecodeError;
 
-/// What follows an opcode.
+/// The form of an opcode's argument.
 #[derive(Clone, Copy)]
 enum Argument {
-    /// So many bytes.
+    /// This many bytes.
     Fixed(u8),
-    /// A length of so many bytes, the lowest first, and as many bytes as it says.
+    /// A little-endian length of this many bytes, and then the data.
     Counted(u8),
-    /// So many lines.
+    /// This many lines.
     Lines(u8),
     /// There is no such opcode.
     Unknown,
@@ -136,14 +136,14 @@ pub(crate) fn next<'a>(pickle: &'a [u8], at: &mut usize) -> Result<(u8, &'a [u8]
     Ok((code, argument))
 }
 
-/// The error for an opcode that has no place in what is read.
+/// The error for an opcode that is not allowed here.
 #[cold]
 pub(crate) fn unexpected(code: u8, offset: usize) -> DecodeError {
     let name = name(code);
     DecodeError::Opcode { offset, name, code }
 }
 
-/// An unsigned number of up to 8 bytes, the lowest first.
+/// A little-endian unsigned number of up to 8 bytes.
 #[inline]
 pub(crate) fn number(bytes: &[u8]) -> u64 {
     bytes

@@ -63,7 +63,7 @@ impl From<&'static str> for Refusal {
     }
 }
 
-/// A place of the stack.
+/// An entry of the stack.
 #[derive(Clone)]
 pub(super) struct Slot {
     item: Item,
@@ -77,13 +77,13 @@ enum Item {
     Builtin(Builtin),
 }
 
-/// What plain data name: types that have no opcode of their own.
+/// The built-in types that plain data name because they have no opcode of their own.
 #[derive(Clone, Copy)]
 enum Builtin {
     Dict,
     Set,
     FrozenSet,
-    /// What Python 3 writes before the text of a byte string, for programs of Python 2.
+    /// The function with which Python 3 wraps the text of a byte string, for programs of Python 2.
     Encode,
     Bytes,
     Prefix,
@@ -114,7 +114,7 @@ struct Machine<'a> {
 }
 
 impl Machine<'_> {
-    /// Does what one opcode says. `rest` is what follows it.
+    /// Executes one opcode. `rest` is the remainder of the pickle.
     #[inline]
     fn step(&mut self, code: u8, argument: &[u8], rest: &[u8]) -> Result<(), Refusal> {
         let value = match code {
@@ -322,7 +322,7 @@ fn builtin(name: &[u8]) -> Option<Builtin> {
 /// The value that Python gets when it calls the type, or its `__new__` if it is `new`.
 fn call(builtin: Builtin, mut arguments: Vec<Value>, new: bool) -> Result<Value, Refusal> {
     let (first, second) = (arguments.pop(), arguments.pop());
-    // They came off the end.
+    // The arguments were popped in reverse order.
     let (first, second) = if second.is_some() {
         (second, first)
     } else {

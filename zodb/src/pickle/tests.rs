@@ -21,7 +21,7 @@ fn ints(numbers: &[i64]) -> Vec<Value> {
     numbers.iter().copied().map(Value::Int).collect()
 }
 
-/// What Python stores for an extension is read, and written the same again.
+/// Extensions that Python stored are read, and written back identically.
 #[test]
 fn extensions_are_stored_as_python_does() {
     let stored: [(&[u8], Value); 5] = [

@@ -22,10 +22,10 @@ pub(super) fn dumps(value: &Value) -> Vec<u8> {
     out
 }
 
-/// The numbers that Python gives to what it writes, so that it can refer to it.
+/// The memo keys that Python assigns to written values, to refer to them later.
 struct Memo {
     next: u32,
-    /// The numbers of the values of which Python has only one each, by their place.
+    /// The memo keys of Python's singleton values, by their index.
     single: [Option<u32>; SINGLES],
 }
 
@@ -209,7 +209,7 @@ impl Writer<'_> {
         });
     }
 
-    /// Writes a value, or its number if there is only one of it and it was written before.
+    /// Writes a value, or its memo key if it is a singleton that was written before.
     #[inline]
     fn once(&mut self, single: Option<usize>, write: impl FnOnce(&mut Self)) {
         if let Some(memo) = &mut self.memo
@@ -224,7 +224,7 @@ impl Writer<'_> {
         self.remember();
     }
 
-    /// Numbers what was written last.
+    /// Assigns a memo key to the value written last.
     #[inline]
     fn remember(&mut self) {
         if let Some(memo) = &mut self.memo {

@@ -1,4 +1,4 @@
-//! Answers of others, for as long as they say, and longer where nobody answers.
+//! A cache of upstream answers, kept for their TTL, and longer if no server answers.
 
 use crate::answer::{Resolution, Rrset};
 use crate::proofs::negative_ttl;
@@ -9,15 +9,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 const SHARDS: usize = 16;
-/// The most answers of a shard; one that is full forgets what is no longer valid, and then all.
+/// The most answers in a shard; a full shard drops the expired ones, and then all.
 const ANSWERS_MAX: usize = 4096;
 /// The longest that an answer is kept, in seconds.
 const TTL_MAX: u32 = 24 * 3600;
-/// How long after its end an answer still is better than none, and the TTL that it then has, in seconds (RFC 8767).
+/// How long an expired answer may still be served, and its TTL then, in seconds (RFC 8767).
 const STALE_FOR: Duration = Duration::from_secs(24 * 3600);
 const STALE_TTL: u32 = 30;
 
-/// What is asked of others.
+/// A question for upstream servers.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Question {
     pub(super) name: Name,
@@ -59,7 +59,7 @@ impl Memory {
         (age < kept.ttl).then(|| aged(&kept.found, |ttl| ttl.saturating_sub(age)))
     }
 
-    /// An answer that was valid lately.
+    /// A recently expired answer.
     pub(super) fn stale(&self, question: &Question) -> Option<Resolution> {
         let kept = self.get(question)?;
         let end = Duration::from_secs(kept.ttl.into()) + STALE_FOR;
@@ -98,7 +98,7 @@ fn aged(found: &Resolution, ttl: impl Fn(u32) -> u32) -> Resolution {
     found
 }
 
-/// How long an answer is valid: as its records are, or as its start of authority says where there is nothing (RFC 2308, 5).
+/// The TTL of an answer: that of its records, or for a negative answer that given by its SOA record (RFC 2308, 5).
 fn ttl_of(found: &Resolution) -> Option<u32> {
     let shortest = |sets: &[Rrset]| sets.iter().map(|set| set.set.ttl).min();
     if !found.answers.is_empty() {

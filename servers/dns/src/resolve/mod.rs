@@ -1,4 +1,4 @@
-//! Names of others, for clients that a setting names: asked of the servers that a suffix has, and remembered.
+//! Resolution of external names for the configured clients: forwarded to the servers of a suffix, and cached.
 
 mod memory;
 mod recursion;
@@ -27,14 +27,14 @@ pub(crate) struct Resolver {
     clients: Networks,
     /// By suffix, the longest first.
     routes: Vec<(Name, Vec<Upstream>)>,
-    /// What has no suffix is asked for from the root on, if that is wanted.
+    /// Resolves names that match no suffix from the root, if enabled.
     recursion: Option<Recursion>,
     memory: Memory,
     slots: Semaphore,
 }
 
 impl Resolver {
-    /// `None` where nobody may ask for names of others.
+    /// `None` if no client may resolve external names.
     pub(crate) fn new(config: &Config) -> Option<Self> {
         if config.resolve.is_empty() {
             return None;
@@ -62,12 +62,12 @@ impl Resolver {
         })
     }
 
-    /// Whether it answers a client.
+    /// Whether the resolver serves this client.
     pub(crate) fn serves(&self, client: IpAddr) -> bool {
         self.clients.contain(client)
     }
 
-    /// The answer to a request, by others or from memory.
+    /// The answer to a request, from upstream or from the cache.
     pub(crate) async fn resolve(
         &self,
         request: &Message<Vec<u8>>,
@@ -85,7 +85,7 @@ impl Resolver {
         Some(finish(built))
     }
 
-    /// What others say of a name, and who.
+    /// The upstream answer for a name, with notes on who gave it.
     pub(crate) async fn explain(&self, name: &Name, kind: u16) -> (Resolution, Vec<String>) {
         let question = Question {
             name: name.clone(),
@@ -149,7 +149,7 @@ impl Resolver {
     }
 }
 
-/// Asks one after the other, first those that answered the last time.
+/// Asks the servers in turn, starting with those that answered last time.
 async fn ask(servers: &[Upstream], question: &Question) -> Option<Resolution> {
     let mut order: Vec<&Upstream> = servers.iter().collect();
     order.sort_by_key(|server| server.is_down());

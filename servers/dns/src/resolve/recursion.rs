@@ -1,4 +1,4 @@
-//! Names of others from the root on, for a site that has no other resolver to ask.
+//! Recursive resolution from the root, for a site that has no other resolver.
 
 use super::memory::Question;
 use super::upstream::found;
@@ -29,13 +29,14 @@ const ROOTS: [[u8; 4]; 13] = [
     [199, 7, 83, 42],
     [202, 12, 27, 33],
 ];
-/// How many answers it keeps beside those that the resolver remembers: of the servers on the way.
+/// The most answers of intermediate servers that are cached, besides the resolver's own cache.
 const ANSWERS_MAX: u64 = 50_000;
 
 pub(super) struct Recursion(Recursor<TokioRuntimeProvider>);
 
 impl Recursion {
-    /// Begins at these servers; without any, at those of the internet, which send nobody to private addresses.
+    /// Starts at these root servers; if there are none, at those of the internet, and then follows no referral to a
+    /// private address.
     pub(super) fn new(roots: &[IpAddr]) -> Result<Self, RecursorError> {
         let mut options = RecursorOptions {
             response_cache_size: ANSWERS_MAX,
@@ -77,7 +78,7 @@ fn labels(name: &onward_statemachine::dns::zones::Name) -> Vec<Vec<u8>> {
     labels
 }
 
-/// That there is nothing is an error here, and an answer there.
+/// Turns the recursor's error for a missing name or type into a negative answer.
 fn negative(error: RecursorError) -> io::Result<Message> {
     let is_nothing = error.is_no_records_found() || error.is_nx_domain();
     if !is_nothing {

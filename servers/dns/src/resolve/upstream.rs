@@ -1,4 +1,4 @@
-//! Another name server, asked over UDP and, for what is large, over TCP.
+//! An upstream name server, asked over UDP and, for large answers, over TCP.
 
 use super::memory::Question;
 use crate::answer::{Resolution, Rrset, domain, one};
@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 /// How long it may take to answer.
 const PATIENCE: Duration = Duration::from_millis(1500);
-/// How long one that did not answer is asked after the others, in seconds.
+/// How long a server that did not answer is tried after the others, in seconds.
 const DOWN_FOR: u64 = 30;
 const UDP_BYTES: u16 = 1232;
 
@@ -67,13 +67,13 @@ impl Upstream {
         found(&answer)
     }
 
-    /// Waits for the answer to this question; what others send meanwhile is passed over.
+    /// Waits for the answer to this query, and ignores other datagrams.
     async fn over_udp(&self, query: &Message<Vec<u8>>) -> io::Result<Message<Vec<u8>>> {
         let any: SocketAddr = match self.address {
             SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
             SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
         };
-        // Another port for each question, which others would have to guess.
+        // A new port for each query, which a spoofer would have to guess.
         let socket = UdpSocket::bind(any).await?;
         socket.connect(self.address).await?;
         socket.send(query.as_slice()).await?;
@@ -132,7 +132,7 @@ fn is_answer(query: &Message<Vec<u8>>, answer: &Message<Vec<u8>>) -> bool {
     answer.header().qr() && answer.header().id() == query.header().id() && same_question
 }
 
-/// What a message says, without what is between two servers alone.
+/// The content of a message, without its hop-by-hop records.
 pub(super) fn found(answer: &Message<Vec<u8>>) -> io::Result<Resolution> {
     let mut found = Resolution::resolved(answer.opt_rcode());
     found.is_authentic = answer.header().ad();

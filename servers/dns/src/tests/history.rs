@@ -1,4 +1,4 @@
-//! Zones that change, and what is answered from them.
+//! Answers from zones that change.
 
 use super::*;
 use onward_node::testing::zones::{changes, everything, name, put, replace};
@@ -6,7 +6,7 @@ use onward_statemachine::dns::zones::{self, Command as ZoneCommand};
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 
-/// What is answered does not depend on how the zone came to be as it is, nor on what was answered before.
+/// Answers depend neither on the zone's history nor on earlier answers.
 #[test]
 fn answers_are_those_of_the_zone_as_it_is() {
     let config = config("127.0.0.1:0".parse().expect("an address"), ZONE);

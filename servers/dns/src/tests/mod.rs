@@ -163,7 +163,7 @@ impl Running {
     }
 }
 
-/// What `dig` printed.
+/// The output of `dig`.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Dug {
     text: String,
@@ -194,7 +194,7 @@ impl Dug {
                     .push(words.join(" "));
             }
         }
-        // The order of a set of records is not theirs.
+        // The order of records in an RRset has no meaning.
         dug.sections.values_mut().for_each(|records| records.sort());
         dug
     }
@@ -434,7 +434,7 @@ async fn large_answers_go_over_tcp() {
         one
     });
     register(&site.node, many.collect());
-    // Who does not ask again has as many as went into the message.
+    // A client that does not retry gets as many records as fit the message.
     for (query, fitting) in [("+ignore", 60..75), ("+ignore +noedns", 25..30)] {
         let cut = site.dig(&format!("many.svc@ A {query}")).await;
         let count = cut.section("ANSWER").len();
@@ -479,7 +479,7 @@ async fn answers_from_the_address_that_was_asked() {
     }
     site.stop().await;
 
-    // One socket for both families, where the machine has the second.
+    // A dual-stack socket, if the machine has IPv6.
     if UdpSocket::bind("[::1]:0").is_ok() {
         let site = Running::start_at("[::]:0").await;
         let ns = site.dig_at("@127.0.0.2", "ns@ A +notcp").await;

@@ -166,7 +166,7 @@ fn a_public_network_is_sent_no_flood() {
             .map(|_| responder.respond(query, Transport::Udp, ends))
             .collect();
         let whole = |reply: &&Reply| match reply {
-            // The bit of answers that are cut.
+            // The truncation bit.
             Reply::Now(answer) => answer[2] & 0b10 == 0,
             _ => false,
         };
@@ -179,7 +179,7 @@ fn a_public_network_is_sent_no_flood() {
         count(&responder, &plain, "10.0.0.1".parse().expect("an address")).0,
         2000
     );
-    // Who sends back a cookie has the address that it says.
+    // A client that returns a cookie has proved its address.
     let mut edns = Edns::new();
     edns.options_mut().insert(EdnsOption::Unknown(10, vec![7; 8]));
     query.set_edns(edns);
@@ -222,7 +222,7 @@ fn compression_that_leads_nowhere_is_a_format_error() {
 }
 
 proptest! {
-    /// Whatever comes in, what goes out is a message, is not too large, and answers that query.
+    /// For any input, the output is a valid message, is not too large, and answers that query.
     #[test]
     fn hostile_bytes_do_no_harm(
         noise in prop::collection::vec(any::<u8>(), 0..300), place in 0usize..60, keep in any::<bool>(), edns in any::<bool>(),

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// What the ingress answers to these bytes.
+/// The ingress's answer to these bytes.
 async fn exchange(bed: &Bed, request: &str) -> String {
     let mut client = TcpStream::connect(bed.address).await.unwrap();
     client.write_all(request.as_bytes()).await.unwrap();

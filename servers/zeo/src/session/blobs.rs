@@ -1,4 +1,4 @@
-//! Blobs that a client sends, and that it wants.
+//! Blob uploads and downloads of a client.
 
 use super::{BlobOf, Done, Session};
 use crate::blobs::Outgoing;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc::error::TrySendError;
 
 impl Session {
-    /// Hands on a piece of a blob; the client waits where nobody takes it yet.
+    /// Forwards a piece of a blob; the client waits while the queue is full.
     pub fn take_piece(&mut self, piece: Bytes) -> Result<(), PythonException> {
         let incoming = self.incoming.as_ref();
         let incoming = incoming.ok_or_else(|| PythonException::value_error("no blob has begun"))?;
@@ -25,7 +25,7 @@ impl Session {
         Ok(())
     }
 
-    /// Waits until a blob is kept, which belongs to an object.
+    /// Waits until an object's blob is stored.
     pub fn end_blob(&mut self, of: BlobOf) -> Result<(), PythonException> {
         let incoming = self.incoming.take();
         let incoming = incoming.ok_or_else(|| PythonException::value_error("no blob has begun"))?;

@@ -1,4 +1,4 @@
-//! The transaction of a client: its way to the log, and what the client hears of it.
+//! A client's transaction: its commands to the log, and the replies to the client.
 
 use super::{Done, Session, TOLD_MAX};
 use crate::bytes;
@@ -42,7 +42,7 @@ impl Session {
         }));
     }
 
-    /// Drops the transaction, here at once and in the log as soon as that goes.
+    /// Aborts the transaction: here at once, and in the log as soon as possible.
     pub fn give_up(&mut self) {
         self.deadline = None;
         let Some(Transaction {
@@ -110,7 +110,7 @@ impl Session {
         }
     }
 
-    /// What the client leaves behind: its transaction is given up, unless it is being committed.
+    /// Cleans up after a client: its transaction is aborted, unless it is being committed.
     pub(super) fn leave(&mut self) {
         if let Some(number) = self.number {
             self.server.connected.remove(number);

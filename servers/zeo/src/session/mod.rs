@@ -1,4 +1,4 @@
-//! One client: its messages in order, and what it has to hear.
+//! The session of one client: its messages in order, and its notifications.
 //!
 //! A client keeps objects in a cache, so the order of what it is sent matters:
 //! - Transactions are told in the order of their tids, each once. That of the client itself is told by the answer to its
@@ -40,7 +40,7 @@ use tokio::time::Instant;
 const WRITE_BYTES: usize = 256 << 10;
 /// How many bytes of calls may wait for the log before no more are read.
 const WAITING_BYTES: usize = 4 << 20;
-/// How many transactions are told at a time.
+/// How many transactions are announced at a time.
 const TOLD_MAX: usize = 1000;
 
 /// Why a connection ends.
@@ -50,16 +50,16 @@ pub enum End {
     Closed,
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// There is no other way to tell: the call has no answer, or makes no sense.
+    /// The error cannot be reported in a reply: the call has none, or is malformed.
     #[error("{0}")]
     Broken(String),
 }
 
 /// A method that is called.
 pub struct Call {
-    /// What the answer is to carry; clients do not always use numbers.
+    /// The id to echo in the reply; clients do not always use numbers.
     pub id: Value,
-    /// Whether nobody waits for an answer.
+    /// Whether the call expects no reply.
     pub is_one_way: bool,
     pub method: String,
     pub arguments: Vec<Value>,
@@ -68,7 +68,7 @@ pub struct Call {
 /// The answer to a call, or `None` where it comes later.
 pub type Answer = Result<Option<Value>, PythonException>;
 
-/// What was waited for.
+/// The result of an awaited operation.
 enum Done {
     Stored(Result<Revision, PythonException>),
     Voted(Value, VoteReply),
@@ -76,11 +76,11 @@ enum Done {
     Opened(Value, Result<Arc<OpenStorage>, PythonException>),
     /// A piece of a blob was taken.
     Taken,
-    /// A blob of an object is kept.
+    /// An object's blob is stored.
     Kept(BlobOf, Result<Blob, String>),
     /// The first piece of a blob that the client asked for.
     Begun(Value, Outgoing, Result<Option<::bytes::Bytes>, String>),
-    /// The next one, or the end.
+    /// The next piece, or the end.
     Piece(Value, Outgoing, Result<Option<::bytes::Bytes>, String>),
     /// Any other answer.
     Answered(Value, Result<Value, PythonException>),
@@ -107,20 +107,20 @@ pub struct Session {
     /// The blob that the client is sending.
     pub incoming: Option<Incoming>,
     out: Vec<u8>,
-    /// The last transaction that the client was told of.
+    /// The last transaction announced to the client.
     told: Tid,
-    /// The packs after which it was told the size of the storage.
+    /// The count of packs when the client was last sent the storage's size.
     packs: u64,
     /// Commands for the log under way, at most one, behind which `waiting` waits.
     log: Option<BoxFuture<'static, Done>>,
-    /// Whether that one commits, so that the next transaction may be the client's own.
+    /// Whether that command is a commit, so that the next transaction may be the client's own.
     is_finishing: bool,
     waiting: VecDeque<Call>,
-    /// How many bytes the messages of these had.
+    /// The size of the messages in `waiting`, in bytes.
     waiting_bytes: usize,
     /// Answers that no other call waits for.
     apart: FuturesUnordered<BoxFuture<'static, Done>>,
-    /// Whether a transaction was given up that its client believes to have.
+    /// Whether a transaction was aborted that the client believes to be open.
     is_lost: bool,
     /// When a transaction that has voted is given up.
     deadline: Option<Instant>,
@@ -244,7 +244,7 @@ impl Session {
         Ok(())
     }
 
-    /// A call, unless the message only shows that the client is there.
+    /// Decodes a call; `None` for a heartbeat.
     fn read(&self, message: &::bytes::Bytes) -> Result<Option<Call>, End> {
         let value = self.encoding.decode(message);
         let value = value.map_err(|error| End::Broken(format!("a message does not decode: {error}")))?;
@@ -312,7 +312,7 @@ impl Session {
         self.send(Value::Int(0), Value::Bool(true), method, Value::Tuple(arguments));
     }
 
-    /// Tells of all transactions that this node has applied.
+    /// Notifies the client of all transactions that this node has applied.
     fn tell(&mut self) {
         while !self.is_finishing && self.tell_before(Tid::MAX) == TOLD_MAX {}
         if let Some(storage) = self
