@@ -14,7 +14,7 @@ pub const ENVELOPE_BYTES_MAX: usize = 4 << 20;
 /// The most commands in a batch.
 pub const BATCH_COMMANDS_MAX: usize = 4096;
 
-/// A command as an entry of the log has it.
+/// A command as stored in a log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     /// The command with its stamps.
@@ -122,8 +122,8 @@ pub fn apply_entry(txn: &mut Txn<'_>, revision: Revision, entry: Entry) -> Resul
     idempotency::keep(txn, envelope.command_id, checksum, token, outcome)
 }
 
-/// Runs the whole path of `envelope` on throw-away state: what would fault here would stop every node once it is in
-/// the log, so the leader tries it first. The outcome is only this view's; the log may decide otherwise.
+/// Runs the whole path of `envelope` on throw-away state: a command that faults would stop every node once it is in the
+/// log, so the leader tries it first. The outcome is only this view's; the log may decide otherwise.
 pub fn dry_run(view: &dyn View, envelope: &Envelope) -> Result<(), Fault> {
     match rehearse(view, envelope.proposed_at, &envelope.actor, &envelope.command) {
         Ok(_) | Err(Stop::Refuse(_)) => Ok(()),
@@ -131,8 +131,8 @@ pub fn dry_run(view: &dyn View, envelope: &Envelope) -> Result<(), Fault> {
     }
 }
 
-/// The events that would come of a command at `now`, or why there would be none, tried on throw-away state. What strangers ask for
-/// is decided so on the node that they ask, and reaches the log only if something comes of it.
+/// The events or the refusal of a command at `now`, tried on throw-away state. Requests of strangers are decided this
+/// way on the receiving node, and reach the log only if they have an effect.
 pub fn rehearse(
     view: &dyn View,
     now: Millis,
@@ -199,7 +199,7 @@ fn execute(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Even
     })
 }
 
-/// One command: decide on what is there, then evolve event by event.
+/// Runs one command: decide on the current state, then evolve event by event.
 fn step(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
     let accepted = decide(txn, ctx, command)?;
     for event in &accepted.events {

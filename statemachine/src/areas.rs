@@ -7,7 +7,8 @@
 //! - `check`, which walks the rules between its rows;
 //! - `TABLES`, the tables that it owns.
 //!
-//! What is missing does not compile. The log has the position of a variant and not its name, so new rows go to the end.
+//! An incomplete area does not compile. The log stores the position of a variant and not its name, so new rows go to
+//! the end.
 
 use crate::dispatch::{areas, replies};
 
@@ -36,7 +37,7 @@ areas! {
     Instances: deployments::instances;
     /// Where the data of apps are.
     AppData: deployments::data;
-    /// Who may do what.
+    /// Access control.
     Access: access;
     /// Values that only servers can read.
     Secrets: secrets;
@@ -48,15 +49,15 @@ areas! {
     Files: files;
     /// Commands of apps that run once.
     Jobs: deployments::jobs;
-    /// Addresses for machines that nobody registered.
+    /// DHCP leases for unregistered machines.
     Leases: machines::leases;
-    /// How far machines have come.
+    /// Boot progress of machines.
     Progress: machines::progress;
     /// Power of machines.
     Power: machines::power;
     /// Machines that are rebooted a few at a time.
     Reboots: machines::reboots;
-    /// What machines boot from, in versions.
+    /// Versioned boot files.
     Assets: machines::assets;
     /// Zones of DNS.
     Zones: dns::zones;
@@ -65,7 +66,7 @@ areas! {
 // The areas that tell the caller more than the revision: new rows go to the end here, too.
 replies! {
     System: log::system;
-    /// What a KV transaction read and did.
+    /// The results of a KV transaction.
     Kv: services::kv;
     /// Indices and addresses that machines were given.
     Registry: machines::registry;

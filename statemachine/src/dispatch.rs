@@ -1,4 +1,5 @@
-//! What follows from the list of [`areas`](crate::areas): the enums over all areas, and the way from a value to its area.
+//! Code generated from the list of [`areas`](crate::areas): the enums over all areas, and the dispatch of a value to
+//! its area.
 
 macro_rules! areas {
     ($($(#[$doc:meta])* $Area:ident: $($folder:ident)::+;)*) => {
@@ -65,7 +66,7 @@ macro_rules! areas {
                 }
             }
 
-            /// What the command does to the disk: of a batch, the worst of its parts.
+            /// The command's effect on disk usage: of a batch, the worst of its parts.
             pub fn disk_effect(&self) -> DiskEffect {
                 match self {
                     Command::Batch(parts) => {
@@ -115,7 +116,7 @@ macro_rules! areas {
 
 macro_rules! replies {
     ($($(#[$doc:meta])* $Area:ident: $($folder:ident)::+;)*) => {
-        /// What an accepted command tells its caller beyond the revision.
+        /// The reply to an accepted command, beyond the revision.
         #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
         pub enum Reply {
             None,

@@ -37,20 +37,20 @@ pub const LEASES: u8 = 0x1a;
 pub const LEASE_CLIENTS: u8 = 0x1b;
 /// How many leases there are, one row.
 pub const LEASE_COUNT: u8 = 0x1c;
-/// What machines did last, by serial.
+/// The last boot step of machines, by serial.
 pub const MACHINE_PROGRESS: u8 = 0x1d;
 /// Machines that are not registered, by hardware address.
 pub const DISCOVERED_MACHINES: u8 = 0x1e;
-/// How many these are, one row.
+/// The number of discovered machines, one row.
 pub const DISCOVERED_COUNT: u8 = 0x1f;
 
-/// What is to become of the power of machines, by serial.
+/// Power orders of machines, by serial.
 pub const MACHINE_POWER: u8 = 0x70;
 /// Rounds of reboots by number.
 pub const REBOOT_ROUNDS: u8 = 0x71;
-/// Their machines by (round, serial).
+/// Machines of reboot rounds by (round, serial).
 pub const REBOOT_MEMBERS: u8 = 0x72;
-/// What machines boot from, by name.
+/// Boot assets by name.
 pub const ASSETS: u8 = 0x73;
 /// Earlier versions of boot templates by (name, generation).
 pub const BOOT_TEMPLATE_VERSIONS: u8 = 0x74;
@@ -67,13 +67,13 @@ pub const KV: u8 = 0x22;
 pub const SERVICES: u8 = 0x23;
 /// Zones of DNS by name.
 pub const ZONES: u8 = 0x24;
-/// Their records by (zone, content, name).
+/// Records of zones by (zone, content, name).
 pub const ZONE_RECORDS: u8 = 0x25;
-/// What changed in them by (zone, number).
+/// Changes of zones by (zone, number).
 pub const ZONE_CHANGES: u8 = 0x26;
-/// When a zone last came or went, one row.
+/// When a zone was last created or removed, one row.
 pub const ZONES_CHANGED: u8 = 0x27;
-/// Their names by (zone, content, hash).
+/// Names in zones by (zone, content, hash).
 pub const ZONE_HASHES: u8 = 0x28;
 /// Records that no zone has, by (zone, content).
 pub const ZONE_APART: u8 = 0x29;
@@ -88,21 +88,21 @@ pub const OBJECTS: u8 = 0x30;
 pub const OBJECT_TRANSACTIONS: u8 = 0x31;
 /// Object bytes by (oid, tid); kept apart so that large values never sit between small rows.
 pub const OBJECT_BYTES: u8 = 0x32;
-/// What a transaction wrote, by tid; kept apart so that listing transactions stays cheap.
+/// The objects that a transaction wrote, by tid; kept apart so that listing transactions stays cheap.
 pub const OBJECT_WRITES: u8 = 0x33;
 /// The last tid and the last oid, one row.
 pub const OBJECT_HEAD: u8 = 0x34;
 /// Storages by number.
 pub const OBJECT_STORAGES: u8 = 0x35;
-/// Their numbers by name.
+/// Storage numbers by name.
 pub const OBJECT_STORAGE_NAMES: u8 = 0x36;
 /// Object transactions that are not committed, by (storage, revision).
 pub const OBJECT_PENDING: u8 = 0x37;
-/// What transactions stored before they voted, by (storage, revision, data, part).
+/// Data that transactions stored before they voted, by (storage, revision, data, part).
 pub const OBJECT_DATA: u8 = 0x38;
 /// Blobs of object revisions by (storage, oid, tid).
 pub const OBJECT_BLOBS: u8 = 0x39;
-/// The same by (storage, digest, oid, tid).
+/// Uses of blobs by (storage, digest, oid, tid).
 pub const OBJECT_BLOB_USES: u8 = 0x3a;
 /// Which object transactions are not committed, by storage.
 pub const OBJECT_UNFINISHED: u8 = 0x3b;
@@ -121,7 +121,7 @@ pub const FAILURES: u8 = 0x44;
 pub const INSTANCES: u8 = 0x45;
 /// App by (host, path prefix) of its routes.
 pub const ROUTES: u8 = 0x46;
-/// What of an app is under way and what serves, by app.
+/// The summary of rollout and serving instances, by app.
 pub const SERVING: u8 = 0x47;
 /// The revision of the last change to deployments, one row.
 pub const DEPLOYMENTS_CHANGED: u8 = 0x48;
@@ -134,10 +134,10 @@ pub const DRAINED_NODES: u8 = 0x4a;
 pub const JOB_RUNS: u8 = 0x4b;
 /// When jobs were due, and which run, by app.
 pub const JOB_TIMES: u8 = 0x4c;
-/// What nodes are to apps, by id.
+/// Labels and offers of nodes, by id.
 pub const NODE_PLACES: u8 = 0x4d;
 
-/// What is set of access, one row.
+/// The settings of access control, one row.
 pub const ACCESS: u8 = 0x50;
 /// Roles by name.
 pub const ROLES: u8 = 0x51;
@@ -147,7 +147,7 @@ pub const TOKENS: u8 = 0x52;
 pub const TOKEN_HASHES: u8 = 0x53;
 /// Invitations by the hashes of their secrets.
 pub const INVITATIONS: u8 = 0x54;
-/// What seals secrets, one row.
+/// The sealing key of secrets, one row.
 pub const SEALING_KEY: u8 = 0x55;
 /// Secrets by name.
 pub const SECRETS: u8 = 0x56;

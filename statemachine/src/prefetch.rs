@@ -14,7 +14,8 @@ pub fn of_dry_run(command: &Command) -> Vec<Vec<u8>> {
     keys
 }
 
-/// The keys of rows that applying `envelopes` reads: those of replies and commands, and what each entry reads.
+/// The keys of rows that applying `envelopes` reads: those of replies and commands, and the rows that every entry
+/// reads.
 pub fn of_entries<'a>(envelopes: impl Iterator<Item = &'a Envelope>) -> Vec<Vec<u8>> {
     let mut keys = system::entry_keys().to_vec();
     for envelope in envelopes {

@@ -16,36 +16,36 @@ use uuid::Uuid;
 pub enum Command {
     /// From here on every request needs a token. There is no way back.
     Require,
-    /// Have this role, all of it.
+    /// Create or replace a role.
     SetRole {
         name: String,
         rules: Vec<Rule>,
-        /// Only if it was last modified then; 0 for "does not exist".
+        /// The role's expected modified revision; 0 for "does not exist".
         expect: Option<Revision>,
     },
     /// Delete a role that no token has.
     DeleteRole { name: String, expect: Option<Revision> },
-    /// Let whoever has a secret sign in.
+    /// Create a token, whose secret allows signing in.
     CreateToken {
         name: String,
-        /// Of the secret.
+        /// The hash of the secret.
         hash: Hash,
         roles: Vec<String>,
         /// The end of its validity, by log time.
         expires: Option<Millis>,
     },
-    /// Let nobody sign in with a token any more.
+    /// Revoke a token.
     RevokeToken { name: String },
     /// Let one server join with a secret.
     Invite {
-        /// Of the secret.
+        /// The hash of the secret.
         hash: Hash,
         valid_ms: u64,
     },
     /// A server joins with the secret that it was given.
     UseInvitation {
         hash: Hash,
-        /// Which server: the same one may ask again.
+        /// The joining server, which may repeat the request.
         by: Uuid,
     },
     /// Note that these tokens are used. From level [`USES_FEATURE_LEVEL`] on.
@@ -88,7 +88,7 @@ impl Needs for Command {
             Command::Invite { .. } | Command::UseInvitation { .. } => {
                 need(Verb::Write, Kind::Invitation, Objects::ONLY);
             }
-            // Members alone propose it.
+            // Only members propose this command.
             Command::NoteUses { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
         }
     }
@@ -104,10 +104,10 @@ pub enum Refusal {
     #[error("token `{token}` has no role that allows this: `{missing}` is missing")]
     Forbidden {
         token: String,
-        /// As a rule would have it.
+        /// The missing permission, written as a rule.
         missing: String,
     },
-    /// Nobody gives more than they have.
+    /// A token cannot grant permissions that it lacks.
     #[error("token `{token}` cannot give `{rule}`, which it does not have itself")]
     GivesMore { token: String, rule: String },
     #[error(transparent)]
@@ -142,7 +142,7 @@ pub enum Refusal {
         "the invitation is not known, was used, or has expired: make a new one with `onward cluster invite`"
     )]
     InvitationInvalid,
-    /// Nobody signed in, since nobody has to.
+    /// The request has no token, since none is required.
     #[error(
         "while access is not required, `{missing}` takes the socket of a server: \
          `onward --server unix:DATA_DIR/onward.sock ...` on its machine"
@@ -166,7 +166,7 @@ fn check_name(field: &str, name: &str) -> Result<(), Stop<Refusal>> {
     check_label(field, name).map_err(|error| Stop::Refuse(Refusal::Name(error)))
 }
 
-/// Refuses a token to give what it does not have.
+/// Refuses rules that grant more than the calling token has.
 fn check_given(view: &dyn View, ctx: &Context, rules: &[Rule]) -> Result<(), Stop<Refusal>> {
     let Some(token) = ctx.actor.token() else {
         return Ok(());

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// What happened to access.
+/// Events of access control.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// Every request needs a token from here on.
@@ -19,7 +19,7 @@ pub enum Event {
     },
     TokenCreated {
         name: String,
-        /// Of its secret.
+        /// The hash of the token's secret.
         hash: Hash,
         roles: Vec<String>,
         expires: Option<Millis>,
@@ -32,16 +32,16 @@ pub enum Event {
         hash: Hash,
         expires: Millis,
     },
-    /// A server joined with it.
+    /// A server joined with the invitation.
     InvitationUsed {
         hash: Hash,
         by: Uuid,
     },
-    /// It can no longer be used.
+    /// The invitation can no longer be used.
     InvitationEnded {
         hash: Hash,
     },
-    /// Somebody signed in with these, for the first time in this hour.
+    /// These tokens were used for the first time in this hour.
     TokensUsed {
         names: BTreeSet<String>,
     },

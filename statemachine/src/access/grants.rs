@@ -1,4 +1,4 @@
-//! What somebody may do: the rules of all their roles, and the question whether these allow something.
+//! A caller's permissions: the rules of all their roles, and checks against those rules.
 
 use super::command::Refusal;
 use super::query::{is_required, rules_of};
@@ -12,7 +12,7 @@ use crate::secrets;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-/// What a command needs: each verb, with what it is for.
+/// The permissions that a command needs: each verb with its objects.
 pub(crate) trait Needs {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>));
 }
@@ -20,11 +20,11 @@ pub(crate) trait Needs {
 /// Objects of a kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Objects<'a> {
-    /// The one of this name; the only one of its kind has none.
+    /// The object with this name; the only object of a kind has no name.
     One(&'a [u8]),
-    /// All whose names begin so.
+    /// All objects whose names have this prefix.
     Prefix(&'a [u8]),
-    /// Some, whichever these are.
+    /// At least some objects, no matter which.
     Some,
 }
 
@@ -45,10 +45,10 @@ impl<'a> Objects<'a> {
     }
 }
 
-/// What somebody may do.
+/// A caller's permissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Grants {
-    /// Everything: access is not required, or a member asks, or whoever has the server itself.
+    /// Everything: access is not required, or the caller is a member or has access to the server itself.
     All,
     Rules {
         rules: Vec<Rule>,
@@ -58,7 +58,7 @@ pub enum Grants {
 }
 
 impl Grants {
-    /// What these rules allow, none of which leaves out secrets of servers.
+    /// The permissions of these rules, none of which excludes secrets of servers.
     pub fn rules(rules: Vec<Rule>) -> Self {
         Grants::Rules {
             rules,
@@ -66,7 +66,7 @@ impl Grants {
         }
     }
 
-    /// What these rules allow.
+    /// The permissions of these rules.
     pub(super) fn of(view: &dyn View, rules: Vec<Rule>) -> Result<Self, Fault> {
         let leaves_out = rules.iter().any(|rule| rule.kind == Some(Kind::AppSecret));
         let of_servers = match leaves_out {
@@ -112,7 +112,7 @@ impl Grants {
         }
     }
 
-    /// Whether `rule` allows nothing beyond this. There is nothing yet of kinds above the feature level in force.
+    /// Whether these grants cover all that `rule` allows. Kinds above the feature level in force have no objects yet.
     pub(super) fn include(&self, rule: &Rule, feature_level: u32) -> bool {
         let kinds = match rule.kind {
             Some(kind) => vec![kind],
@@ -137,8 +137,8 @@ impl Grants {
             })
     }
 
-    /// How the next names begin that may be read, in the order of their bytes: some come right behind `name` where it begins so
-    /// itself, and none at all behind it for `None`.
+    /// The first readable name prefix, in byte order, that matches `name` or sorts after it; `None` if no later name
+    /// may be read.
     pub fn next_readable(&self, kind: Kind, name: &[u8]) -> Option<&[u8]> {
         let Grants::Rules { rules, .. } = self else {
             return Some(b"");
@@ -154,7 +154,7 @@ impl Grants {
             .min()
     }
 
-    /// A secret of servers that an app has been given, where whoever may write the app is to have only others.
+    /// A server secret that an app was given and that these grants do not allow reading.
     pub fn withheld(&self, view: &dyn View, app: &[u8]) -> Result<Option<String>, Fault> {
         let Grants::Rules { of_servers, .. } = self else {
             return Ok(None);
@@ -169,7 +169,7 @@ impl Grants {
     }
 }
 
-/// Serials are compared as machines are found by them: without padding, in any letter case.
+/// Normalizes serials as machine lookup does: padding and letter case are ignored.
 fn folded(kind: Kind, name: &[u8]) -> Cow<'_, [u8]> {
     match kind {
         Kind::Machine => {
@@ -197,7 +197,7 @@ fn covers(rule: &Rule, kind: Kind, objects: Objects<'_>) -> bool {
     }
 }
 
-/// What `command` needs and `grants` do not allow, as a rule would have it.
+/// The permission that `command` needs and `grants` lack, written as a rule.
 pub fn missing(view: &dyn View, grants: &Grants, command: &Command) -> Result<Option<String>, Fault> {
     if *grants == Grants::All {
         return Ok(None);
@@ -219,12 +219,12 @@ pub fn missing(view: &dyn View, grants: &Grants, command: &Command) -> Result<Op
     Ok(missing)
 }
 
-/// The right to read a secret, as a rule has it.
+/// The permission to read a secret, written as a rule.
 pub fn reading(secret: &str) -> String {
     format!("{} {}/{secret}", Verb::Read, Kind::Secret)
 }
 
-/// Refuses what the token that signed in may not do.
+/// Refuses a command that the calling token may not run.
 pub(crate) fn authorize(view: &dyn View, ctx: &Context, command: &Command) -> Result<(), Stop<Refusal>> {
     let Some(token) = ctx.actor.token() else {
         return Ok(());

@@ -14,7 +14,7 @@ pub fn role(view: &dyn View, name: &str) -> Result<Option<Role>, Fault> {
     ROLES.get(view, &name.to_owned())
 }
 
-/// The roles after `after`, beside those that are always there.
+/// The roles after `after`, excluding built-in roles.
 pub fn roles(
     view: &dyn View,
     after: Option<&String>,
@@ -44,18 +44,18 @@ pub fn invitation(view: &dyn View, hash: &Hash) -> Result<Option<Invitation>, Fa
     INVITATIONS.get(view, &hash.to_vec())
 }
 
-/// When the hour began in which a token was last used.
+/// The start of the hour in which a token was last used.
 pub fn last_used(view: &dyn View, name: &str) -> Result<Option<Millis>, Fault> {
     TOKEN_USES.get(view, &name.to_owned())
 }
 
-/// Whether a use of this token at `now` is worth a note: there is such a token, and none of the hour.
+/// Whether to record a use of this token at `now`: the token exists, and no use is recorded for this hour.
 pub fn is_unnoted(view: &dyn View, name: &str, now: Millis) -> Result<bool, Fault> {
     let is_noted = last_used(view, name)?.is_some_and(|hour| hour >= hour_of(now));
     Ok(!is_noted && token(view, name)?.is_some())
 }
 
-/// What a token may do at `now`.
+/// The permissions of a token at `now`.
 pub fn grants_of(view: &dyn View, name: &str, now: Millis) -> Result<Result<Grants, Refusal>, Fault> {
     match rules_of(view, name, now)? {
         Ok(rules) => Grants::of(view, rules).map(Ok),

@@ -1,4 +1,4 @@
-//! What a role allows: `read,write kv/site/*`.
+//! The rules of roles, such as `read,write kv/site/*`.
 
 use super::types::FEATURE_LEVEL;
 use crate::dns::zones;
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-/// What is done with an object.
+/// An operation on an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Verb {
     Read,
@@ -37,7 +37,7 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// What is set of the cluster as a whole.
+    /// Cluster-wide settings.
     Settings "settings",
     AddressPlan "address_plan",
     Machine "machine",
@@ -82,7 +82,7 @@ impl Kind {
     }
 }
 
-/// How the files begin that machines boot from.
+/// The name prefix of files that machines boot from.
 const BOOT: &[u8] = b"boot/";
 
 impl Kind {
@@ -101,7 +101,7 @@ pub(super) fn is_booted(file: &[u8]) -> bool {
     file.starts_with(BOOT)
 }
 
-/// Whether some files whose names begin so are files that machines boot from, and others are not.
+/// Whether this prefix matches both boot files and other files.
 pub(super) fn is_above_booted(prefix: &[u8]) -> bool {
     BOOT.starts_with(prefix) && prefix != BOOT
 }
@@ -110,9 +110,9 @@ pub(super) fn is_above_booted(prefix: &[u8]) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rule {
     pub verbs: BTreeSet<Verb>,
-    /// All kinds where it is missing.
+    /// `None` for all kinds.
     pub kind: Option<Kind>,
-    /// A name; with `*` at its end, all names that begin so.
+    /// A name, or a prefix followed by `*`.
     pub name: String,
 }
 
@@ -129,7 +129,7 @@ impl Rule {
 const READ: &[Verb] = &[Verb::Read];
 const WRITE: &[Verb] = &[Verb::Read, Verb::Write];
 
-/// The kinds that hold what programs and machines of a site work with.
+/// The kinds of objects that programs and machines of a site work with.
 const SITE: [Kind; 12] = [
     Kind::Settings,
     Kind::AddressPlan,
@@ -145,15 +145,15 @@ const SITE: [Kind; 12] = [
     Kind::Storage,
 ];
 
-/// The names of the roles that are always there.
+/// The names of the built-in roles.
 pub const BUILT_IN: [&str; 4] = ["admin", "operator", "developer", "reader"];
 
-/// The rules of a role that is always there.
+/// The rules of a built-in role.
 pub fn built_in(role: &str) -> Option<Vec<Rule>> {
     built_in_at(role, u32::MAX)
 }
 
-/// The same while this feature level is in force.
+/// The rules of a built-in role at this feature level.
 pub(super) fn built_in_at(role: &str, feature_level: u32) -> Option<Vec<Rule>> {
     let [secrets, files] = match feature_level < Kind::AppSecret.feature_level() {
         true => [Kind::Secret, Kind::File],

@@ -8,7 +8,7 @@ use uuid::Uuid;
 pub const FEATURE_LEVEL: u32 = 4;
 /// The feature level from which on the log knows when tokens were used.
 pub const USES_FEATURE_LEVEL: u32 = 6;
-/// The most roles beside those that are always there.
+/// The most roles, excluding built-in roles.
 pub const ROLES_MAX: usize = 1024;
 /// The most rules of a role.
 pub const RULES_MAX: usize = 256;
@@ -23,7 +23,7 @@ pub const INVITATIONS_MAX: usize = 1000;
 /// The longest that an invitation is valid, in ms: a week.
 pub const INVITATION_MS_MAX: u64 = 7 * 24 * 3_600_000;
 
-/// A use of a token is noted by the hour in which it was, so that it costs the log an entry an hour at most. In ms.
+/// Token uses are recorded per period of this length, in ms, so that a token costs at most one log entry an hour.
 pub const USE_MS: u64 = 3_600_000;
 
 /// When the hour of `time` began.
@@ -34,7 +34,7 @@ pub(super) fn hour_of(time: Millis) -> Millis {
 /// The SHA-256 of a secret.
 pub type Hash = [u8; 32];
 
-/// What is set of access.
+/// The settings of access control.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     /// Whether every request needs a token.
@@ -50,7 +50,7 @@ pub struct Role {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
-    /// Of its secret.
+    /// The hash of the token's secret.
     pub hash: Hash,
     pub roles: Vec<String>,
     /// The end of its validity, by log time.
@@ -73,7 +73,7 @@ pub(super) const TOKENS: Table<String, Token> = Table::new(keys::TOKENS, "tokens
 pub(super) const TOKEN_HASHES: Table<Vec<u8>, String> = Table::new(keys::TOKEN_HASHES, "token hashes");
 /// By the hashes of their secrets.
 pub(super) const INVITATIONS: Table<Vec<u8>, Invitation> = Table::new(keys::INVITATIONS, "invitations");
-/// When the hour began in which a token was last used, by its name.
+/// The start of the hour in which a token was last used, by token name.
 pub(super) const TOKEN_USES: Table<String, Millis> = Table::new(keys::TOKEN_USES, "token uses");
 
 /// This area's tables.

@@ -1,5 +1,5 @@
-//! How a declaration is stored. What it can say since [`FEATURE_LEVEL`] stands in a variant of its protocol, one entry for each
-//! field that is set, so that a declaration without any has the bytes that earlier releases wrote.
+//! The stored form of a declaration. Fields added at [`FEATURE_LEVEL`] are stored in a variant of its protocol, one
+//! entry for each field that is set, so that a declaration without any has the bytes that earlier releases wrote.
 //!
 //! [`FEATURE_LEVEL`]: crate::deployments::FEATURE_LEVEL
 

@@ -3,7 +3,7 @@
 use crate::deployments::instances::Active;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// As they are stored: none and one have the bytes of an `Option`, which earlier releases wrote.
+/// The stored form: zero copies and one copy have the bytes of an `Option`, which earlier releases wrote.
 #[derive(Serialize, Deserialize)]
 enum Stored {
     None,

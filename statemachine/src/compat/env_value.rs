@@ -2,7 +2,7 @@
 
 use crate::deployments::apps::EnvValue;
 
-/// No plain value that was accepted has it: an environment cannot hold it.
+/// No accepted plain value contains this character: an environment cannot hold it.
 const MARK: char = '\0';
 
 fn secret_in(text: &str) -> Option<&str> {

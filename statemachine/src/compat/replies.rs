@@ -19,7 +19,7 @@ pub(crate) enum ReplyRow {
         command: Checksum,
         outcome: Outcome,
     },
-    /// The same, with the token that it came with; empty where it came with none.
+    /// The outcome with the command's checksum and token; the token is empty if there was none.
     Own {
         command: Checksum,
         token: String,
@@ -42,7 +42,7 @@ impl ReplyRow {
         }
     }
 
-    /// Whether it may be of this command, which came with that token.
+    /// Whether this row may belong to the command `asked`, sent with the token `by`.
     pub(crate) fn is_of(&self, asked: Checksum, by: &str) -> bool {
         match self {
             ReplyRow::Own { command, token, .. } => *command == asked && token == by,

@@ -15,7 +15,7 @@ pub const VERSION: u8 = 1;
 /// The most that one decode may allocate, in bytes.
 pub const DECODE_BYTES_MAX: usize = 64 << 20;
 
-/// What a thread keeps of what its largest value took.
+/// The largest scratch buffer that a thread keeps between encodings.
 const SCRATCH_BYTES_MAX: usize = 64 << 10;
 
 const CONFIG: Configuration<LittleEndian, Varint, Limit<DECODE_BYTES_MAX>> =
@@ -82,7 +82,7 @@ pub(crate) fn decode_two<T: DeserializeOwned, U: DeserializeOwned>(
     Ok((first, value, second))
 }
 
-/// What follows the version byte.
+/// The bytes after the version byte.
 fn body(bytes: &[u8]) -> Result<&[u8], DecodeError> {
     let (&version, body) = bytes.split_first().ok_or(DecodeError::Empty)?;
     match version {
@@ -91,7 +91,7 @@ fn body(bytes: &[u8]) -> Result<&[u8], DecodeError> {
     }
 }
 
-/// The value at the front of `bytes`, and what follows it.
+/// The value at the front of `bytes`, and the remaining bytes.
 fn take<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), DecodeError> {
     let (value, read) =
         bincode::serde::decode_from_slice(bytes, CONFIG).map_err(|error| DecodeError::Malformed {

@@ -1,14 +1,14 @@
-//! What a command says about itself, so that the code that carries commands need not know their areas.
+//! Properties of commands, so that the code that carries commands need not know their areas.
 
-/// What a command does to the disk, coarsely and by its kind alone: a cluster that is short of disk space takes what
-/// frees it, and no more. Every command adds its entry to the log.
+/// A command's effect on disk usage, coarsely and by its kind alone: a cluster that is short of disk space accepts only
+/// commands that free it. Every command adds its entry to the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DiskEffect {
-    /// It deletes, or keeps the machinery going that does.
+    /// Deletes data, or keeps the machinery going that deletes data.
     Frees,
-    /// It rewrites what is there: leases and health, steps of what is under way.
+    /// Rewrites existing rows: leases, health, and steps of work in progress.
     Keeps,
-    /// It adds.
+    /// Adds data.
     Grows,
 }
 

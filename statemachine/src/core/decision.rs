@@ -1,8 +1,8 @@
-//! What `decide` is given, and what it answers.
+//! The inputs and results of `decide`.
 
 use super::{Actor, Fault, Millis, Revision};
 
-/// What `decide` and `evolve` know besides the state.
+/// The inputs of `decide` and `evolve` besides the state.
 #[derive(Debug, Clone)]
 pub struct Context {
     /// The revision being made.
@@ -19,12 +19,12 @@ pub type Decision<E, R, A = NoReply> = Result<Accepted<E, A>, Stop<R>>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NoReply {}
 
-/// What `decide` accepted.
+/// The events and reply of an accepted command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Accepted<E, A = NoReply> {
     /// To evolve, in this order.
     pub events: Vec<E>,
-    /// What the caller learns beyond the revision.
+    /// The reply to the caller, beyond the revision.
     pub reply: Option<A>,
 }
 
@@ -42,7 +42,7 @@ impl<E, A> Accepted<E, A> {
         Accepted::events(Vec::new())
     }
 
-    /// The same, its events and its reply wrapped into the enums over all areas.
+    /// Wraps the events and the reply into the enums over all areas.
     pub(crate) fn map<F, B: From<A>>(self, wrap: impl FnMut(E) -> F) -> Accepted<F, B> {
         Accepted {
             events: self.events.into_iter().map(wrap).collect(),

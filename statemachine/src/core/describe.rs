@@ -1,4 +1,4 @@
-//! Rows and values as text for people: what golden scripts show and what a debugger wants to see.
+//! Rows and values as readable text, for golden scripts and debugging.
 
 use super::{Fault, Key, Table};
 use serde::{Serialize, de::DeserializeOwned};
@@ -19,7 +19,7 @@ pub struct Row {
 /// The tables of an area.
 pub(crate) type Tables = &'static [&'static dyn Describe];
 
-/// A table that can say what its rows mean.
+/// A table that can render its rows as text.
 pub(crate) trait Describe: Sync {
     /// The first byte of its keys.
     fn prefix(&self) -> u8;

@@ -79,7 +79,7 @@ impl fmt::Display for CommandId {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Actor(String);
 
-/// How the actor begins of a command that came with a token.
+/// The prefix of the actor of a command that came with a token.
 const TOKEN: &str = "token:";
 
 impl Actor {
@@ -98,7 +98,7 @@ impl Actor {
         Actor(name)
     }
 
-    /// Whoever signed in with a token; `note` is what the client says of itself.
+    /// The actor of a client that signed in with a token; `note` is the client's description of itself.
     pub fn signed_in(token: &str, note: Option<&str>) -> Self {
         match note {
             None => Actor::new(&format!("{TOKEN}{token}")),
@@ -153,7 +153,7 @@ pub enum NameError {
     },
 }
 
-/// Checks a DNS label (RFC 1123 section 2.1, lower case): what names of services, apps and templates are.
+/// Checks a DNS label (RFC 1123 section 2.1, lower case), the form of names of services, apps and templates.
 pub fn check_label(field: &str, value: &str) -> Result<(), NameError> {
     check_length(field, value, 63)?;
     let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';

@@ -1,4 +1,4 @@
-//! What every area builds on. Nothing in this folder imports anything of the crate outside it.
+//! The foundation of all areas. Nothing in this folder imports anything of the crate outside it.
 
 pub(crate) mod bytes_field;
 pub mod codec;

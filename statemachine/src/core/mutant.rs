@@ -11,7 +11,7 @@ compile_error!("planted bugs have no place in a release: build it without the fe
 /// A bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mutant {
-    /// The log acknowledges what it did not sync, and never does.
+    /// The log acknowledges entries and never syncs them.
     AckBeforeSync,
     /// A linearizable read answers from the replica as it is.
     StaleRead,
@@ -21,7 +21,7 @@ pub enum Mutant {
     VoteNotPersisted,
     /// A snapshot is announced, and the log purged up to it, before there is one.
     PurgeBeforeSnapshot,
-    /// A command that comes again is done again.
+    /// A duplicate command is executed again.
     DuplicateTableOff,
     /// Deadlines are counted from the clock of the node that applies.
     TtlByWallClock,
@@ -35,7 +35,7 @@ pub enum Mutant {
     StateBitFlip,
     /// A backup takes its rows from the state as it goes on, and not as of one revision.
     BackupTorn,
-    /// An earlier state lacks what happened in its last revision.
+    /// An earlier state lacks the events of its last revision.
     PastOffByOne,
     /// A removed member does not ask whether it still belongs to the cluster.
     RemovedStays,

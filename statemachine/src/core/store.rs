@@ -1,4 +1,4 @@
-//! What the state machine needs of a store: ordered bytes to read, and a set of changes to write at once.
+//! The store interface of the state machine: ordered bytes to read, and a set of changes to write at once.
 //!
 //! [`View`] is read-only; [`Txn`](super::Txn) is the only thing that collects writes, and only `evolve` functions of
 //! this crate can reach its writing half. [`MemoryStore`] serves tests and simulation; `raft/` has the durable one.
@@ -15,7 +15,7 @@ pub enum Fault {
     /// The store failed to read or write.
     #[error("the store failed: {0}")]
     Store(String),
-    /// Stored bytes mean nothing to this build.
+    /// This build cannot decode the stored bytes.
     #[error("stored state is corrupt: {0}")]
     Corrupt(String),
     /// An invariant between rows does not hold.
@@ -24,7 +24,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Stored bytes that mean nothing.
+    /// A fault for stored bytes that do not decode.
     pub fn corrupt(what: impl Into<String>) -> Self {
         Fault::Corrupt(what.into())
     }
@@ -43,10 +43,10 @@ pub enum Order {
     Descending,
 }
 
-/// What a scan calls for each row; `Break` ends it.
+/// The callback of a scan, called for each row; `Break` ends the scan.
 pub type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
-/// What a lookup calls with a value that is there. It must not use the view that calls it.
+/// The callback of a lookup, called with the value if there is one. It must not use the view that calls it.
 pub type ValueVisitor<'a> = &'a mut dyn FnMut(&[u8]);
 
 /// Read-only, consistent state.

@@ -21,12 +21,12 @@ impl<'a> Txn<'a> {
         }
     }
 
-    /// What was written, to be stored in one write batch.
+    /// The changes, to be stored in one write batch.
     pub fn into_changes(self) -> Changes {
         self.changes
     }
 
-    /// What became of the row at `key`, if it was written.
+    /// The change to the row at `key`, if it was written.
     pub fn change(&self, key: &[u8]) -> Option<&Option<Vec<u8>>> {
         self.changes.get(key)
     }

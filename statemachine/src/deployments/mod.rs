@@ -1,4 +1,4 @@
-//! Deployments: which application runs where, and how it came to.
+//! Deployments: which application runs where, and how it got there.
 //!
 //! An [app](apps) is declared; a [rollout](instances) fetches its source, has a [build](builds) made, cuts an immutable
 //! [release](releases) from it and replaces the running [instance](instances). Appliers do the work and report each

@@ -3,7 +3,7 @@ use crate::core::{Fault, Order, Range, View, Violation};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// Content is counted by what refers to it, and the total by the content.
+/// Reference counts match the references to content, and the total matches the content.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut references = BTreeMap::new();
     FILES.scan(view, &Range::all(), Order::Ascending, |name, file| {

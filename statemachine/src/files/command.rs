@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Have a file with content that a majority of the members has.
+    /// Create or replace a file, with content that a majority of the members has.
     Put {
         name: String,
         digest: Digest,
@@ -19,16 +19,16 @@ pub enum Command {
         /// The most that all content may take, in bytes.
         quota: Option<u64>,
     },
-    /// Have no such file.
+    /// Remove a file.
     Remove { name: String, expect: Option<Revision> },
-    /// Keep content that a majority of the members has, until its holder lets go of it.
+    /// Keep content that a majority of the members has, until its holder releases it.
     Hold {
         holder: String,
         digest: Digest,
         size: u64,
         quota: Option<u64>,
     },
-    /// Let go of all that a holder keeps; done also where that is nothing.
+    /// Release all content that a holder keeps; also succeeds if it keeps none.
     Release { holder: String },
 }
 
@@ -51,7 +51,7 @@ impl Needs for Command {
             Command::Put { name, .. } | Command::Remove { name, .. } => {
                 need(Verb::Write, Kind::File, Objects::named(name));
             }
-            // Members alone propose these, for other areas.
+            // Only members propose these commands, for other areas.
             Command::Hold { .. } | Command::Release { .. } => {
                 need(Verb::Write, Kind::File, Objects::Prefix(b""));
             }
@@ -87,7 +87,7 @@ fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
     Err(Stop::Refuse(refusal))
 }
 
-/// Checks the name of a file: a path without a beginning outside of it.
+/// Checks the name of a file: a relative path without `.` or `..`.
 pub fn check_name(name: &str) -> Result<(), NameError> {
     check_length("name", name, NAME_BYTES_MAX)?;
     let is_part = |part: &str| !matches!(part, "" | "." | "..") && !part.chars().any(char::is_control);
@@ -102,7 +102,7 @@ pub fn check_name(name: &str) -> Result<(), NameError> {
     })
 }
 
-/// Whether a file could be put, before any of it has come: `digest` is not known where nobody announced it.
+/// Whether a file could be put, before its upload begins: `digest` is known only if it was announced.
 ///
 /// # Errors
 /// The refusal that [`decide`] would answer.
@@ -130,7 +130,7 @@ fn check_expected(name: &str, file: Option<&File>, expect: Option<Revision>) -> 
     }
 }
 
-/// Whether there is room for this content, if it is new; and whether it is what it was.
+/// Checks that new content fits the quota, and that known content has its recorded size.
 fn check_content(
     view: &dyn View,
     (digest, size): (Option<Digest>, u64),

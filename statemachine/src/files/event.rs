@@ -4,7 +4,7 @@ use super::types::*;
 use crate::core::{Context, Fault, Txn};
 use serde::{Deserialize, Serialize};
 
-/// What happened to files.
+/// Events of files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// The file has this content.
@@ -28,7 +28,7 @@ pub enum Event {
     },
 }
 
-/// Counts one more that refers to content.
+/// Increments the reference count of content.
 fn refer(txn: &mut Txn<'_>, ctx: &Context, digest: Digest, size: u64) -> Result<(), Fault> {
     let references = match CONTENT.get(txn, &digest)? {
         Some(content) => content.references,
@@ -48,7 +48,7 @@ fn refer(txn: &mut Txn<'_>, ctx: &Context, digest: Digest, size: u64) -> Result<
     Ok(())
 }
 
-/// Counts one less; content that nothing refers to is none.
+/// Decrements the reference count; content without references is removed.
 fn unrefer(txn: &mut Txn<'_>, ctx: &Context, digest: Digest) -> Result<(), Fault> {
     let Content { size, references } = CONTENT.expect(txn, &digest)?;
     if references > 1 {

@@ -1,7 +1,8 @@
 //! Files of any size, by names that are paths: `boot/vmlinuz`.
 //!
-//! The log has no bytes of them. **Content** is known by its digest and its size, and lies as a plain file on every member.
-//! What refers to content keeps it: the names of files, and **holders**, by which other areas keep content that needs no name.
+//! The log has no file bytes. **Content** is known by its digest and its size, and is stored as a plain file on every
+//! member. References keep content: the names of files, and **holders**, by which other areas keep content that needs
+//! no name.
 //!
 //! Owns the tables `files`, `content`, `holds` and `files total`. It never says where content is, or whether it is there:
 //! whoever proposes a command here has seen to it that a majority of the members has the bytes.

@@ -37,13 +37,13 @@ pub struct Content {
 pub struct Total {
     pub count: u64,
     pub bytes: u64,
-    /// When content last came or went.
+    /// When content was last added or removed.
     pub changed: Revision,
 }
 
 pub(super) const FILES: Table<String, File> = Table::new(keys::FILES, "files");
 pub(super) const CONTENT: Table<Digest, Content> = Table::new(keys::FILE_CONTENT, "content");
-/// What a holder keeps, by (holder, digest).
+/// The content that holders keep, by (holder, digest).
 pub(super) const HOLDS: Table<(String, Digest), ()> = Table::new(keys::FILE_HOLDS, "holds");
 pub(super) const TOTAL: Table<(), Total> = Table::new(keys::FILES_TOTAL, "files total");
 

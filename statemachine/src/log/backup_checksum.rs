@@ -18,7 +18,7 @@ pub fn state_hash(view: &dyn View) -> Result<u64, Fault> {
     Ok(hasher.finish())
 }
 
-/// Computes [`state_hash`] row by row, for those who see every row once, in the order of the keys.
+/// Computes [`state_hash`] row by row, for callers that see every row once, in key order.
 #[derive(Debug, Clone)]
 pub struct StateHasher {
     journal_below: (Vec<u8>, Vec<u8>),
@@ -27,7 +27,7 @@ pub struct StateHasher {
 }
 
 impl StateHasher {
-    /// Before the first row of a state with this floor of the journal.
+    /// A new hasher for a state with this journal floor.
     pub fn new(journal_floor: Revision) -> Self {
         StateHasher {
             journal_below: journal::range_below(journal_floor),

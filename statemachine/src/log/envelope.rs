@@ -1,4 +1,4 @@
-//! What an entry of the log carries, and what comes of it.
+//! The payload of a log entry, and its outcome.
 
 use crate::areas::{Command, Refusal, Reply};
 use crate::core::{Actor, CommandId, Millis, Revision};
@@ -15,7 +15,7 @@ pub struct Envelope {
     pub command: Command,
 }
 
-/// What a committed entry came to.
+/// The outcome of a committed entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// The command was done at this revision (for a duplicate: the first one's).

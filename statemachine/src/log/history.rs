@@ -50,9 +50,9 @@ pub enum PastError {
     )]
     NoRoom {
         at: Revision,
-        /// What is free on the disk.
+        /// The free disk space.
         free_bytes: u64,
-        /// What is kept in reserve.
+        /// The disk space kept in reserve.
         reserve_bytes: u64,
         retry_after_ms: u64,
     },
@@ -123,13 +123,13 @@ pub fn is_present(view: &dyn View, at: Revision) -> Result<bool, Fault> {
 /// One step of a fold.
 #[derive(Debug, Default)]
 pub struct Folded {
-    /// What it changes in the state that is folded into.
+    /// The changes to the state that is folded into.
     pub changes: Changes,
     /// The events were folded up to here.
     pub reached: Revision,
     /// How many revisions were folded.
     pub records: usize,
-    /// The bytes of their events: about what the state grows by at most.
+    /// The size of the folded events: roughly the most that the state grows by.
     pub bytes: usize,
 }
 

@@ -29,17 +29,17 @@ const SWEEP_ROWS_MAX: usize = 65_536;
 
 pub(crate) const REPLIES: Table<u128, ReplyRow> = Table::new(keys::REPLIES, "replies");
 
-/// Which command it is, as a checksum of its encoding. That is the same in every release, and however a caller spelt it.
+/// The checksum of a command's encoding. It is the same in every release, and however a caller spelt the command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checksum(u32);
 
 impl Checksum {
-    /// That of a command, which is encoded for it.
+    /// Encodes a command and computes its checksum.
     pub fn of(command: &Command) -> Self {
         Checksum::of_encoded(&codec::encode(command)[1..])
     }
 
-    /// That of a command which is encoded without a version byte.
+    /// The checksum of a command that is encoded without a version byte.
     pub(crate) fn of_encoded(command: &[u8]) -> Self {
         Checksum(crc32fast::hash(command))
     }
@@ -50,7 +50,7 @@ pub fn outcome(view: &dyn View, id: CommandId) -> Result<Option<Outcome>, Fault>
     Ok(find(view, id)?.map(ReplyRow::into_outcome))
 }
 
-/// What is kept of an earlier proposal under this id.
+/// The stored reply to an earlier proposal under this id.
 pub(crate) fn find(view: &dyn View, id: CommandId) -> Result<Option<ReplyRow>, Fault> {
     REPLIES.get(view, &id.0.as_u128())
 }

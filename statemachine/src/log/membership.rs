@@ -3,8 +3,8 @@
 use crate::core::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// A change that is asked for. Asking again for what is done already is harmless. The journal has it, so variants and fields are
-/// added at the end.
+/// A requested membership change. Repeating a completed change is harmless. The journal stores it, so variants and
+/// fields are added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     /// Add the node that will run at an address: it follows as a learner, and votes once it has caught up.

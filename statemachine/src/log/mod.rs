@@ -1,4 +1,4 @@
-//! The log: its entries, what is kept of them, and what the whole state is compared and copied by.
+//! The log: its entries, their retention, and the hashes and backups of the whole state.
 
 pub mod backup;
 pub mod backup_checksum;

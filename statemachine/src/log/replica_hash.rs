@@ -1,4 +1,5 @@
-//! The hash of the state that replicas agree on, kept as the state changes: it costs what changed, not what there is.
+//! The hash of the state that replicas agree on, updated incrementally: its cost depends on the changes, not on the
+//! size of the state.
 //!
 //! # What it is
 //! Two parts, each a sum modulo 2^128 of the XXH3-128 of rows (the length of the key, the key, the value), so that
@@ -31,7 +32,7 @@ pub struct StateHash {
     history: Option<u128>,
 }
 
-/// What is compared: 32 hexadecimal digits.
+/// The value that replicas compare: 32 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HashValue(pub u128);
 
@@ -60,7 +61,7 @@ impl RowHasher {
     }
 }
 
-/// Keys from here on are not replicated: what each node keeps for itself, in its own time.
+/// Keys from here on are not replicated: each node maintains them independently.
 const OWN_FROM: u8 = 0x7f;
 
 /// Whether a row is part of the state that all nodes keep alike, and stays until it is changed.
@@ -96,7 +97,7 @@ impl StateHash {
         self.rows == scanned.rows
     }
 
-    /// Takes in what one entry changed of the state `before` it.
+    /// Updates the hash with one entry's changes to the state `before`.
     pub fn take(&mut self, before: &dyn View, changes: &Changes) -> Result<(), Fault> {
         let mut hasher = RowHasher::new();
         for (key, change) in changes {
@@ -148,7 +149,7 @@ mod tests {
     }
 
     proptest! {
-        /// Kept over any changes, in any cut, the sum is that of the rows that are left.
+        /// After any changes, however they are split, the sum equals that of the remaining rows.
         #[test]
         fn kept_is_what_a_scan_finds(
             written in prop::collection::vec((prop::collection::vec(0_u8..6, 1..3), any::<Option<[u8; 2]>>()), 0..40),

@@ -1,4 +1,4 @@
-//! How much of the journal is kept: settings, the measure of the journal, and what follows from both.
+//! Journal retention: the settings, the measured size of the journal, and the compaction that follows from both.
 //!
 //! Owns the retention settings, the size of the journal, and the marks in it that say how much lies before a revision.
 //! Deletes nothing by itself: the leader asks [`due`] and proposes a compaction, and `decide` asks [`allowed`] again.
@@ -39,14 +39,14 @@ pub struct Retention {
 /// How large the journal is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Size {
-    /// What was ever appended, in bytes.
+    /// The total ever appended, in bytes.
     pub appended: u64,
-    /// What of it lies below the floor, in bytes.
+    /// The appended bytes that lie below the floor.
     pub dropped: u64,
 }
 
 impl Size {
-    /// What is kept, in bytes.
+    /// The size of the retained journal, in bytes.
     pub fn kept(&self) -> u64 {
         self.appended.saturating_sub(self.dropped)
     }
@@ -74,7 +74,7 @@ pub fn size(view: &dyn View) -> Result<Option<Size>, Fault> {
     SIZE.get(view, &SIZE_KEY)
 }
 
-/// The settings that may be asked for.
+/// Checks that the settings are within their limits.
 pub(crate) fn check(retention: &Retention) -> Result<(), Refusal> {
     match *retention {
         Retention {
@@ -116,7 +116,7 @@ pub(crate) fn count(txn: &mut Txn<'_>, revision: Revision, bytes: u64) -> Result
     Ok(())
 }
 
-/// Takes note of a new floor: what lies below it no longer counts.
+/// Records a new floor: entries below it no longer count.
 pub(crate) fn drop_below(txn: &mut Txn<'_>, floor: Revision) -> Result<(), Fault> {
     let Some(mut size) = size(txn)? else {
         return Ok(());

@@ -32,7 +32,7 @@ pub struct Clock {
     pub replies_swept: Millis,
 }
 
-/// What the cluster as a whole may do.
+/// The feature level and the journal floor of the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gate {
     /// Commands and behaviour up to this level are in force.
@@ -152,7 +152,7 @@ pub enum Command {
     /// Changes nothing: at this revision every node takes the hash of its state, to compare it with the others'. From
     /// level [`crate::log::replica_hash::FEATURE_LEVEL`] on.
     MarkState {
-        /// What a majority of the members had at an earlier mark.
+        /// The hash that a majority of the members had at an earlier mark.
         agreed: Option<Mark>,
     },
     /// Set how much of the journal is kept.
@@ -174,7 +174,7 @@ pub enum Command {
 const MEMBERS_FEATURE_LEVEL: u32 = 4;
 
 impl Properties for Command {
-    /// Of a compaction, too: each node drops the events when it has the disk space for it.
+    /// Also for a compaction: each node drops the events when it has the disk space for it.
     fn disk_effect(&self) -> DiskEffect {
         DiskEffect::Frees
     }
@@ -202,7 +202,7 @@ impl Needs for Command {
             Command::CompactJournal { .. } | Command::SetRetention { .. } => {
                 need(Verb::Write, Kind::Settings, Objects::ONLY);
             }
-            // Members alone propose these.
+            // Only members propose these commands.
             Command::RaiseFeatureLevel { .. }
             | Command::AllocateNodeId { .. }
             | Command::MarkState { .. }
@@ -227,7 +227,7 @@ pub enum Reply {
     NodeId(NodeId),
 }
 
-/// What happened to the machinery.
+/// Events of the machinery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// Behaviour up to `level` is in force.
@@ -242,12 +242,12 @@ pub enum Event {
     },
     /// A node id was given out.
     NodeIdAllocated { id: NodeId },
-    /// So much of the journal is kept.
+    /// The retention of the journal was set.
     RetentionSet {
         /// All of the settings.
         retention: Retention,
     },
-    /// Somebody asked for a change of the members.
+    /// A membership change was requested.
     MembersChangeAsked { change: Change },
 }
 
@@ -311,7 +311,7 @@ pub enum Refusal {
     /// The size is too small.
     #[error("{bytes} bytes are too little for the journal; the least is {min}")]
     JournalBytes { bytes: u64, min: u64 },
-    /// The settings keep what was to go.
+    /// The retention settings keep events that were to be deleted.
     #[error("the journal is kept from revision {allowed} on, and was to begin at {below}")]
     JournalKept {
         /// The first revision that was to stay.
@@ -326,7 +326,7 @@ pub enum Refusal {
     )]
     CommandIdReused {
         id: CommandId,
-        /// When the other one was decided.
+        /// When the other command was decided.
         first: Revision,
     },
 }
@@ -391,7 +391,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
     }
 }
 
-/// Refuses what rides on a level that is not in force.
+/// Refuses behaviour whose feature level is not in force.
 fn needs(gate: &Gate, needed: u32) -> Result<(), Stop<Refusal>> {
     let current = gate.feature_level;
     if current < needed {

@@ -22,10 +22,10 @@ pub struct Blob {
     pub size: u64,
 }
 
-/// How the names begin of those who keep blobs.
+/// The name prefix of blob holders.
 pub const BLOB_HOLDERS: &str = "blob/";
 
-/// Who keeps a blob for a storage.
+/// The name of the holder that keeps a blob for a storage.
 pub fn blob_holder(storage: Storage, digest: Digest) -> String {
     format!("{BLOB_HOLDERS}{}/{digest}", storage.0)
 }
@@ -67,7 +67,7 @@ pub fn is_blob_used(view: &dyn View, storage: Storage, digest: Digest) -> Result
     unfinished::wants_blob(view, storage, |blob| blob.digest == digest)
 }
 
-/// Refuses where something refers to a blob. In one batch with the release of its holder it lets go of what nobody needs.
+/// Refuses if anything refers to a blob. In one batch with the release of its holder, this frees only unused blobs.
 pub(super) fn forget(view: &dyn View, storage: Storage, digest: Digest) -> Decision<Event, Refusal, Reply> {
     match is_blob_used(view, storage, digest)? {
         true => refuse(Refusal::BlobUsed { digest }),
@@ -75,7 +75,7 @@ pub(super) fn forget(view: &dyn View, storage: Storage, digest: Digest) -> Decis
     }
 }
 
-/// Gives a revision its blob that came without one, as imported ones do.
+/// Attaches a blob to a revision that came without one, as imported revisions do.
 pub(super) fn attach(
     view: &dyn View,
     (storage, oid, tid): (Storage, Oid, Tid),

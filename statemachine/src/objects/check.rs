@@ -1,4 +1,4 @@
-//! What always holds of objects.
+//! Invariants of objects.
 
 use super::pending::Phase;
 use super::tid::Newest;
@@ -33,7 +33,7 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
     Ok(())
 }
 
-/// Data are there for as long as something refers to them, and no two transactions have an object.
+/// Stored data exist as long as something refers to them, and no two transactions lock the same object.
 fn check_pending(view: &dyn View, storage: Storage, broken: &mut dyn FnMut(String)) -> Result<(), Fault> {
     let mut parts = 0;
     let mut taken = BTreeSet::new();

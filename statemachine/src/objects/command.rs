@@ -17,28 +17,28 @@ use std::fmt;
 pub enum Command {
     /// Commit a transaction.
     Commit {
-        /// What it says about itself.
+        /// The transaction's metadata.
         metadata: Metadata,
-        /// What it writes, each object once.
+        /// The objects to write, each once.
         writes: Vec<Write>,
-        /// What else must not have changed since it was read.
+        /// Other objects that must not have changed since they were read.
         checks: Vec<Check>,
     },
     /// Allocate new oids.
     AllocateOids { count: u32 },
-    /// Have a storage of this name.
+    /// Create a storage of this name, unless it exists.
     OpenStorage { name: String },
     /// Allocate new oids of a storage.
     AllocateOidsIn { storage: Storage, count: u32 },
     /// Keep data of a transaction that is going to vote.
     Store {
         storage: Storage,
-        /// The revision that it began with; `None` lets it begin.
+        /// The revision that the transaction began with; `None` begins a new one.
         transaction: Option<Revision>,
         owner: NodeId,
         pieces: Vec<Piece>,
     },
-    /// Vote on a transaction. It may vote again after conflicts, with what it writes in their place.
+    /// Vote on a transaction. After conflicts it may vote again, with writes that resolve them.
     Vote {
         storage: Storage,
         transaction: Option<Revision>,
@@ -48,38 +48,38 @@ pub enum Command {
     },
     /// Commit a transaction that has voted.
     Finish { storage: Storage, transaction: Revision },
-    /// Give a transaction up.
+    /// Abort a transaction.
     Abort { storage: Storage, transaction: Revision },
-    /// Give up what a node began before a revision.
+    /// Abort the transactions that a node began before a revision.
     Abandon { owner: NodeId, before: Revision },
-    /// Have a storage kept like this.
+    /// Set the settings of a storage.
     SetStorage { storage: Storage, settings: Settings },
-    /// Have what was replaced up to a transaction go.
+    /// Begin a pack of the revisions that were replaced up to a transaction.
     Pack { storage: Storage, until: Tid },
-    /// Take away what a pack found.
+    /// Remove revisions that a pack found.
     Sweep {
         storage: Storage,
         removals: Vec<Removal>,
     },
-    /// Know that a pack is done.
+    /// Record that a pack is done.
     EndPack { storage: Storage, asked: Revision },
-    /// Take over transactions of another storage. Nobody else writes until that ends.
+    /// Import transactions of another storage. No other client writes until the import ends.
     Import {
         storage: Storage,
-        /// The revision of data that came ahead.
+        /// The revision under which data were staged beforehand.
         staged: Option<Revision>,
         transactions: Vec<Original>,
         pieces: Vec<Piece>,
     },
-    /// Know that an import is over.
+    /// Record that an import is over.
     EndImport { storage: Storage },
-    /// Have no such storage.
+    /// Drop a storage.
     DropStorage { storage: Storage },
-    /// Delete some of what a dropped storage had.
+    /// Delete some rows of a dropped storage.
     Purge { storage: Storage },
-    /// Be sure that nothing refers to a blob.
+    /// Check that nothing refers to a blob.
     ForgetBlob { storage: Storage, digest: Digest },
-    /// Have a file belong to a revision.
+    /// Attach a file to a revision as its blob.
     AttachBlob {
         storage: Storage,
         oid: Oid,
@@ -100,7 +100,7 @@ impl Properties for Command {
             Command::AllocateOids { .. } | Command::AllocateOidsIn { .. } | Command::SetStorage { .. } => {
                 DiskEffect::Keeps
             }
-            // Who has voted was promised that it can be committed.
+            // A transaction that has voted was promised that it can be committed.
             Command::Finish { .. }
             | Command::Abort { .. }
             | Command::Abandon { .. }
@@ -143,13 +143,13 @@ impl Needs for Command {
                 need(Verb::Write, Kind::Object, Objects::Some);
             }
             Command::AllocateOids { .. } => need(Verb::Write, Kind::Object, Objects::Some),
-            // Members alone propose these, for clients that they let in.
+            // Only members propose these commands, for clients that they admitted.
             _ => need(Verb::Write, Kind::Object, Objects::Prefix(b"")),
         }
     }
 }
 
-/// What a command tells its caller.
+/// The reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The transaction is committed.
@@ -172,7 +172,7 @@ pub enum Reply {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// What the transaction read is not current.
+    /// Objects that the transaction read have changed.
     #[error("{}", Conflicts(conflicts, *count))]
     Conflict {
         /// Which objects, in order of oid: at most [`CONFLICTS_MAX`].
@@ -180,7 +180,7 @@ pub enum Refusal {
         /// How many objects in all.
         count: usize,
     },
-    /// A deletion of what does not exist.
+    /// A deletion of an object that does not exist.
     #[error("object {oid} does not exist, so it cannot be deleted")]
     NotFound { oid: Oid },
     /// One object twice.
@@ -218,7 +218,7 @@ pub enum Refusal {
         /// The last transaction.
         last: Tid,
     },
-    /// An object belongs to a transaction that has voted.
+    /// An object is locked by a transaction that has voted.
     #[error("another transaction has voted on an object of this one; try again once it is committed")]
     Taken,
     #[error("the name of the storage: {0}")]
@@ -418,7 +418,7 @@ fn commit(
     })
 }
 
-/// What is wrong with the transaction whatever the state.
+/// Checks the rules of a transaction that do not depend on the state.
 fn check_shape(metadata: &Metadata, writes: &[Write], checks: &[Check]) -> Result<(), Stop<Refusal>> {
     check_parts([
         (Part::Writes, writes.len(), TRANSACTION_OBJECTS_MAX),
@@ -470,7 +470,7 @@ fn check_conflicts(view: &dyn View, writes: &[Write], checks: &[Check]) -> Resul
             Some((serial, record)) => (serial, record.size().is_some()),
             None => (Tid::NONE, false),
         };
-        // To a reader, what was deleted and what never was are the same: nothing.
+        // To a reader, a deleted object is the same as one that never existed.
         if expected != actual && (exists || expected != Tid::NONE) {
             conflicts.insert(Conflict {
                 oid,

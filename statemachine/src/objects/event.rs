@@ -14,9 +14,9 @@ pub enum Event {
     Committed {
         /// Its tid, the serial of all that it wrote.
         tid: Tid,
-        /// What it says about itself.
+        /// The transaction's metadata.
         metadata: Metadata,
-        /// What it wrote, in order of oid.
+        /// The objects written, in order of oid.
         writes: Vec<Written>,
     },
     /// Oids were given out.
@@ -29,12 +29,12 @@ pub enum Event {
         first: Oid,
         count: u32,
     },
-    /// Data of a transaction came that is going to vote.
+    /// Data were stored for a transaction that is going to vote.
     Stored {
         storage: Storage,
         /// The revision that the transaction began with.
         transaction: Revision,
-        /// The last data that came before, which the first piece may go on with.
+        /// The last data stored before, which the first piece may continue.
         after: Option<Stored>,
         pieces: Vec<Piece>,
         /// The transaction as it is now.
@@ -48,7 +48,7 @@ pub enum Event {
         pieces: Vec<Piece>,
         pending: Pending,
     },
-    /// The vote of a transaction was settled that had waited for others.
+    /// The vote of a transaction that had waited for others was settled.
     Settled {
         storage: Storage,
         transaction: Revision,
@@ -63,16 +63,16 @@ pub enum Event {
         changes: Vec<Change>,
         blobs: Vec<(Oid, Blob)>,
         counted: CountChange,
-        /// Data that it wrote over itself.
+        /// Data that the transaction itself overwrote.
         unused: Vec<Stored>,
     },
-    /// A transaction was given up.
+    /// A transaction was aborted.
     Aborted {
         storage: Storage,
         transaction: Revision,
         stored: Vec<Stored>,
     },
-    /// Somebody set how a storage is kept.
+    /// The settings of a storage were set.
     StorageSet { storage: Storage, settings: Settings },
     /// A pack began.
     PackBegun { storage: Storage, pack: Pack },
@@ -84,24 +84,24 @@ pub enum Event {
     },
     /// A pack is done.
     PackEnded { storage: Storage },
-    /// Transactions of another storage were taken over.
+    /// Transactions of another storage were imported.
     Imported {
         storage: Storage,
-        /// The revision under which data came before, and the last of these.
+        /// The revision under which data were staged, and the last of those data.
         staged: Option<(Revision, Option<Stored>)>,
         transactions: Vec<Imported>,
         pieces: Vec<Piece>,
         counted: CountChange,
-        /// The last one that was packed there.
+        /// The last transaction that was packed in the source storage.
         packed: Option<Tid>,
         /// Data that were written over in the same transaction.
         unused: Vec<Stored>,
     },
     /// An import is over.
     ImportEnded { storage: Storage },
-    /// A storage has no name any more.
+    /// A storage was dropped, and its name is free.
     StorageDropped { storage: Storage },
-    /// Some of what a dropped storage had was deleted.
+    /// Some rows of a dropped storage were deleted.
     Purged { storage: Storage },
     /// A revision got its blob.
     BlobAttached {
@@ -256,7 +256,7 @@ fn allocated(txn: &mut Txn<'_>, storage: Storage, first: Oid, count: u32) -> Res
     Ok(())
 }
 
-/// Writes what one command commits, which is always in the first storage.
+/// Writes a single-command commit, which is always in the first storage.
 fn committed(
     txn: &mut Txn<'_>,
     ctx: &Context,
@@ -290,7 +290,7 @@ fn committed(
     let oids = writes.iter().map(|write| write.oid);
     put_transaction(txn, ctx, (storage, tid), metadata, oids);
     HEAD.put(txn, &storage, &head);
-    // Where nobody opened the storage, releases that know no storages may be members: the rows must be theirs.
+    // If the storage was never opened, members may run releases that know no storages: the rows must match theirs.
     if let Some(mut about) = STORAGES.get(txn, &storage)? {
         about.bytes += bytes;
         about.oids += new;
@@ -300,7 +300,7 @@ fn committed(
     Ok(())
 }
 
-/// Writes parts of data. The first may go on with what came before.
+/// Writes parts of data. The first may continue earlier data.
 fn put_data(
     txn: &mut Txn<'_>,
     (storage, transaction): (Storage, Revision),

@@ -1,4 +1,4 @@
-//! Taking over what another storage had: whole transactions, as they are.
+//! Importing from another storage: whole transactions, as they are.
 
 use super::command::{Refusal, Reply, refuse};
 use super::pending::{Change, CountChange, Piece, Restored, Stored};
@@ -8,7 +8,7 @@ use crate::core::{Accepted, Context, Decision, Fault, NodeId, Revision, Stop, Vi
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Who owns the data of an import that come ahead of it: no node, since any may go on with it.
+/// The owner of an import's staged data: no node, since any node may continue the import.
 pub const IMPORTER: NodeId = NodeId(0);
 /// How long others must wait after the last part of an import before they may write, in ms.
 pub const IMPORT_PATIENCE_MS: u64 = 60_000;
@@ -20,11 +20,11 @@ pub struct Original {
     pub metadata: Metadata,
     /// Whether it was packed there, so that it cannot be undone.
     pub is_packed: bool,
-    /// What it wrote, each object once. Data go by their numbers among the pieces that come along.
+    /// The objects written, each once. Data are referred to by their numbers among the accompanying pieces.
     pub records: Vec<(Oid, Restored)>,
 }
 
-/// A transaction that was taken over.
+/// An imported transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Imported {
     pub tid: Tid,
@@ -32,14 +32,14 @@ pub struct Imported {
     pub changes: Vec<Change>,
 }
 
-/// Whether somebody imports into a storage, so that nobody else can write: transactions would come out of order.
+/// Whether an import into a storage is under way, which blocks other writes: transactions would come out of order.
 pub(super) fn is_under_way(about: &super::About, ctx: &Context) -> bool {
     about
         .imported_at
         .is_some_and(|at| ctx.now.since(at) < IMPORT_PATIENCE_MS)
 }
 
-/// Takes transactions over. The data of a large one come ahead of it, under the revision `staged`.
+/// Imports transactions. The data of a large one are staged beforehand, under the revision `staged`.
 pub(super) fn take(
     view: &dyn View,
     ctx: &Context,
@@ -116,7 +116,7 @@ struct Importer<'a> {
     used: BTreeSet<u32>,
     /// The largest oid that there was before.
     last: Oid,
-    /// What these transactions wrote so far.
+    /// The writes of these transactions so far.
     changed: BTreeMap<Oid, Vec<(Tid, Payload)>>,
 }
 

@@ -1,7 +1,7 @@
-//! Packing: what was replaced long ago goes, and what nothing refers to.
+//! Packing: removing revisions that were replaced long ago, and unreferenced objects.
 //!
-//! Which revisions these are, a member finds out that reads all of them. Here they go, a few at a time, so that commits come
-//! between.
+//! A member finds these revisions by reading all of them. Here they are removed a few at a time, so that commits can
+//! come between.
 
 use super::command::{Refusal, Reply, refuse};
 use super::storage::{About, Pack, Settings};
@@ -12,12 +12,12 @@ use crate::core::{Accepted, Context, Decision, Fault, Revision, Txn, View};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The most revisions that go at once.
+/// The most revisions that are removed at once.
 pub const SWEEP_MAX: usize = 10_000;
 
 type Decided = Decision<Event, Refusal, Reply>;
 
-/// Revisions of one transaction that go.
+/// Revisions of one transaction to remove.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Removal {
     pub tid: Tid,
@@ -25,7 +25,7 @@ pub struct Removal {
     pub oids: Vec<(Oid, bool)>,
 }
 
-/// What a step of a pack takes away.
+/// The removals of one step of a pack.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Swept {
     pub revisions: u64,
@@ -44,7 +44,7 @@ pub(super) fn set(view: &dyn View, storage: Storage, settings: &Settings) -> Dec
     }))
 }
 
-/// Begins a pack. One up to an earlier transaction than the last has nothing to do.
+/// Begins a pack. A pack up to an earlier transaction than the last pack has nothing to do.
 pub(super) fn begin(view: &dyn View, ctx: &Context, storage: Storage, until: Tid) -> Decided {
     let about = vote::about(view, storage)?;
     let until = until.min(query::head(view, storage)?.tid);

@@ -1,4 +1,4 @@
-//! What is kept of a transaction between its first bytes and its commit.
+//! The state of a transaction between its first bytes and its commit.
 
 use super::types::*;
 use super::{Blob, Conflict, Oid, Storage, Tid};
@@ -6,7 +6,7 @@ use crate::core::{Fault, Millis, NodeId, Revision, View};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// One thing that a transaction does. Data goes by numbers that the transaction gives out.
+/// One operation of a transaction. Data are referred to by numbers that the transaction assigns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Op {
     /// Write an object that was read at `read`.
@@ -17,7 +17,7 @@ pub enum Op {
     Check { oid: Oid, read: Tid },
     /// Write an object whatever was there, as another storage had it.
     Restore { oid: Oid, content: Restored },
-    /// Take back what a transaction did.
+    /// Undo a transaction.
     Undo { tid: Tid },
 }
 
@@ -37,7 +37,7 @@ pub struct Piece {
     pub bytes: Vec<u8>,
 }
 
-/// Data that came.
+/// Data that a transaction has stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stored {
     pub data: u32,
@@ -45,13 +45,13 @@ pub struct Stored {
     pub size: u64,
 }
 
-/// What a transaction says of itself when it votes.
+/// The request with which a transaction votes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoteRequest {
     pub metadata: Metadata,
-    /// Which tid it is to have, later than any other; without it, that of the moment.
+    /// The requested tid, later than any other; by default that of the current time.
     pub tid: Option<Tid>,
-    /// What it does, in this order. Of several writes to an object the last one counts.
+    /// The operations, in order. Of several writes to an object the last one counts.
     pub ops: Vec<Op>,
     /// Files that belong to objects that it stores. Of several for an object the last one counts.
     pub blobs: Vec<(Oid, Blob)>,
@@ -60,10 +60,10 @@ pub struct VoteRequest {
 /// A transaction that is not committed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pending {
-    /// The node whose client it is. It is given up with that node.
+    /// The node of the transaction's client. The transaction is aborted with that node.
     pub owner: NodeId,
     pub begun: Millis,
-    /// The data that came, in order of its number.
+    /// The stored data, in order of number.
     pub stored: Vec<Stored>,
     pub ballot: VoteRequest,
     pub phase: Phase,
@@ -73,9 +73,9 @@ pub struct Pending {
 pub enum Phase {
     /// It has not voted.
     Open,
-    /// It voted at this revision, and others that voted before have objects of its own.
+    /// It voted at this revision, and waits for earlier voters that touch the same objects.
     Waiting(Revision),
-    /// Objects that it writes changed since it read them. It has them now, until it votes again or is given up.
+    /// Objects that it writes changed since it read them. It keeps them locked until it votes again or is aborted.
     Conflicting(Vec<Conflict>),
     /// Nothing but a lost majority keeps it from being committed.
     Ready(Prepared),
@@ -83,22 +83,22 @@ pub enum Phase {
     Failed(Failure),
 }
 
-/// What a transaction is going to write.
+/// The writes that a transaction is going to commit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prepared {
     pub changes: Vec<Change>,
     pub counted: CountChange,
-    /// What it wrote by taking back what others did.
+    /// The objects written by undoing other transactions.
     pub undone: Vec<Oid>,
     pub blobs: Vec<(Oid, Blob)>,
 }
 
-/// What transactions do to the number of objects.
+/// The effect of transactions on the number of objects.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CountChange {
     /// Objects that exist afterwards and did not before.
     pub added: u64,
-    /// The other way around.
+    /// Objects that existed before and do not afterwards.
     pub removed: u64,
     /// Objects without any revision before.
     pub new: u64,
@@ -135,16 +135,16 @@ pub enum Failure {
     ChangedSince(Vec<Oid>),
 }
 
-/// What a vote came to.
+/// The result of a vote.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum VoteResult {
-    /// It is settled when others let go of what the transaction touches.
+    /// The vote is settled when other transactions release the objects that it touches.
     Waiting,
-    /// These objects changed. The transaction has them now, and may vote again with what it makes of that.
+    /// These objects changed. The transaction has locked them, and may vote again after resolving the conflicts.
     Conflicts(Vec<Conflict>),
     /// The transaction can be committed.
     Ready {
-        /// What it wrote by taking back what others did.
+        /// The objects written by undoing other transactions.
         undone: Vec<Oid>,
     },
     Failed(Failure),
@@ -164,12 +164,12 @@ impl From<&Phase> for VoteResult {
 }
 
 impl Pending {
-    /// Whether it keeps others from what it touches.
+    /// Whether the transaction has locked the objects that it touches.
     pub fn holds(&self) -> bool {
         matches!(self.phase, Phase::Conflicting(_) | Phase::Ready(_))
     }
 
-    /// What is known of data that came.
+    /// The stored data with this number.
     pub(super) fn stored(&self, data: u32) -> Option<&Stored> {
         let place = self.stored.binary_search_by_key(&data, |stored| stored.data);
         place.ok().map(|place| &self.stored[place])

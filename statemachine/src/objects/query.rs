@@ -3,7 +3,7 @@ use super::types::*;
 use super::{About, Oid, Storage, Tid};
 use crate::core::{Fault, Order, Page, Range, View};
 
-/// Where a storage stands.
+/// The last tid and the largest oid of a storage.
 pub fn head(view: &dyn View, storage: Storage) -> Result<Head, Fault> {
     Ok(HEAD.get(view, &storage)?.unwrap_or_default())
 }
@@ -13,7 +13,7 @@ pub fn storage(view: &dyn View, name: &str) -> Result<Option<Storage>, Fault> {
     STORAGE_NAMES.get(view, &name.to_owned())
 }
 
-/// What is known of a storage, if it was opened.
+/// The row of a storage, if it was opened.
 pub fn about(view: &dyn View, storage: Storage) -> Result<Option<About>, Fault> {
     STORAGES.get(view, &storage)
 }
@@ -55,7 +55,7 @@ pub fn bytes(view: &dyn View, storage: Storage, oid: Oid, place: DataLocation) -
 pub enum Load {
     /// No transaction ever wrote the object.
     Unknown,
-    /// The object came into being only later than the reader looks.
+    /// The object was created after the reader's snapshot.
     NotYet,
     /// The object was deleted.
     Deleted {
@@ -73,7 +73,7 @@ pub enum Load {
     },
 }
 
-/// The newest revision of `oid` older than `tid`: what a reader sees whose snapshot ends just before `tid`.
+/// The newest revision of `oid` older than `tid`, as seen by a reader whose snapshot ends just before `tid`.
 pub fn load_before(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<Load, Fault> {
     match tid.0.checked_sub(1) {
         Some(last) => load_at(view, storage, oid, Tid(last)),
@@ -84,7 +84,7 @@ pub fn load_before(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Res
     }
 }
 
-/// The newest revision of `oid` that is not newer than `tid`: what a reader sees whose snapshot is `tid`.
+/// The newest revision of `oid` that is not newer than `tid`, as seen by a reader whose snapshot is `tid`.
 pub fn load_at(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<Load, Fault> {
     let key = (storage, oid, Newest(tid));
     let older = Range::within(&(storage, oid)).at_least(&key);
@@ -123,12 +123,13 @@ pub fn load_serial(
     }
 }
 
-/// What transaction `tid` wrote to `oid`.
+/// The record that transaction `tid` wrote for `oid`.
 pub fn record(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<Option<Record>, Fault> {
     RECORDS.get(view, &(storage, oid, Newest(tid)))
 }
 
-/// What transaction `tid` left of `oid`, as far as it repeats a revision that is still there and was not packed with it.
+/// The payload that transaction `tid` left for `oid`. It names the revision that it repeats only if that still exists
+/// and `tid` was not packed.
 pub fn holds(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<Option<Payload>, Fault> {
     let Some(record) = record(view, storage, oid, tid)? else {
         return Ok(None);
@@ -222,7 +223,7 @@ pub fn written(view: &dyn View, storage: Storage, tid: Tid) -> Result<Option<Vec
     WRITES.get(view, &(storage, tid))
 }
 
-/// What transaction `tid` wrote, in its order; `None` where there is no such transaction.
+/// The records that transaction `tid` wrote, in its order; `None` if there is no such transaction.
 pub fn writes(view: &dyn View, storage: Storage, tid: Tid) -> Result<Option<Vec<(Oid, Record)>>, Fault> {
     let Some(oids) = WRITES.get(view, &(storage, tid))? else {
         return Ok(None);
@@ -270,7 +271,7 @@ pub fn objects(
     Ok(page)
 }
 
-/// What the transactions after `tid` wrote, each with its tid, oldest first, at most `limit` transactions.
+/// The writes of the transactions after `tid`, each with its tid, oldest first, at most `limit` transactions.
 pub fn writes_after(
     view: &dyn View,
     storage: Storage,
@@ -305,7 +306,7 @@ pub fn revisions(
         .collect())
 }
 
-/// Storages that were dropped, and of which something is left.
+/// Dropped storages that still have rows.
 pub fn dropped(view: &dyn View) -> Result<Vec<Storage>, Fault> {
     let rows = STORAGES.list(view, &Range::all(), usize::MAX)?.into_iter();
     Ok(rows

@@ -1,4 +1,4 @@
-//! What a transaction that votes comes to: what it will write, or what keeps it from that.
+//! Settling a vote: the writes that the transaction will commit, or the reason why it cannot.
 
 use super::pending::*;
 use super::types::*;
@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-/// A transaction that votes, and has what it touches to itself.
+/// A transaction that votes, and has locked the objects that it touches.
 pub(super) struct PreparedTransaction<'a> {
     pub view: &'a dyn View,
     pub storage: Storage,
@@ -24,7 +24,7 @@ pub(super) struct PreparedTransaction<'a> {
 /// The newest revision of an object, if it has one.
 type Newest = Option<(Tid, Record)>;
 
-/// What the transaction leaves of objects.
+/// The transaction's final change to each object.
 #[derive(Default)]
 struct Changes {
     /// Each with the place of its last change among all.
@@ -52,7 +52,7 @@ impl Changes {
     }
 }
 
-/// From how many objects on they are looked up together.
+/// The number of objects from which they are looked up together.
 const MANY: usize = 64;
 
 impl PreparedTransaction<'_> {
@@ -127,7 +127,7 @@ impl PreparedTransaction<'_> {
             let current = self.current(oid)?;
             let existed = current.map(|(_, record)| record.size().is_some());
             prepared.counted.write(existed, holds.size().is_some());
-            // What repeats a revision has its blob, too.
+            // A revision that repeats another has its blob, too.
             let blob = match holds.same() {
                 Some(tid) => super::blob(self.view, self.storage, oid, tid)?,
                 None => blobs.get(&oid).copied(),
@@ -214,14 +214,14 @@ impl PreparedTransaction<'_> {
         }))
     }
 
-    /// What transaction `tid` left of an object.
+    /// The payload that transaction `tid` left for an object.
     fn written(&self, oid: Oid, tid: Tid) -> Result<Option<Payload>, Fault> {
         let record = RECORDS.get(self.view, &(self.storage, oid, tid::Newest(tid)))?;
         Ok(record.map(|record| record.holds(tid)))
     }
 
-    /// Puts back what transaction `tid` changed. As in FileStorage, an object that changed later can be put back if that left it
-    /// with the same bytes, and what was undone before in this transaction counts. Where it left other bytes, they are in conflict
+    /// Undoes transaction `tid`. As in FileStorage, an object that changed later can be restored if that left it with
+    /// the same bytes, and earlier undos in this transaction count. Where it left other bytes, they are in conflict
     /// with those that the object had before `tid`: the client may be able to merge them.
     fn undo(
         &self,
@@ -238,7 +238,7 @@ impl PreparedTransaction<'_> {
             let Some(written) = self.written(oid, tid)? else {
                 return Ok(Err(Failure::NotUndoable { tid }));
             };
-            // What the client merges would not have what is undone here.
+            // The client's merge would lack this undo.
             if conflicts.contains_key(&oid) {
                 changed.push(oid);
                 continue;

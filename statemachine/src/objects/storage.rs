@@ -10,7 +10,7 @@ use crate::core::{
 use serde::{Deserialize, Serialize};
 use std::ops::ControlFlow;
 
-/// Which storage: the revision that made it. 0 is the one that is always there, named `1` as ZEO's clients expect.
+/// The id of a storage: the revision that made it. 0 is the built-in storage, named `1` as ZEO's clients expect.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Storage(pub u64);
 
@@ -56,7 +56,7 @@ impl Key for Storage {
 
 const _: () = assert!(OID_MAX.0 < MARK && Tid::MAX.0 < MARK);
 
-/// A storage as a row has it.
+/// The row of a storage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct About {
     pub name: String,
@@ -67,7 +67,7 @@ pub struct About {
     pub revisions: u64,
     /// The objects that these belong to: also deleted ones, until they are packed.
     pub oids: u64,
-    /// What was replaced up to this transaction may be gone, and none up to it can be undone.
+    /// Revisions replaced up to this transaction may be gone, and no transaction up to it can be undone.
     pub packed: Tid,
     /// When the last pack was asked for.
     pub packed_at: Millis,
@@ -76,7 +76,7 @@ pub struct About {
     pub settings: Settings,
     /// When something was last imported, while that goes on.
     pub imported_at: Option<Millis>,
-    /// Whether it was dropped, and what it had is being deleted.
+    /// Whether the storage was dropped, and its rows are being deleted.
     pub is_dropped: bool,
 }
 
@@ -84,24 +84,25 @@ pub struct About {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pack {
     pub until: Tid,
-    /// Whether objects go that nothing refers to.
+    /// Whether unreferenced objects are removed.
     pub collect: bool,
     /// The revision that asked for it.
     pub asked: Revision,
 }
 
-/// What people set of a storage.
+/// The settings of a storage.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     /// The most that all revisions may have together, in bytes.
     pub quota: Option<u64>,
-    /// How long what was replaced is kept, in ms; until somebody packs, if that is not set.
+    /// How long replaced revisions are kept, in ms; if unset, until a pack is requested.
     pub history_ms: Option<u64>,
-    /// Whether objects stay that nothing refers to.
+    /// Whether unreferenced objects are kept.
     pub keep_unreferenced: bool,
 }
 
-/// Makes a storage; done also where there is one of that name. What the first one holds is counted now, since nobody did before.
+/// Creates a storage; also succeeds if one of that name exists. The contents of the first storage are counted now,
+/// since they were not before.
 pub(super) fn open(view: &dyn View, ctx: &Context, name: &str) -> Decision<Event, Refusal, Reply> {
     check_length("name", name, STORAGE_NAME_BYTES_MAX)
         .map_err(|error| Stop::Refuse(Refusal::StorageName(error)))?;
@@ -142,11 +143,11 @@ pub(super) fn open(view: &dyn View, ctx: &Context, name: &str) -> Decision<Event
     })
 }
 
-/// The most rows of a table that go at once, and about how many bytes.
+/// The most rows of a table that are deleted at once, and about how many bytes.
 const PURGE_ROWS: usize = 2000;
 const PURGE_BYTES: usize = 8 << 20;
 
-/// Has a storage go; what it had is deleted bit by bit.
+/// Drops a storage; its rows are deleted bit by bit.
 pub(super) fn drop(view: &dyn View, storage: Storage) -> Decision<Event, Refusal, Reply> {
     vote::about(view, storage)?;
     match storage {
@@ -162,7 +163,7 @@ pub(super) fn purge(view: &dyn View, storage: Storage) -> Decision<Event, Refusa
     }
 }
 
-/// Deletes some of what a dropped storage had; at last what is known of it.
+/// Deletes some rows of a dropped storage, and finally its own row.
 pub(super) fn delete_some(txn: &mut Txn<'_>, storage: Storage) -> Result<(), Fault> {
     let deleted = first(txn, storage, &DATA, |row| row.0.len())?
         + first(txn, storage, &BYTES, |row| row.0.len())?

@@ -10,7 +10,7 @@ const FIRST: Storage = Storage::FIRST;
 /// The revisions of each object, oldest first.
 type Model = BTreeMap<Oid, Vec<(Tid, Content)>>;
 
-/// What a step writes: the oid, the content, and which serial it says that it read.
+/// The writes of a step: the oid, the content, and the serial that it claims to have read.
 type Step = Vec<(u64, Option<Vec<u8>>, Read)>;
 
 #[derive(Debug, Clone, Copy)]
@@ -107,7 +107,7 @@ fn play(steps: &[(u64, Step)]) -> Result<(MemoryStore, Model, Vec<Tid>), TestCas
     Ok((store, model, tids))
 }
 
-/// What the model has for a reader whose snapshot is `tid`.
+/// The model's answer to a reader whose snapshot is `tid`.
 fn expected(model: &Model, oid: Oid, tid: Tid) -> Load {
     let Some(revisions) = model.get(&oid) else {
         return Load::Unknown;

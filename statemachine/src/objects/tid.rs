@@ -5,11 +5,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
 use std::str::FromStr;
 
-/// Which object. 0 is the root by custom.
+/// The id of an object. 0 is the root by custom.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Oid(pub u64);
 
-/// Which transaction, and the serial of every object revision that it wrote. 0 is "before everything".
+/// The id of a transaction, and the serial of every object revision that it wrote. 0 is "before everything".
 ///
 /// A tid is a ZODB time stamp: the high half counts minutes, `((((year - 1900) * 12 + month - 1) * 31 + day - 1) * 24 +
 /// hour) * 60 + minute` in UTC, and the low half is the fraction of the minute in units of 60 s / 2^32.
@@ -22,7 +22,7 @@ const DAY_MINUTES: u64 = 24 * 60;
 const DAY_MAX: u64 = 1_435_000;
 
 impl Tid {
-    /// No transaction: what is read of an object that does not exist.
+    /// No transaction: the serial read of an object that does not exist.
     pub const NONE: Tid = Tid(0);
     /// After every transaction (the largest that ZODB compares as signed).
     pub const MAX: Tid = Tid(i64::MAX as u64);

@@ -19,7 +19,7 @@ pub const TRANSACTION_OBJECTS_MAX: usize = 16_384;
 pub const RECORD_BYTES_MAX: u64 = 64 << 20;
 /// The most that the objects of a transaction have together, in bytes.
 pub const TRANSACTION_BYTES_MAX: u64 = 1 << 30;
-/// The most that a transaction does: objects written, deleted, checked, and transactions undone.
+/// The most operations of a transaction: objects written, deleted, checked, and transactions undone.
 pub const OPS_MAX: usize = 100_000;
 /// The longest name of a storage, in bytes.
 pub const STORAGE_NAME_BYTES_MAX: usize = 255;
@@ -33,7 +33,7 @@ pub const OID_MAX: Oid = Oid(i64::MAX as u64);
 // The largest object fits into an envelope together with the largest metadata.
 const _: () = assert!(OBJECT_BYTES_MAX + 3 * METADATA_BYTES_MAX + 4096 <= ENVELOPE_BYTES_MAX);
 
-/// What a revision of an object holds.
+/// The content of a revision of an object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Content {
     /// These bytes.
@@ -58,7 +58,7 @@ pub struct Write {
     pub oid: Oid,
     /// The serial that the transaction read of it; [`Tid::NONE`] where it did not exist.
     pub read: Tid,
-    /// What it is to be.
+    /// The new content.
     pub content: Content,
 }
 
@@ -77,13 +77,13 @@ pub struct Written {
     pub content: Content,
 }
 
-/// What a transaction says about itself.
+/// The metadata of a transaction.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata {
     /// Text, in UTF-8 unless an old program wrote it.
     #[serde(with = "crate::core::bytes_field")]
     pub user: Vec<u8>,
-    /// As the user.
+    /// Text, encoded like `user`.
     #[serde(with = "crate::core::bytes_field")]
     pub description: Vec<u8>,
     /// Anything else, opaque.
@@ -98,11 +98,11 @@ pub enum Record {
     Deleted { created: Revision },
     /// Its bytes lie under its own key.
     Whole { size: u64, created: Revision },
-    /// A transaction wrote it that had voted before.
+    /// Written by a transaction that voted first.
     Voted { holds: Payload, created: Revision },
 }
 
-/// What a revision of an object holds.
+/// The payload of a revision of an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Payload {
     Bytes {
@@ -123,13 +123,13 @@ pub enum Payload {
 pub enum DataLocation {
     /// Under the object and this transaction.
     Row(Tid),
-    /// Among what a transaction stored before it voted.
+    /// Among the data that a transaction stored before it voted.
     Stored {
         /// The revision that the transaction began with.
         transaction: Revision,
-        /// Which of its data.
+        /// The number of the data within the transaction.
         data: u32,
-        /// How many parts these have.
+        /// The number of parts of the data.
         parts: u32,
     },
 }
@@ -153,7 +153,7 @@ impl Record {
         }
     }
 
-    /// What it holds, of the record that transaction `tid` wrote.
+    /// The payload of this record, which transaction `tid` wrote.
     pub fn holds(&self, tid: Tid) -> Payload {
         match *self {
             Record::Deleted { .. } => Payload::Nothing { same: None },
@@ -183,7 +183,7 @@ impl Payload {
         }
     }
 
-    /// The same without a word of what it repeats.
+    /// The same payload without the reference to the revision that it repeats.
     pub(super) fn alone(self) -> Self {
         match self {
             Payload::Bytes { size, place, .. } => Payload::Bytes {
@@ -195,7 +195,7 @@ impl Payload {
         }
     }
 
-    /// What another revision holds that repeats this one, of transaction `tid`.
+    /// The payload of a revision that repeats this one, which transaction `tid` wrote.
     pub(super) fn again(self, tid: Tid) -> Self {
         let same = Some(tid);
         match self {
@@ -208,7 +208,7 @@ impl Payload {
 /// A committed transaction. It is never changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transaction {
-    /// What it says about itself.
+    /// The transaction's metadata.
     pub metadata: Metadata,
     /// How many objects it wrote.
     pub writes: u32,
@@ -217,7 +217,7 @@ pub struct Transaction {
     pub created: Revision,
 }
 
-/// Where a storage stands.
+/// The last tid and the largest oid of a storage.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     /// The last transaction.
@@ -244,10 +244,12 @@ pub(super) const STORAGE_NAMES: Table<String, Storage> =
     Table::new(keys::OBJECT_STORAGE_NAMES, "object_storage_names");
 /// Transactions that are not committed, by the revision that they began with.
 pub(super) const PENDING: Table<(Storage, u64), Pending> = Table::new(keys::OBJECT_PENDING, "object_pending");
-/// The revisions that these began with, oldest first, and whether they have voted. There is no row where there are none.
+/// The revisions that uncommitted transactions began with, oldest first, and whether each has voted. A storage without
+/// any has no row.
 pub(super) const UNFINISHED: Table<Storage, Vec<(u64, bool)>> =
     Table::new(keys::OBJECT_UNFINISHED, "object_unfinished");
-/// What transactions stored before they voted, by the revision that they began with, the number of the data, and its part.
+/// Data that transactions stored before they voted, by the revision that they began with, the number of the data, and
+/// its part.
 pub(super) const DATA: Table<(Storage, u64, (u32, u32)), Bytes> =
     Table::new(keys::OBJECT_DATA, "object_data");
 /// The files that belong to revisions.

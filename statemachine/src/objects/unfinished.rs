@@ -1,7 +1,7 @@
 //! The transactions that are not committed.
 //!
-//! Their rows come and go with every commit. A scan would pass over what is left of all earlier ones, so one row for each storage
-//! lists those that there are.
+//! Their rows come and go with every commit. A scan would pass over the remains of all earlier ones, so one row for
+//! each storage lists the current ones.
 
 use super::pending::{Pending, Phase};
 use super::types::*;
@@ -19,7 +19,7 @@ pub fn all_pending(view: &dyn View, storage: Storage) -> Result<Vec<(Revision, P
     rows(view, storage, |_| true)
 }
 
-/// Those that have voted. The others may be large, and concern nobody yet.
+/// The uncommitted transactions that have voted. The others may be large, and affect no other transaction yet.
 pub(super) fn voted(view: &dyn View, storage: Storage) -> Result<Vec<(Revision, Pending)>, Fault> {
     rows(view, storage, |has_voted| has_voted)
 }
@@ -37,7 +37,7 @@ fn rows(
         .collect()
 }
 
-/// Those of all storages.
+/// The uncommitted transactions of all storages.
 pub(super) fn everywhere(view: &dyn View) -> Result<Vec<(Storage, Revision, Pending)>, Fault> {
     let mut all = Vec::new();
     for (storage, _) in UNFINISHED.list(view, &Range::all(), usize::MAX)? {
@@ -67,7 +67,7 @@ pub fn owned(view: &dyn View, owner: NodeId) -> Result<BTreeSet<(Storage, Revisi
         .collect())
 }
 
-/// Whether one of them is going to refer to a blob.
+/// Whether an uncommitted transaction is going to refer to a blob.
 pub(super) fn wants_blob(
     view: &dyn View,
     storage: Storage,

@@ -1,8 +1,8 @@
 //! Transactions that vote before they are committed, as those of ZODB do.
 //!
-//! A transaction that has voted has the objects that it touches to itself. Others that vote for one of them wait, in the order in
-//! which they voted, and their votes are settled by the entry that lets go of it. All objects of a transaction are taken together
-//! or not at all, so no two wait for each other.
+//! A transaction that has voted locks the objects that it touches. Others that vote for one of them wait, in the order
+//! in which they voted, and their votes are settled by the entry that releases the lock. All objects of a transaction
+//! are locked together or not at all, so no two wait for each other.
 
 use super::command::{Refusal, Reply, refuse};
 use super::pending::*;
@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Decided = Decision<Event, Refusal, Reply>;
 
-/// What is known of a storage that was opened and not dropped.
+/// The row of a storage that was opened and not dropped.
 pub(super) fn about(view: &dyn View, storage: Storage) -> Result<super::About, Stop<Refusal>> {
     let about = STORAGES.get(view, &storage)?.filter(|about| !about.is_dropped);
     about.ok_or(Stop::Refuse(Refusal::NoStorage))
@@ -31,7 +31,7 @@ pub(super) fn pending(
     pending.ok_or(Stop::Refuse(Refusal::NotPending { transaction }))
 }
 
-/// Adds what came to what there is, and checks it against the limits.
+/// Adds pieces to the stored data, and checks the limits.
 pub(super) fn store(stored: &mut Vec<Stored>, pieces: &[Piece]) -> Result<(), Stop<Refusal>> {
     for piece in pieces {
         let size = piece.bytes.len() as u64;
@@ -136,7 +136,7 @@ pub(super) fn vote(
         false => row.ballot = ballot.clone(),
     }
     let transaction = transaction.unwrap_or(ctx.revision);
-    // Who has objects already does not wait, and is not waited for: two might wait for each other.
+    // A transaction that already holds locks does not wait, and ignores waiting ones: two might wait for each other.
     let counts = |row: &Pending| row.holds() || !has_objects && matches!(row.phase, Phase::Waiting(_));
     row.phase = match is_taken(view, storage, transaction, &row.ballot.ops, counts)? {
         true if has_objects => return refuse(Refusal::Taken),
@@ -219,7 +219,7 @@ fn check_ballot(
     Ok(())
 }
 
-/// Whether another transaction, of those that count, touches something of what this one does.
+/// Whether another transaction, among those that `counts` selects, touches an object that this one touches.
 fn is_taken(
     view: &dyn View,
     storage: Storage,
@@ -243,7 +243,7 @@ fn is_taken(
     Ok(false)
 }
 
-/// Whether a transaction that voted has one of these objects: nobody else may write them then.
+/// Whether a transaction that voted has locked one of these objects: no other may write them then.
 pub(super) fn is_held(
     view: &dyn View,
     storage: Storage,
@@ -307,7 +307,7 @@ pub(super) fn finish(view: &dyn View, ctx: &Context, storage: Storage, transacti
     })
 }
 
-/// Gives a transaction up. That is done also where there is none any more.
+/// Aborts a transaction. Also succeeds if it no longer exists.
 pub(super) fn abort(view: &dyn View, ctx: &Context, storage: Storage, transaction: Revision) -> Decided {
     let Some(row) = unfinished::pending(view, storage, transaction)? else {
         return Ok(Accepted::unchanged());
@@ -321,7 +321,7 @@ pub(super) fn abort(view: &dyn View, ctx: &Context, storage: Storage, transactio
     Ok(Accepted::events(events))
 }
 
-/// Gives up what a node has begun before a revision, because the node or its clients are gone.
+/// Aborts the transactions that a node began before a revision, because the node or its clients are gone.
 pub(super) fn abandon(view: &dyn View, ctx: &Context, owner: NodeId, before: Revision) -> Decided {
     let mut gone: BTreeMap<Storage, Vec<Event>> = BTreeMap::new();
     for (storage, transaction, row) in unfinished::everywhere(view)? {
@@ -341,7 +341,7 @@ pub(super) fn abandon(view: &dyn View, ctx: &Context, owner: NodeId, before: Rev
     Ok(Accepted::events(events))
 }
 
-/// Settles the votes that waited for what `events` let go of, and adds to them what came of it.
+/// Settles the votes that waited for locks which `events` release, and appends the resulting events.
 fn release(
     view: &dyn View,
     ctx: &Context,
@@ -370,7 +370,7 @@ fn release(
         }
     }
     for (_, transaction, row) in waiting {
-        // It may be one that is given up.
+        // The transaction may be among those being aborted.
         if !PENDING.contains(&after, &(storage, transaction.0))? {
             continue;
         }

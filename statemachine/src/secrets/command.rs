@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Have this key seal all secrets.
+    /// Seal all secrets with this key.
     SetKey {
         #[serde(with = "crate::core::bytes_field")]
         by_servers: Vec<u8>,
@@ -24,12 +24,12 @@ pub enum Command {
         /// [`SealingKey::changed`] as it was when they were read; 0 where there is no key.
         expect: Revision,
     },
-    /// Have the servers open the key by what they have; for a cluster that was made from a backup.
+    /// Store the sealing key as this cluster's servers can open it; for a cluster that was made from a backup.
     HandKeyOver {
         #[serde(with = "crate::core::bytes_field")]
         by_servers: Vec<u8>,
     },
-    /// Have this secret.
+    /// Create or replace a secret.
     Put {
         name: String,
         #[serde(with = "crate::core::bytes_field")]
@@ -37,13 +37,13 @@ pub enum Command {
         /// [`SealingKey::created`] of the key that seals it.
         key: Revision,
     },
-    /// Have no such secret.
+    /// Remove a secret.
     Remove { name: String },
-    /// Note that somebody is given the values of these.
+    /// Record that `reader` is given the values of these secrets.
     Read { names: Vec<String>, reader: String },
-    /// Have this secret, which the servers make for themselves; the first one counts. No client can ask for it.
+    /// Store a secret that the servers make for themselves; the first one counts. No client can ask for it.
     Keep {
-        /// It begins with [`KEPT`].
+        /// The name, which begins with [`KEPT`].
         name: String,
         #[serde(with = "crate::core::bytes_field")]
         sealed: Vec<u8>,
@@ -87,7 +87,7 @@ impl Needs for Command {
                     need(Verb::Read, Kind::Secret, Objects::Some);
                 }
             }
-            // Members alone propose these.
+            // Only members propose these commands.
             Command::Keep { .. } | Command::Name { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
         }
     }
@@ -99,7 +99,7 @@ pub enum Refusal {
     Name(NameError),
     #[error("no key seals secrets yet: `onward secret rotate-key` makes one")]
     NoKey,
-    /// Somebody else was quicker.
+    /// A concurrent change came first.
     #[error("the secrets or their sealing key changed just then: try again")]
     Outdated,
     #[error("there is no secret `{name}`")]
@@ -193,7 +193,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             }
         }
         Command::Name { node, names } => {
-            // No secret has another name.
+            // No secret can have an invalid name.
             let names = names.iter().filter(|name| check_label_key("name", name).is_ok());
             let names: BTreeSet<String> = names.cloned().collect();
             if names.len() > READ_MAX {
@@ -238,7 +238,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
     Ok(Accepted::event(event))
 }
 
-/// Refuses others than the servers what these keep for themselves.
+/// Refuses access by others to the secrets that servers keep for themselves.
 fn check_others(view: &dyn View, name: &str) -> Result<(), Stop<Refusal>> {
     match is_kept(view, name)? {
         true => refuse(Refusal::Kept {
@@ -248,7 +248,7 @@ fn check_others(view: &dyn View, name: &str) -> Result<(), Stop<Refusal>> {
     }
 }
 
-/// Whether a secret gets a value that it does not have.
+/// Checks a new value of a secret, and says whether it differs from the stored one.
 fn check_new(view: &dyn View, name: &String, sealed: &Vec<u8>, key: Revision) -> Result<bool, Stop<Refusal>> {
     check_label_key("name", name).map_err(named)?;
     match sealing_key(view)? {
@@ -267,7 +267,7 @@ fn check_new(view: &dyn View, name: &String, sealed: &Vec<u8>, key: Revision) ->
     Ok(true)
 }
 
-/// Without what their keys are made of, zones would be signed by others.
+/// Protects the seed while it is in use: with another seed, zones would be signed by other keys.
 fn check_seed(view: &dyn View, name: &str) -> Result<(), Stop<Refusal>> {
     match name == zones::SEED && get(view, name)?.is_some() && zones::is_seed_used(view)? {
         true => refuse(Refusal::KeysOfZones {

@@ -3,19 +3,19 @@ use crate::core::{Context, Fault, NodeId, Txn};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What happened to secrets.
+/// Events of secrets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// Another key seals them all.
+    /// A new key seals all secrets.
     KeySet {
         #[serde(with = "crate::core::bytes_field")]
         by_servers: Vec<u8>,
         #[serde(with = "crate::core::bytes_field")]
         by_recovery: Vec<u8>,
-        /// All secrets as it seals them.
+        /// All secrets, sealed with the new key.
         sealed: BTreeMap<String, Vec<u8>>,
     },
-    /// The servers of another cluster open the key by what they have.
+    /// The sealing key was sealed anew for the servers of another cluster.
     KeyHandedOver {
         #[serde(with = "crate::core::bytes_field")]
         by_servers: Vec<u8>,
@@ -28,18 +28,18 @@ pub enum Event {
     Removed {
         name: String,
     },
-    /// Somebody was given their values.
+    /// The values of these secrets were read.
     Read {
         names: Vec<String>,
         reader: String,
     },
-    /// Servers made one for themselves.
+    /// The servers made a secret for themselves.
     Kept {
         name: String,
         #[serde(with = "crate::core::bytes_field")]
         sealed: Vec<u8>,
     },
-    /// The settings of a server name these.
+    /// The settings of a server name these secrets.
     Named {
         node: NodeId,
         names: BTreeSet<String>,

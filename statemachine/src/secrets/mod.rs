@@ -1,4 +1,4 @@
-//! Secrets: values that only servers can read. What is stored of them is sealed.
+//! Secrets: values that only servers can read. They are stored sealed.
 //!
 //! One **sealing key** seals them all. It is stored sealed itself, twice: with the keys that every server has in its data
 //! directory, and with the recovery key that operators keep, by which a backup is opened. So neither the log nor a backup
@@ -6,8 +6,8 @@
 //!
 //! An environment refers to a secret by its name; whoever runs the program opens it, and says so in the log.
 //!
-//! Servers work with some themselves: settings name them, of which each server tells the log, and keys of DNS; and servers keep
-//! some that they made, whose names begin with [`KEPT`].
+//! Servers use some secrets themselves: those named by their settings, which each server reports to the log, or by keys
+//! of DNS; and those that they made and keep, whose names begin with [`KEPT`].
 //!
 //! Owns the tables `sealing key`, `secrets` and `secrets of servers`. Limit: [`BYTES_MAX`], so that a new sealing key and all that it seals fit into
 //! one entry of the log.

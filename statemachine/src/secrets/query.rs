@@ -21,7 +21,7 @@ pub fn list(
     SECRETS.page(view, Range::all(), Order::Ascending, after, limit)
 }
 
-/// What the log knows of the secrets that servers work with.
+/// The log's record of the secrets that servers work with.
 pub fn of_servers(view: &dyn View) -> Result<OfServers, Fault> {
     Ok(OF_SERVERS.get(view, &())?.unwrap_or_default())
 }
@@ -38,8 +38,8 @@ pub fn used_by_servers(view: &dyn View) -> Result<BTreeSet<String>, Fault> {
     Ok(kept)
 }
 
-/// Whether only servers put, read or remove a secret. Those whose names begin so and that settings name are no such: they are
-/// older than this rule.
+/// Whether only servers may put, read or remove a secret. Secrets with the reserved prefix that settings name are
+/// exempt: they are older than this rule.
 pub(crate) fn is_kept(view: &dyn View, name: &str) -> Result<bool, Fault> {
     if !name.starts_with(KEPT) || system::gate(view)?.feature_level < SERVERS_FEATURE_LEVEL {
         return Ok(false);

@@ -7,23 +7,23 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const FEATURE_LEVEL: u32 = 4;
 /// The feature level from which on the log knows which secrets are those of servers.
 pub const SERVERS_FEATURE_LEVEL: u32 = 6;
-/// How the names begin of secrets that servers keep for themselves.
+/// The name prefix of secrets that servers keep for themselves.
 pub const KEPT: &str = "onward.";
 /// The most that all secrets take, with their names, in bytes.
 pub const BYTES_MAX: usize = 1 << 20;
 /// The most secrets that one program is given at once.
 pub const READ_MAX: usize = 512;
 
-/// What seals all secrets, sealed itself.
+/// The key that seals all secrets, itself sealed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealingKey {
-    /// As the servers of the cluster open it.
+    /// The key, sealed for the servers of the cluster.
     #[serde(with = "crate::core::bytes_field")]
     pub by_servers: Vec<u8>,
-    /// As the recovery key opens it.
+    /// The key, sealed with the recovery key.
     #[serde(with = "crate::core::bytes_field")]
     pub by_recovery: Vec<u8>,
-    /// Which key it is: the revision at which it came.
+    /// The revision at which the key was set, which identifies it.
     pub created: Revision,
     /// When anything that it seals last changed.
     pub changed: Revision,
@@ -38,12 +38,12 @@ pub struct Secret {
     pub modified: Revision,
 }
 
-/// What the log knows of the secrets that servers work with.
+/// The log's record of the secrets that servers work with.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OfServers {
-    /// Those that the settings of each server name.
+    /// The secrets that the settings of each server name.
     pub named: BTreeMap<NodeId, BTreeSet<String>>,
-    /// Those that servers made for themselves.
+    /// The secrets that servers made for themselves.
     pub kept: BTreeSet<String>,
 }
 

@@ -13,7 +13,7 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-/// What texts of a field are taken from; where a field is not listed, from the first.
+/// The texts to pick from, by field; unlisted fields use the first entry.
 const TEXTS: &[(&str, &[&str])] = &[
     ("", &["a", "b", "web"]),
     ("name", &["web", "api", "zone"]),
@@ -56,7 +56,7 @@ const TEXTS: &[(&str, &[&str])] = &[
     ("roles", &["admin", "reader", "web"]),
 ];
 
-/// What numbers of a field are taken from; where a field is not listed, 0 to 5.
+/// The numbers to pick from, by field; unlisted fields use 0 to 5.
 const NUMBERS: &[(&str, &[u64])] = &[
     ("", &[0, 1, 2, 3, 4, 5]),
     ("rollout", &[1, 1, 1, 2]),
@@ -88,7 +88,7 @@ const NUMBERS: &[(&str, &[u64])] = &[
     ),
 ];
 
-/// Fields that are left out more often than not, since what they ask for is seldom so.
+/// Fields that are left out more often than not, since their conditions seldom hold.
 const SELDOM: &[&str] = &["expect", "index", "replaces", "instead_of"];
 
 /// The command that `bytes` make. Beyond their end they are zeros.

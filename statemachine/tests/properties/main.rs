@@ -1,4 +1,4 @@
-//! What holds for any commands in any order: the promises that replication rests on.
+//! Properties that hold for any commands in any order: the promises that replication rests on.
 //!
 //! A case mixes commands made up from bytes (`testing::generate`, for every area) with those of the golden scripts, whose
 //! order leads to states that chance would not find.
@@ -20,12 +20,12 @@ use std::path::Path;
 /// Commands of scripts that encode to more are left to the scripts.
 const SCRIPT_COMMAND_BYTES_MAX: usize = 16 << 10;
 
-/// One entry of the log to be.
+/// One planned entry of the log.
 #[derive(Debug, Clone)]
 enum Step {
     /// A command made up from these bytes.
     MadeUp(Vec<u8>),
-    /// Several of those in one batch.
+    /// Several made-up commands in one batch.
     Batch(Vec<Vec<u8>>),
     /// The next command of one of the scripts that this case plays.
     Script(prop::sample::Index),
@@ -74,7 +74,7 @@ fn scripts() -> Vec<Vec<Command>> {
     found
 }
 
-/// The log that `steps` come to.
+/// The log that `steps` produce.
 fn log(steps: &[(Step, u64)], scripts: &[&[Command]]) -> Vec<Envelope> {
     let mut cursors = vec![0; scripts.len()];
     let mut now = Millis(1_000_000);
@@ -129,8 +129,8 @@ fn is_beyond_this_build(command: &Command) -> bool {
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// What commands and events make, without the clock, the journal and its measure, the replies kept for duplicates, and
-/// the base.
+/// The rows that commands and events write, without the clock, the journal and its measure, the replies kept for
+/// duplicates, and the base.
 fn domain_rows(store: &MemoryStore) -> Rows {
     let machinery = |key: &[u8]| {
         matches!(
@@ -346,7 +346,7 @@ fn any_log_leads_every_replica_to_the_same_state() {
     let scripts = scripts();
     let tally = RefCell::new(Tally::new());
     let ends = prop::collection::vec(any::<bool>(), 1..8);
-    // Few scripts, so that each gets on.
+    // Few scripts, so that each gets far.
     let played = prop::collection::vec(any::<prop::sample::Index>(), 1..4);
     let mut runner = TestRunner::new(Config {
         cases: 192,

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 use variants::Names;
 
-/// What no script can show; why stands beside it.
+/// The cases that no script can show, each with its reason.
 const NOT_SHOWN: [&str; 5] = [
     // The API answers it, before anything is proposed.
     "Access.OnlyLocally",

@@ -1,4 +1,4 @@
-//! How scripts write commands, and how they show what came of them.
+//! The notation of commands and their results in scripts.
 //!
 //! `Kv.Put {key: color, value: blue}` is area, variant, and the fields as YAML flow text; a field that is an `Option` may
 //! be left out, and byte strings are text. `Batch` is followed by one command a line, each after `- `, or after

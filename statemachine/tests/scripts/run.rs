@@ -27,7 +27,7 @@ const SHOWN_MAX: usize = 8;
 /// A longer line is cut.
 const LINE_CHARS_MAX: usize = 300;
 
-/// What came of a script.
+/// The result of a script.
 pub struct Run {
     /// The script with the answers of this run.
     pub text: String,
@@ -36,7 +36,7 @@ pub struct Run {
     pub names: Names,
 }
 
-/// The state machine, and who talks to it.
+/// The state machine and its simulated client.
 struct Stage {
     store: MemoryStore,
     revision: Revision,
@@ -261,7 +261,7 @@ fn duration_ms(text: &str) -> Result<u64, String> {
     Ok(count * unit)
 }
 
-/// What commands and events make, which leaves out the clock, the journal with its measure, and the replies kept for
+/// The rows that commands and events write, without the clock, the journal with its measure, and the replies kept for
 /// duplicates.
 fn rows(store: &MemoryStore) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let machinery = |key: &[u8]| {

@@ -70,7 +70,7 @@ fn tag(value: &Value) -> (&str, Option<&Value>) {
     }
 }
 
-/// All that there are.
+/// The names of all declared variants.
 pub fn declared() -> Names {
     Names {
         commands: names::<Command>(),

@@ -5,7 +5,7 @@ use super::{Commit, Name, Refusal};
 use crate::core::{Fault, View};
 use crate::files::{self, Digest};
 
-/// Checks what is deployed of an archive: what its file has now, or content by its digest.
+/// Checks the ref of an archive: the file's current content, or a digest.
 pub(super) fn check_reference(reference: &str) -> Result<(), Refusal> {
     match reference {
         LATEST => Ok(()),
@@ -16,16 +16,16 @@ pub(super) fn check_reference(reference: &str) -> Result<(), Refusal> {
     }
 }
 
-/// By what the releases of an app keep their archives.
+/// The name of the holder by which the releases of an app keep an archive.
 pub fn archive_holder(app: &Name, digest: Digest) -> String {
     format!("{ARCHIVE_HOLDERS}{app}/{digest}")
 }
 
-/// What the names of all such holders begin with.
+/// The name prefix of all archive holders.
 pub const ARCHIVE_HOLDERS: &str = "app/";
 
-/// The content of an archive that a ref means. `None` where the file is not there, or has something else by now that no
-/// release of the app keeps.
+/// Resolves a ref to the digest of an archive. `None` if the file is missing, or has changed and no release of the app
+/// keeps that content.
 pub fn archived(view: &dyn View, app: &Name, name: &str, reference: &str) -> Result<Option<Digest>, Fault> {
     let current = files::get(view, name)?.map(|file| file.digest);
     let Ok(digest) = reference.parse::<Digest>() else {
@@ -35,7 +35,7 @@ pub fn archived(view: &dyn View, app: &Name, name: &str, reference: &str) -> Res
     Ok(is_kept.then_some(digest))
 }
 
-/// What stands for the content of an archive as the commit of a release.
+/// The digest of an archive as the commit of a release.
 pub fn commit_of(digest: Digest) -> Commit {
     Commit::parse(&digest.to_string()).expect("a digest has 64 digits")
 }

@@ -1,4 +1,4 @@
-//! What always holds of apps.
+//! Invariants of apps.
 
 use super::types::*;
 use super::validate::check_spec;
@@ -7,7 +7,7 @@ use crate::log::system::FEATURE_LEVEL_MAX;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// Apps keep the rules of what can be declared, and the index of routes has exactly theirs.
+/// Declarations are valid, and the route index has exactly the declared routes.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut broken = |what: String| violations.push(Violation::new("apps", what));
     let mut routes = BTreeMap::new();

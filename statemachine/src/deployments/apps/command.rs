@@ -14,30 +14,30 @@ use serde::{Deserialize, Serialize};
 /// `expect` is the revision at which the caller saw the app last modified, 0 for "does not exist".
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Declare an app, all of it; nothing changes where it is declared so already.
+    /// Create or replace the declaration of an app; an identical declaration changes nothing.
     Set {
         name: Name,
-        /// All that is declared of it.
+        /// The whole declaration.
         spec: Box<Spec>,
-        /// Only if it was last modified then.
+        /// The app's expected modified revision.
         expect: Option<Revision>,
     },
-    /// Let an app go: what runs of it is stopped, and then nothing of it is kept.
+    /// Delete an app: its instances are stopped, and then nothing of it is kept.
     Delete {
         name: Name,
-        /// Only if it was last modified then.
+        /// The app's expected modified revision.
         expect: Option<Revision>,
     },
     /// Let an app run: its last release is started again.
     Start {
         name: Name,
-        /// Only if it was last modified then.
+        /// The app's expected modified revision.
         expect: Option<Revision>,
     },
-    /// Let no instance of an app run.
+    /// Stop all instances of an app.
     Stop {
         name: Name,
-        /// Only if it was last modified then.
+        /// The app's expected modified revision.
         expect: Option<Revision>,
     },
     /// Remove the row of a deleted app of which nothing is left: the last of the batch by which the applier forgets
@@ -87,22 +87,22 @@ impl Needs for Command {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// A name, or a part of the declaration that is one.
+    /// An invalid name, of the app or within its declaration.
     #[error(transparent)]
     Name(#[from] NameError),
     /// No such app.
     #[error("there is no app `{app}`")]
     NotFound { app: Name },
-    /// It is being deleted.
+    /// The app is being deleted.
     #[error("app `{app}` is being deleted; it can be declared again once nothing of it runs")]
     Deleting { app: Name },
     /// A compare-and-set lost.
     #[error("app `{app}` was last modified at revision {actual}, not at {expected}")]
     RevisionMismatch {
         app: Name,
-        /// What the caller had read.
+        /// The revision that the caller read.
         expected: Revision,
-        /// What is there; 0 where nothing is.
+        /// The current revision; 0 if the app does not exist.
         actual: Revision,
     },
     /// Something of a deleted app is left.
@@ -111,7 +111,7 @@ pub enum Refusal {
     /// A repository that cannot be fetched from.
     #[error("source.repository `{repository}` is not allowed: {rule}")]
     Repository {
-        /// What was given, without its credentials.
+        /// The given URL, without its credentials.
         repository: String,
         rule: String,
     },
@@ -139,7 +139,7 @@ pub enum Refusal {
         /// Names and values together.
         bytes: usize,
     },
-    /// A name that is not one of an environment variable.
+    /// An invalid name of an environment variable.
     #[error("name `{name}` in {field} is not allowed: capital letters, digits and `_`, no digit first")]
     EnvName {
         /// `env` or `build_env`.
@@ -163,16 +163,16 @@ pub enum Refusal {
     /// Too many routes.
     #[error("the app has {count} routes; the most is {ROUTES_MAX}")]
     Routes { count: usize },
-    /// A route that leads nowhere.
+    /// A route on a TCP app.
     #[error("app `{app}` speaks plain TCP; only HTTP apps have routes")]
     RouteOfTcp { app: Name },
-    /// Routes that are not in order, or one twice.
+    /// Unsorted or duplicate routes.
     #[error("the routes of app `{app}` must be sorted by host and path, none twice")]
     RouteOrder { app: Name },
-    /// A path prefix that is not in its one form.
+    /// A path prefix that is not in canonical form.
     #[error("the path of route `{route}` is not allowed: whole segments, no slash at the end, no query")]
     RoutePath { route: Route },
-    /// A path that is none.
+    /// An invalid path.
     #[error("{field} `{path}` is not allowed: `/` first, then printable ASCII without spaces")]
     Path { field: String, path: String },
     /// A route of another app.
@@ -190,7 +190,7 @@ pub enum Refusal {
     },
     #[error("there is no secret `{secret}`, which `{variable}` is to have: `onward secret put {secret}`")]
     SecretNotFound { variable: String, secret: String },
-    /// A name, tag or digest that no image has.
+    /// An invalid image name, tag or digest.
     #[error("image `{image}` is not allowed: {rule}")]
     Image { image: String, rule: String },
     /// A field that does not fit the container of the app.
@@ -199,7 +199,7 @@ pub enum Refusal {
     /// Too few copies, or too many.
     #[error("replicas is {replicas}; it takes 1 to {REPLICAS_MAX} (`onward app stop` lets none run)")]
     Replicas { replicas: u32 },
-    /// What no archive is deployed by.
+    /// An invalid ref of an archive.
     #[error(
         "ref `{reference}` is no content of an archive: it takes `latest`, or the digest that `onward file list -o wide` shows"
     )]
@@ -283,7 +283,7 @@ fn decide_set(
     }))
 }
 
-/// A port of the app that another one has, and which.
+/// A port of the app that another app has, and that app.
 fn port_taken(view: &dyn View, name: &Name, spec: &Spec) -> Result<Option<(u16, Name)>, Fault> {
     if spec.ports.is_empty() {
         return Ok(None);

@@ -7,32 +7,32 @@ use crate::deployments::builds::{Inputs, Recipe};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What names an image by its digest.
+/// The prefix of an image digest.
 const DIGEST: &str = "sha256:";
 /// The longest name of an image, without its tag, in bytes.
 const NAME_BYTES_MAX: usize = 255;
 /// The longest tag, in bytes.
 const TAG_BYTES_MAX: usize = 128;
 const DOCKERFILE_BYTES_MAX: usize = 1024;
-/// The least that engines take.
+/// The lowest memory limit that container engines accept.
 const MEMORY_MIB_MIN: u32 = 6;
 const CPU_MILLI_MIN: u32 = 10;
 const VOLUMES_MAX: usize = 16;
 
-/// What is said of the container of an app.
+/// The container settings of an app.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Container {
     /// The file in the source tree that makes its image.
     pub dockerfile: Option<String>,
     /// The image that a source tree is built and run on, without a Dockerfile.
     pub base_image: Option<String>,
-    /// The port that the app listens on in there; without it the one that the image exposes.
+    /// The port that the app listens on in the container; by default the port that the image exposes.
     pub port: Option<u16>,
     /// The most memory that it may take, in MiB.
     pub memory_mib: Option<u32>,
-    /// The most time on processors that it may take, in thousandths of one.
+    /// The CPU limit, in thousandths of a processor.
     pub cpu_milli: Option<u32>,
-    /// Folders of it that last, by name.
+    /// Persistent folders of the container, by name.
     pub volumes: BTreeMap<String, String>,
 }
 
@@ -88,7 +88,7 @@ pub fn at(name: &str, reference: &str) -> String {
     format!("{name}{mark}{reference}")
 }
 
-/// What stands for a digest in the log.
+/// An image digest as the log stores it, as a commit.
 pub fn digest(reference: &str) -> Option<Commit> {
     Commit::parse(reference.strip_prefix(DIGEST)?).filter(|commit| commit.as_str().len() == 64)
 }
@@ -106,7 +106,7 @@ fn is_tag(text: &str) -> bool {
         && first.is_some_and(|b| !matches!(b, b'-' | b'.'))
 }
 
-/// Checks what is said of images and containers.
+/// Checks the image and container settings.
 pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
     if let Some(image) = spec.source.image() {
         check_name(image)?;

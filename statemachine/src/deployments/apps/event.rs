@@ -7,16 +7,16 @@ pub enum Event {
     /// An app was declared.
     Set {
         name: Name,
-        /// All of it.
+        /// The whole declaration.
         spec: Box<Spec>,
     },
-    /// An app is to go.
+    /// An app was marked for deletion.
     Deleted { name: Name },
     /// An app is to run.
     Started { name: Name },
     /// An app is not to run.
     Stopped { name: Name },
-    /// Nothing of an app is kept.
+    /// The row of a deleted app was removed.
     Removed { name: Name },
 }
 

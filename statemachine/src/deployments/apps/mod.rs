@@ -1,4 +1,4 @@
-//! Apps: what is declared of an application: its source, how it is built and run, its environment, routes and health
+//! Apps: the declaration of an application: its source, how it is built and run, its environment, routes and health
 //! check, and whether it should run at all.
 //!
 //! Owns the `apps` and `routes` tables. A declaration changes nothing that runs: a [rollout](super::instances) takes a

@@ -1,4 +1,4 @@
-//! Apps that are files: the ingress serves what was built, and nothing of the app runs.
+//! Static sites: the ingress serves the built files, and nothing of the app runs.
 
 use super::types::{Protocol, Spec};
 use super::{PATH_BYTES_MAX, Refusal};
@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 pub struct Site {
     /// The folder within the built tree, or within the image that a Dockerfile makes.
     pub folder: String,
-    /// Whether paths without a file lead to its index: a single-page app makes sense of them.
+    /// Whether paths without a file serve the index, as a single-page app needs.
     pub spa: bool,
 }
 
 impl Site {
-    /// What stands for the files that are taken out of the image which `inputs` make.
+    /// The build inputs of the files that are extracted from the image which `inputs` make.
     pub fn inputs(&self, inputs: &Inputs) -> Inputs {
         Inputs {
             recipe: Recipe::Extract {

@@ -21,7 +21,7 @@ pub enum Source {
 }
 
 impl Source {
-    /// The source of an image as people name it: `NAME[:TAG][@sha256:DIGEST]`, of which the digest counts for more.
+    /// Parses an image source, `NAME[:TAG][@sha256:DIGEST]`; the digest takes precedence over the tag.
     pub fn of_image(image: &str) -> Self {
         let (named, digest) = match image.split_once('@') {
             Some((named, digest)) => (named, Some(digest)),

@@ -59,7 +59,7 @@ pub struct App {
     pub running: bool,
     /// Whether it was deleted, and goes once nothing of it runs.
     pub deleting: bool,
-    /// How often what is desired changed, from 1.
+    /// The count of desired changes, from 1.
     pub generation: Generation,
     /// When it was first declared.
     pub created: Revision,
@@ -69,7 +69,7 @@ pub struct App {
     pub modified_at: Millis,
 }
 
-/// What is declared of an app, and what a release keeps of it.
+/// The declaration of an app, of which each release keeps a copy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "app_spec::Spec", into = "app_spec::Spec")]
 pub struct Spec {
@@ -80,11 +80,11 @@ pub struct Spec {
     pub build_env: Env,
     /// Shell text that runs it in the built tree. An image runs its own command where this is empty.
     pub run: String,
-    /// What it speaks on the port that it is told to listen on.
+    /// The protocol that the app speaks on its assigned port.
     pub protocol: Protocol,
     /// The environment of the running app; a change here needs no new build.
     pub env: Env,
-    /// What the ingress sends to it; sorted, none twice.
+    /// The routes that the ingress sends to the app; sorted, without duplicates.
     pub routes: Vec<Route>,
     /// When an instance counts as healthy.
     pub health: Health,
@@ -92,20 +92,20 @@ pub struct Spec {
     pub stop_grace_ms: u64,
     /// How long requests under way may take after the route was switched, in ms.
     pub drain_ms: u64,
-    /// What is said of its container, if it runs in one.
+    /// The container settings, if the app runs in a container.
     pub container: Container,
     /// How many copies of it run, over the nodes. A change needs no deploy.
     pub replicas: u32,
     /// Shell text that runs once before the first instance of a new release.
     pub before: Option<String>,
-    /// What it runs at times, by name.
+    /// The app's jobs, by name.
     pub jobs: BTreeMap<String, Job>,
     /// On which nodes it runs. A change needs no deploy.
     pub placement: Placement,
     /// The ports that every node listens on for it, and where each leads: to a port of its container, or to the one that it
     /// serves on. A change needs no deploy.
     pub ports: BTreeMap<u16, Option<u16>>,
-    /// The files that it is, if nothing of it runs.
+    /// The static site, if the app is only files and nothing of it runs.
     pub site: Option<Site>,
     /// Whether two instances never run at once, also if that means that none does for a while; see [`Spec::is_single`].
     pub single: Option<bool>,
@@ -114,13 +114,13 @@ pub struct Spec {
 }
 
 impl Spec {
-    /// Whether two instances never run at once. What keeps its files in volumes may well be a database, which two instances would
+    /// Whether two instances never run at once. An app with volumes may well be a database, which two instances would
     /// destroy.
     pub fn is_single(&self) -> bool {
         self.single.unwrap_or(!self.container.volumes.is_empty())
     }
 
-    /// The environment variables that get the values of secrets, of builds and of the running app, with the names of those.
+    /// The build and run environment variables that refer to secrets, each with the name of its secret.
     pub fn secrets(&self) -> impl Iterator<Item = (&str, &str)> {
         let all = self.build_env.iter().chain(&self.env);
         all.filter_map(|(variable, value)| Some((variable.as_str(), value.secret()?)))
@@ -166,7 +166,7 @@ impl EnvValue {
     }
 }
 
-/// What an app speaks on its port.
+/// The protocol that an app speaks on its port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Protocol {
     /// HTTP/1.1; the ingress can route to it.
@@ -225,9 +225,9 @@ impl Default for Health {
     }
 }
 
-/// [`Spec::stop_grace_ms`] where the user says nothing.
+/// The default of [`Spec::stop_grace_ms`].
 pub const STOP_GRACE_MS_DEFAULT: u64 = 10_000;
-/// [`Spec::drain_ms`] where the user says nothing.
+/// The default of [`Spec::drain_ms`].
 pub const DRAIN_MS_DEFAULT: u64 = 30_000;
 
 /// The full id of a git commit: 40 or 64 lower-case hexadecimal digits.

@@ -13,7 +13,7 @@ const ENV_RESERVED: [&str; 2] = ["PORT", "HOST"];
 const ENV_RESERVED_PREFIX: &str = "ONWARD_";
 const ENV_NAME_BYTES_MAX: usize = 128;
 
-/// Checks all of a declaration. What it may say depends on the feature level of the cluster.
+/// Checks a whole declaration. The allowed fields depend on the feature level of the cluster.
 pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refusal> {
     let with_secrets = level >= secrets::FEATURE_LEVEL;
     let source = &spec.source;
@@ -122,7 +122,7 @@ pub fn check_repository(url: &str) -> Result<(), Refusal> {
     }
 }
 
-/// What of a refused URL may be repeated in a message that is kept.
+/// A refused URL without its credentials, safe to repeat in a stored message.
 fn without_credentials(url: &str) -> String {
     let start = url.find("://").map_or(0, |at| at + 3);
     let end = url[start..]
@@ -194,7 +194,7 @@ fn check_command(field: &'static str, text: &str) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Whether a schedule is one is for the API to see, whose idea of it may grow.
+/// The syntax of schedules is left for the API to check, since it may grow.
 fn check_jobs(jobs: &BTreeMap<String, Job>) -> Result<(), Refusal> {
     if jobs.len() > JOBS_MAX {
         return Err(Refusal::Jobs { count: jobs.len() });

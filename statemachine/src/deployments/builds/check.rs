@@ -1,4 +1,4 @@
-//! What always holds of builds.
+//! Invariants of builds.
 
 use super::types::*;
 use crate::core::{Fault, Order, Range, View, Violation};
@@ -6,7 +6,7 @@ use crate::deployments::apps;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// Builds are of apps that exist, say when they were where they are, and are no more than are kept.
+/// Builds belong to existing apps, have the timestamps of their state, and stay within the number kept.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut broken = |what: String| violations.push(Violation::new("builds", what));
     let mut counts = BTreeMap::new();

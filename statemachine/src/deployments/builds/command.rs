@@ -7,19 +7,19 @@ use crate::deployments::instances;
 use crate::log::system::FEATURE_LEVEL_OLDEST;
 use serde::{Deserialize, Serialize};
 
-/// The reports of the applier that makes builds, too.
+/// Commands for builds, including the reports of the applier that makes them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Have a build of these inputs. Answers with the number of the one there is already, unless that failed.
+    /// Queue a build of these inputs. Answers with the number of an existing build of them, unless that failed.
     Queue { app: Name, inputs: Inputs },
     /// A node begins to work on a build (again).
     Start { app: Name, number: Number, node: NodeId },
-    /// A node has come to an end with a build.
+    /// A node has finished an attempt at a build.
     Finish {
         app: Name,
         number: Number,
         node: NodeId,
-        /// Which attempt it was; the report of an earlier one comes too late.
+        /// The attempt; a report of an earlier attempt is stale.
         attempt: u32,
         /// Why it failed, if it did; cut at [`REASON_BYTES_MAX`].
         failure: Option<String>,
@@ -49,7 +49,7 @@ impl Properties for Command {
 
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
-        // Members alone propose these.
+        // Only members propose these commands.
         need(Verb::Write, Kind::Cluster, Objects::ONLY);
     }
 }
@@ -65,7 +65,7 @@ pub enum Refusal {
     /// Not a commit.
     #[error("`{commit}` is not the full id of a commit")]
     Commit { commit: String },
-    /// It has an end already.
+    /// The build has already succeeded.
     #[error("build {number} of app `{app}` has succeeded already")]
     Succeeded { app: Name, number: Number },
     /// Another node works on the build, or none does.

@@ -11,9 +11,9 @@ pub enum Event {
         number: Number,
         inputs: Inputs,
     },
-    /// A node works on it.
+    /// A node started the build.
     Started { app: Name, number: Number, node: NodeId },
-    /// Its files are there.
+    /// The build succeeded, and its files exist.
     Succeeded { app: Name, number: Number, node: NodeId },
     /// An attempt failed.
     Failed {

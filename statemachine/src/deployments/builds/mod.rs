@@ -1,4 +1,4 @@
-//! Builds: what makes a release's files out of a commit, numbered for each app.
+//! Builds: each makes a release's files out of a commit. They are numbered per app.
 //!
 //! Owns the `builds` table. A build is known by its inputs: commit, build command and build environment. One that
 //! succeeded is never made twice, whatever else changes about the app. The files themselves are on the nodes, under a

@@ -22,7 +22,7 @@ pub enum Recipe {
     Extract { folder: String, image: Box<Recipe> },
 }
 
-/// As people would type it.
+/// The recipe as a user would type it.
 impl fmt::Display for Recipe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

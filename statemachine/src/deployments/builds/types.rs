@@ -42,7 +42,7 @@ pub struct Build {
     pub modified: Revision,
 }
 
-/// How far a build is.
+/// The state of a build.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum State {
     /// No node works on it.
@@ -58,7 +58,7 @@ pub enum State {
     Failed { node: NodeId, reason: String },
 }
 
-/// What a command tells its caller.
+/// The reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The build of these inputs.

@@ -13,16 +13,16 @@ pub enum Command {
     /// A node found data of an app in its folder.
     Found {
         app: Name,
-        /// The id that lies beside them.
+        /// The id stored beside the data.
         store: Uuid,
         node: NodeId,
-        /// Where, on that node; cut at [`PATH_BYTES_MAX`].
+        /// The path on that node; cut at [`PATH_BYTES_MAX`].
         path: String,
     },
     /// The folder of an app is empty or gone.
     Gone {
         app: Name,
-        /// The id that lies beside it.
+        /// The id stored beside the folder.
         store: Uuid,
     },
     /// An app waits for the node that has its data, or no longer does.
@@ -69,10 +69,10 @@ pub enum Refusal {
     /// No such app.
     #[error("there is no app `{app}`")]
     AppNotFound { app: Name },
-    /// Another machine has them.
+    /// Another machine has the data.
     #[error("the data of app `{app}` are on node {node}")]
     Elsewhere { app: Name, node: NodeId },
-    /// There are none.
+    /// The app has no data.
     #[error("nothing is known of data of app `{app}`, so there are none to give up")]
     NotFound { app: Name },
 }

@@ -4,31 +4,31 @@ use crate::deployments::apps::Name;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// What happened to the data of apps.
+/// Events of app data.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// They are on this node.
+    /// The app's data are on this node.
     Found {
         app: Name,
-        /// The id that lies beside them.
+        /// The id stored beside the data.
         store: Uuid,
         node: NodeId,
         path: String,
     },
-    /// There are none any more.
+    /// The app no longer has data.
     Gone { app: Name },
-    /// The app waits for them, or no longer does.
+    /// The app waits for its data, or no longer does.
     Awaited {
         app: Name,
         /// Whether it waits.
         waits: bool,
     },
-    /// The app runs without them.
+    /// The app runs without its data.
     GivenUp { app: Name },
 }
 
 impl Event {
-    /// The app whose data it is about.
+    /// The app that the event is about.
     pub fn app(&self) -> &Name {
         match self {
             Event::Found { app, .. }

@@ -1,5 +1,5 @@
-//! Data: which machine has what an app keeps in its data folder. An app that has data runs there and nowhere else; one that
-//! has none runs anywhere.
+//! Data: which machine has an app's data folder. An app that has data runs there and nowhere else; an app without data
+//! runs anywhere.
 //!
 //! The node that finds data of an app in its folder reports it, under an id that lies beside the data: the machine may
 //! join anew as another member, and still has them. The first to report has the app; others that find a folder of the

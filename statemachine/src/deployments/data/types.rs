@@ -6,17 +6,17 @@ use uuid::Uuid;
 
 /// The feature level from which on the log knows where data are.
 pub const FEATURE_LEVEL: u32 = 4;
-/// The longest path of a data folder, in bytes; what is longer is cut.
+/// The longest path of a data folder, in bytes; longer paths are cut.
 pub const PATH_BYTES_MAX: usize = 1024;
 
 /// The data of an app.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Data {
-    /// The id that lies beside them, whichever member has them.
+    /// The id stored beside the data, whichever member has them.
     pub store: Uuid,
-    /// The node that has them.
+    /// The node that has the data.
     pub node: NodeId,
-    /// Where, on that node; for people.
+    /// The path on that node, for display.
     pub path: String,
     /// Log time since which the app cannot run, because the node is out of contact.
     pub waiting_since: Option<Millis>,

@@ -1,4 +1,4 @@
-//! What always holds of rollouts and instances.
+//! Invariants of rollouts and instances.
 
 use super::types::*;
 use crate::core::{Fault, Order, Range, View, Violation};
@@ -96,7 +96,7 @@ fn check_rollouts(
                     Step::Switching => State::Healthy,
                     _ => State::Active,
                 };
-                // It may have crashed, or be stopped with its app, while its rollout is not yet told.
+                // The instance may have crashed, or been stopped with its app, before its rollout reflects that.
                 instance.rollout == number
                     && (instance.state == expected || instance.state.is_end() || row.step == Step::Draining)
             });

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 /// reports of appliers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Bring what a ref means now into service, superseding a rollout that is not finished.
+    /// Deploy the current commit of a ref, superseding an unfinished rollout.
     Deploy {
         app: Name,
         /// The ref; the app's own where `None`.
@@ -21,8 +21,8 @@ pub enum Command {
     /// Bring an earlier release back into service, superseding a rollout that is not finished.
     Rollback {
         app: Name,
-        /// The release; where `None`, what served before the last deploy: the release that serves now where that deploy did
-        /// not come to serve, else the last one that served before the present one was made.
+        /// The release; by default the one that served before the last deploy: the serving release if that deploy never
+        /// served, else the last release that served before the present one was made.
         release: Option<releases::Number>,
     },
     /// Run the present release anew.
@@ -32,7 +32,7 @@ pub enum Command {
         replaces: Option<Ordinal>,
         reason: String,
     },
-    /// Give a rollout to a node; away from another one when that is out of contact.
+    /// Assign a rollout to a node, or reassign it from a node that is out of contact.
     Assign {
         app: Name,
         rollout: RolloutNumber,
@@ -52,7 +52,7 @@ pub enum Command {
         fence: Fence,
         /// Why, for people; cut at [`REASON_BYTES_MAX`].
         reason: String,
-        /// Whether trying again would be in vain.
+        /// Whether a retry is pointless.
         permanent: bool,
     },
     /// An instance has ended.
@@ -62,10 +62,10 @@ pub enum Command {
         ordinal: Ordinal,
         node: NodeId,
         ending: Ending,
-        /// The same for people; cut at [`REASON_BYTES_MAX`].
+        /// The cause as readable text; cut at [`REASON_BYTES_MAX`].
         reason: String,
     },
-    /// Have everything of an app stopped that was stopped or deleted.
+    /// Stop all instances of an app that was stopped or deleted.
     Halt { app: Name },
     /// Forget rollouts, failures and instances of a deleted app, of which nothing runs any more.
     Forget { app: Name },
@@ -78,7 +78,7 @@ pub enum Command {
         replaces: Option<Ordinal>,
         reason: String,
     },
-    /// Stop copies of an app that are too many.
+    /// Stop surplus copies of an app.
     Trim { app: Name },
 }
 
@@ -87,7 +87,7 @@ impl Properties for Command {
         match self {
             Command::Deploy { .. } | Command::Rollback { .. } => DiskEffect::Grows,
             Command::Restart { .. } | Command::Fill { .. } | Command::Assign { .. } => DiskEffect::Keeps,
-            // Deleting an app waits until what it ran has ended and is forgotten.
+            // Deleting an app waits until its instances have ended and are forgotten.
             Command::Advance { .. }
             | Command::Fail { .. }
             | Command::ReportEnded { .. }
@@ -122,7 +122,7 @@ impl Needs for Command {
             | Command::Rollback { app, .. }
             | Command::Restart { app, .. }
             | Command::Cancel { app } => need(Verb::Write, Kind::App, Objects::named(&app.0)),
-            // Members alone propose these.
+            // Only members propose these commands.
             Command::Assign { .. }
             | Command::Advance { .. }
             | Command::Fail { .. }
@@ -135,7 +135,7 @@ impl Needs for Command {
     }
 }
 
-/// What a report is about; it is refused where the rollout is no longer there.
+/// The rollout step that a report refers to; the report is refused if the rollout has moved on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fence {
     pub app: Name,
@@ -146,7 +146,7 @@ pub struct Fence {
     pub node: NodeId,
 }
 
-/// What came of a step.
+/// The result of a step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Progress {
     /// Fetching is done: the ref meant this commit, and this is its build.
@@ -163,9 +163,9 @@ pub enum Progress {
     },
     /// Starting is done.
     Started { process: Process },
-    /// Checking is done: it is healthy.
+    /// Checking is done: the instance is healthy.
     Checked,
-    /// Switch the routes to it.
+    /// Switch the routes to the instance.
     Switched,
 }
 
@@ -174,22 +174,22 @@ pub enum Refusal {
     /// No such app.
     #[error("there is no app `{app}`")]
     AppNotFound { app: Name },
-    /// It is not to run.
+    /// The app is stopped.
     #[error("app `{app}` is stopped or being deleted; start it first")]
     AppStopped { app: Name },
-    /// It is to run.
+    /// The app is meant to run.
     #[error("app `{app}` was neither stopped nor deleted")]
     AppRunning { app: Name },
-    /// The ref is not one.
+    /// The ref is invalid.
     #[error(transparent)]
     Reference(apps::Refusal),
     /// No such release.
     #[error("app `{app}` has no release {release}")]
     ReleaseNotFound { app: Name, release: releases::Number },
-    /// Nothing served before.
+    /// No earlier release served.
     #[error("app `{app}` has no earlier release that served, so there is none to go back to")]
     NoEarlierRelease { app: Name },
-    /// Nothing served ever.
+    /// No release ever served.
     #[error("app `{app}` has no release to run; deploy it first")]
     NoRelease { app: Name },
     /// A route of the release went to another app.
@@ -209,7 +209,7 @@ pub enum Refusal {
     /// No such rollout.
     #[error("app `{app}` has no rollout {rollout}")]
     NotFound { app: Name, rollout: RolloutNumber },
-    /// A report about what is past.
+    /// A stale report.
     #[error(
         "rollout {rollout} of app `{app}` is at {step}, attempt {attempt}, and not where the report puts it"
     )]
@@ -248,13 +248,13 @@ pub enum Refusal {
         "rollout {rollout} of app `{app}` serves already; `onward rollback {app}` brings back what served before"
     )]
     ServesAlready { app: Name, rollout: RolloutNumber },
-    /// A restart of what should run would be asked for again at once.
+    /// A cancelled restart of an app that should run would be requested again at once.
     #[error(
         "rollout {rollout} restarts app `{app}`, of which nothing serves: it is tried until the app runs; \
          `onward app stop {app}` ends that"
     )]
     Restarts { app: Name, rollout: RolloutNumber },
-    /// It could run nowhere.
+    /// No node can run the app.
     #[error("no node can run app `{app}`: {reason}")]
     NoPlace { app: Name, reason: String },
 }

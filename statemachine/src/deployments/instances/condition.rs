@@ -1,4 +1,4 @@
-//! How apps are: what is wrong with them, for lists, metrics and alarms, and whether what runs is what is declared.
+//! The condition of apps: their problems, for lists, metrics and alarms, and whether they run as declared.
 
 use super::switch;
 use super::types::*;
@@ -7,10 +7,10 @@ use crate::deployments::apps::{self, App, Name, Spec};
 use crate::deployments::releases;
 use crate::log::system;
 
-/// How many crashes in a row make an app one that crashes.
+/// The number of consecutive crashes at which an app counts as crashing.
 const CRASHES_MIN: u32 = 2;
 
-/// What is wrong with an app.
+/// A problem of an app.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trouble {
     /// It should run, did once, and no instance serves.
@@ -38,7 +38,7 @@ impl Trouble {
     }
 }
 
-/// What is wrong with an app, if anything is.
+/// The problem of an app, if it has one.
 pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Result<Option<Trouble>, Fault> {
     if !app.running || app.deleting {
         return Ok(None);
@@ -64,7 +64,7 @@ pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Re
     Ok((served_ms < CRASH_WINDOW_MS).then_some(Trouble::Crashing { crashes }))
 }
 
-/// Whether nothing of an app serves since it never runs twice, and the next instance is on its way.
+/// Whether a single-instance app has no serving instance because the next one is on its way.
 pub(super) fn is_being_replaced(view: &dyn View, name: &Name, serving: &Serving) -> Result<bool, Fault> {
     let Some(number) = serving.rollout else {
         return Ok(false);
@@ -83,11 +83,11 @@ pub struct Condition {
     pub serves: bool,
     /// How many steps and instances of it failed since it was declared.
     pub failures: u64,
-    /// What is wrong with it, if anything is.
+    /// The app's problem, if any.
     pub trouble: Option<Trouble>,
 }
 
-/// How every app is that should run and was deployed, in order of name.
+/// The condition of every app that should run and was deployed, in order of name.
 pub fn conditions(view: &dyn View) -> Result<Vec<Condition>, Fault> {
     let mut found = Vec::new();
     let mut after = None;
@@ -114,8 +114,8 @@ pub fn conditions(view: &dyn View) -> Result<Vec<Condition>, Fault> {
     }
 }
 
-/// Whether it takes a deploy for an app to run as `spec` says: neither its release nor the deploy that is under way has it.
-/// Of an app that is not to run, no.
+/// Whether an app needs a deploy to run as `spec` says: neither its release nor the deploy under way has that
+/// declaration. `false` for an app that is not to run.
 pub fn needs_deploy(view: &dyn View, name: &Name, spec: &Spec) -> Result<bool, Fault> {
     let stopped = apps::get(view, name)?.is_some_and(|app| !app.running || app.deleting);
     if stopped {

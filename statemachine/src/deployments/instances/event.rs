@@ -4,7 +4,7 @@ use crate::deployments::apps::{Commit, Name};
 use crate::deployments::{builds, releases};
 use serde::{Deserialize, Serialize};
 
-/// What happened to rollouts and instances.
+/// Events of rollouts and instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// A rollout was asked for.
@@ -81,7 +81,7 @@ pub enum Event {
         release: releases::Number,
         ordinal: Ordinal,
         ending: Ending,
-        /// The same for people.
+        /// The cause as readable text.
         reason: String,
         /// When the app may be restarted, if the instance served: then this was a crash.
         restart_at: Option<Millis>,
@@ -93,7 +93,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// The app that it is about.
+    /// The app that the event is about.
     pub fn app(&self) -> &Name {
         match self {
             Event::Queued { app, .. }
@@ -282,7 +282,7 @@ fn placed(
     })
 }
 
-/// Has an instance serve; with the `last` copy of a rollout, its release is what the app runs.
+/// Makes an instance active; with the `last` copy of a rollout, its release becomes the app's release.
 fn switched(
     txn: &mut Txn<'_>,
     ctx: &Context,
@@ -458,7 +458,7 @@ fn forgotten(txn: &mut Txn<'_>, app: &Name) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Comes to a step, and records it.
+/// Moves a rollout to a step, and records the step.
 fn enter(row: &mut Rollout, ctx: &Context, step: Step) {
     row.step = step;
     if row.trail.len() == TRAIL_MAX {

@@ -19,8 +19,8 @@
 //! runs once all copies are switched. Until then a rollout that fails, or is cancelled, takes its copies with it, and what is
 //! missing of the release before is started again.
 //!
-//! Of an app that never runs twice, what serves is to stop before the next instance starts, and one on a lost node counts as gone
-//! only when it has ended there for certain.
+//! For an app that never runs twice, the serving instance must stop before the next starts, and an instance on a lost
+//! node counts as gone only when it has ended there for certain.
 //!
 //! Owns the `rollouts`, `instances`, `failures` and `serving` tables.
 //!

@@ -56,12 +56,12 @@ pub fn instances(
     INSTANCES.page(view, range, Order::Ascending, after, limit)
 }
 
-/// What of an app is under way and what serves; `None` before its first rollout.
+/// The summary of an app's rollout and serving instances; `None` before its first rollout.
 pub fn serving(view: &dyn View, app: &Name) -> Result<Option<Serving>, Fault> {
     SERVING.get(view, app)
 }
 
-/// What is under way and what serves, of the apps after `after`, at most `limit`.
+/// The serving summaries of the apps after `after`, at most `limit`.
 pub fn serving_page(
     view: &dyn View,
     after: Option<&Name>,
@@ -70,7 +70,7 @@ pub fn serving_page(
     SERVING.page(view, Range::all(), Order::Ascending, after, limit)
 }
 
-/// Where requests go: the whole table, for an ingress to keep.
+/// The whole routing table, for an ingress to cache.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Routing {
     /// The last change to deployments that it shows.
@@ -79,11 +79,11 @@ pub struct Routing {
     pub routes: BTreeMap<Route, Target>,
     /// The active instances of every app that has some.
     pub active: BTreeMap<Name, Vec<Active>>,
-    /// Apps without one that will have the next in a moment.
+    /// Apps without an active instance that will have the next in a moment.
     pub replaced: BTreeSet<Name>,
 }
 
-/// What a route leads to.
+/// The target of a route.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
     pub app: Name,

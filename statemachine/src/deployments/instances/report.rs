@@ -1,4 +1,4 @@
-//! What appliers report: deciding where a rollout goes from there.
+//! Reports of appliers: deciding the next step of a rollout.
 
 use super::command::{Fence, Progress, Refusal, refuse};
 use super::types::*;
@@ -55,7 +55,7 @@ pub(super) fn assign(
     }
     let mut events = Vec::new();
     if switch::is_single(view, app)? {
-        // It may run, until its lease is over.
+        // The instance may run until its lease is over.
         events.extend(let_go(view, app, &rollout)?);
     } else if let (Some(release), Some(ordinal), Some(lost)) =
         (rollout.release, rollout.instance, rollout.node)
@@ -91,7 +91,7 @@ pub(super) fn advance(
         })
     };
     let (app, number) = (fence.app.clone(), fence.rollout);
-    // What has ended comes to nothing, whatever a late report says.
+    // An ended instance makes no progress, whatever a late report says.
     let has_ended = current_instance(view, &app, &rollout)?.is_some_and(|row| row.state.is_end());
     if has_ended && matches!(rollout.step, Step::Starting | Step::Checking | Step::Switching) {
         return out_of_place();
@@ -227,7 +227,7 @@ pub(super) fn ended(
     Ok(Accepted::events(events))
 }
 
-/// A new instance for a rollout. Where it has to be the only one, what serves is to stop first.
+/// Places a new instance for a rollout. If it has to be the only one, the serving instance must stop first.
 fn placed(
     view: &dyn View,
     app: &Name,
@@ -250,7 +250,7 @@ fn placed(
     Ok(events)
 }
 
-/// Has the instance of a rollout stopped that is not going to be active.
+/// Stops a rollout's instance that will not become active.
 pub(super) fn let_go(view: &dyn View, app: &Name, rollout: &Rollout) -> Result<Vec<Event>, Fault> {
     let row = current_instance(view, app, rollout)?;
     Ok(match (row, rollout.release, rollout.instance) {

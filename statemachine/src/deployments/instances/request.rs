@@ -1,4 +1,4 @@
-//! What users ask for: deciding which rollout there is to be.
+//! Requests of users: deciding which rollout to queue.
 
 use super::command::{Refusal, refuse};
 use super::types::*;
@@ -30,7 +30,7 @@ pub(super) fn deploy(
     queue(view, name, &app, kind, None, Millis(0))
 }
 
-/// Why no node can run an app, as far as they have told.
+/// Why no node can run an app, judging by the offers that nodes reported.
 fn nowhere(view: &dyn View, spec: &Spec) -> Result<Option<String>, Fault> {
     let places = nodes::places(view)?;
     let selector = spec.placement.selector();
@@ -43,7 +43,7 @@ fn nowhere(view: &dyn View, spec: &Spec) -> Result<Option<String>, Fault> {
             "none has the labels `{selector}`, which its placement asks for: `onward node label NODE LABEL=VALUE` gives them"
         )));
     }
-    // What has not told yet may offer it.
+    // A node that has not reported its offer may still have the feature.
     let lack = |lacks: &dyn Fn(&Offer) -> bool| {
         !places.is_empty()
             && places
@@ -187,7 +187,7 @@ pub(super) fn restart(
     run_again(view, name, &serving, Kind::Restart { reason })
 }
 
-/// Has the release that an app runs run anew.
+/// Restarts the current release of an app.
 pub(super) fn run_again(
     view: &dyn View,
     name: &Name,
@@ -247,7 +247,7 @@ fn queue(
     Ok(Accepted { events, reply })
 }
 
-/// Ends a rollout for which there is no more need. One that has switched already has done what it was for.
+/// Ends a rollout that is no longer needed. A rollout that has already switched has served its purpose.
 fn end_unfinished(
     view: &dyn View,
     app: &Name,

@@ -16,8 +16,8 @@ pub(super) fn is_single(view: &dyn View, app: &Name) -> Result<bool, Fault> {
     Ok(apps::get(view, app)?.is_some_and(|app| app.spec.is_single()))
 }
 
-/// The switch: one more instance is active from here on. What served before drains: all of it with the last copy, and else
-/// what is too much. Where nothing drains at the end, that is the end.
+/// The switch: one more instance becomes active. Earlier instances drain: all of them with the last copy, else only the
+/// surplus. If nothing drains after the last copy, the rollout is done.
 pub(super) fn switch(
     view: &dyn View,
     app: Name,
@@ -81,7 +81,7 @@ pub(super) fn drain(app: &Name, active: &Active) -> Event {
     }
 }
 
-/// Has the copies stopped of a release that did not come to run in all copies.
+/// Stops the copies of a release that did not reach all copies.
 pub(super) fn take_back(app: &Name, serving: &Serving) -> impl Iterator<Item = Event> {
     let others = |active: &&Active| Some(active.release) != serving.release;
     serving
@@ -111,7 +111,7 @@ pub(super) fn fill(
     request::run_again(view, name, &serving, Kind::Fill { reason, replaces })
 }
 
-/// Stops the copies that are too many, the newest first.
+/// Stops surplus copies, the newest first.
 pub(super) fn trim(view: &dyn View, name: &Name) -> Decision<Event, Refusal, Reply> {
     let serving = query::serving(view, name)?.unwrap_or_default();
     if let Some(rollout) = serving.rollout {

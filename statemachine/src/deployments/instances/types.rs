@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// The feature level from which on a rollout can be cancelled, and a rollback undoes a deploy that does not serve by keeping
-/// what does.
+/// The feature level from which a rollout can be cancelled, and a rollback undoes a deploy that does not serve by
+/// keeping the serving release.
 pub const FEATURE_LEVEL: u32 = 4;
 /// How often a deploy or rollback is attempted before it has failed.
 pub const ATTEMPTS_MAX: u32 = 4;
@@ -39,8 +39,8 @@ pub fn backoff_ms(count: u32) -> u64 {
     BACKOFF_MS_MAX.min(delay)
 }
 
-/// How often active instances will have crashed in a row once this one has, too. Copies that served at the last crash already
-/// fail with that one, as when their machine runs out of memory: they do not count again.
+/// The count of consecutive crashes, including this instance's. Copies that were already serving at the last crash
+/// belong to that crash, as when their machine runs out of memory: they do not count again.
 pub(super) fn crashes_with(serving: &Serving, instance: &Instance, now: Millis) -> u32 {
     let from = instance.active_from.unwrap_or(now);
     if now.since(from) >= CRASH_WINDOW_MS {
@@ -91,7 +91,7 @@ pub struct Rollout {
     pub node: Option<NodeId>,
     /// Nothing is to be done before this log time.
     pub next_attempt_at: Millis,
-    /// The steps that it came by, oldest first, at most [`TRAIL_MAX`].
+    /// The steps that the rollout passed, oldest first, at most [`TRAIL_MAX`].
     pub trail: Vec<Passage>,
     /// Why it failed, or what superseded it.
     pub reason: Option<String>,
@@ -103,14 +103,14 @@ pub struct Rollout {
     pub modified: Revision,
 }
 
-/// What a rollout is for.
+/// The purpose of a rollout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
-    /// Bring what a ref means now into service.
+    /// Deploy the current commit of a ref.
     Deploy {
         /// The ref.
         reference: String,
-        /// What was declared then; moves into the release once there is one.
+        /// The declaration at the time of the request; moves into the release once there is one.
         spec: Option<Box<Spec>>,
     },
     /// Bring an earlier release back.
@@ -120,13 +120,13 @@ pub enum Kind {
     /// Run copies of the present release that are missing. From feature level 5 on.
     Fill {
         reason: String,
-        /// The copy that the first one takes the place of, whose node is out of contact.
+        /// The copy that the first new copy replaces, whose node is out of contact.
         replaces: Option<Ordinal>,
     },
 }
 
 impl Kind {
-    /// Whether it runs what ran before, so that it is tried until it succeeds.
+    /// Whether the rollout reruns the present release, so that it is retried until it succeeds.
     pub fn runs_again(&self) -> bool {
         matches!(self, Kind::Restart { .. } | Kind::Fill { .. })
     }
@@ -146,18 +146,18 @@ pub enum Step {
     Checking,
     /// The route is about to be switched.
     Switching,
-    /// The route is switched; what served before finishes its requests and stops.
+    /// The route is switched; the previous instance finishes its requests and stops.
     Draining,
-    /// The end: it serves.
+    /// Final: the release serves.
     Done,
-    /// The end: it came to nothing.
+    /// Final: the rollout failed.
     Failed,
-    /// The end: something else was asked for meanwhile.
+    /// Final: another request replaced the rollout.
     Superseded,
 }
 
 impl Step {
-    /// Whether nothing comes after it.
+    /// Whether this step is final.
     pub fn is_end(self) -> bool {
         matches!(self, Step::Done | Step::Failed | Step::Superseded)
     }
@@ -185,7 +185,7 @@ impl fmt::Display for Step {
     }
 }
 
-/// A step that a rollout came to.
+/// A step that a rollout reached.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Passage {
     pub step: Step,
@@ -219,7 +219,7 @@ pub struct Instance {
     pub modified: Revision,
 }
 
-/// How far an instance is.
+/// The state of an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum State {
     /// It is to be started, or was just started.
@@ -301,7 +301,7 @@ pub struct Failure {
     pub next_attempt_at: Option<Millis>,
 }
 
-/// What of an app is under way and what serves.
+/// The summary of an app's rollout and serving instances.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Serving {
     /// The rollout that is not finished.
@@ -309,7 +309,7 @@ pub struct Serving {
     /// The instances that the routes lead to, oldest first.
     #[serde(with = "copies")]
     pub active: Vec<Active>,
-    /// The release that last became active in all copies: what a restart runs.
+    /// The release that last became active in all copies, which a restart runs.
     pub release: Option<releases::Number>,
     /// Releases that were active, at most the last [`GOOD_KEPT_MAX`].
     pub good: BTreeSet<releases::Number>,
@@ -345,7 +345,7 @@ pub struct Active {
     pub since: Revision,
 }
 
-/// What a command tells its caller.
+/// The reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The rollout that was queued.

@@ -3,7 +3,7 @@ use crate::core::{Fault, Order, Range, View, Violation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-/// What runs has a row without an end, and nothing else has.
+/// Exactly the running jobs have a row without an end.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut open: BTreeMap<_, BTreeSet<Number>> = BTreeMap::new();
     let mut broken = |what: String| violations.push(Violation::new("jobs", what));

@@ -14,7 +14,7 @@ pub enum Command {
     Start {
         app: Name,
         job: String,
-        /// When it was due; `None` if somebody asks.
+        /// When the job was due; `None` for a manual run.
         due: Option<Millis>,
     },
     /// A run has ended.
@@ -58,7 +58,7 @@ pub enum Refusal {
     /// No such app.
     #[error("there is no app `{app}`")]
     AppNotFound { app: Name },
-    /// Nothing serves.
+    /// No instance of the app serves.
     #[error(
         "no instance of app `{app}` serves, and its jobs run where one does: deploy the app, or start it"
     )]
@@ -72,7 +72,7 @@ pub enum Refusal {
         release: releases::Number,
         job: String,
     },
-    /// It runs.
+    /// The job is already running.
     #[error("job `{job}` of app `{app}` still runs, as run {number}")]
     Running { app: Name, job: String, number: Number },
     /// No such run, or one that has ended.
@@ -83,7 +83,7 @@ pub enum Refusal {
     Kept { app: Name },
 }
 
-/// What a command tells its caller.
+/// The reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The run that was started.
@@ -127,7 +127,7 @@ fn decide_start(
         return refuse(Refusal::AppNotFound { app: app.clone() });
     }
     let times = times(view, app)?;
-    // Two leaders may see the same.
+    // Two leaders may see the same due time.
     if due.is_some() && times.due.get(job).copied() >= due {
         return Ok(Accepted::unchanged());
     }

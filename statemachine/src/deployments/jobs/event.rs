@@ -28,7 +28,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// The app whose job it is about.
+    /// The app that the event is about.
     pub fn app(&self) -> &Name {
         match self {
             Event::Started { app, .. }
@@ -39,7 +39,7 @@ impl Event {
     }
 }
 
-/// Lets go of jobs that are long gone: an app has not so many at a time.
+/// Forgets long-removed jobs: an app never has this many at a time.
 fn forget_oldest(times: &mut Times) {
     while times.due.len() > 2 * JOBS_MAX {
         let oldest = times.due.iter().min_by_key(|(_, due)| **due);
@@ -79,7 +79,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 times.due.insert(job.clone(), *due);
             }
             forget_oldest(&mut times);
-            // One that is under way has its row until it ends.
+            // A run in progress keeps its row until it ends.
             let old = number.0.checked_sub(RUNS_KEPT_MAX).map(Number);
             if let Some(old) = old.filter(|old| !times.running.values().any(|running| running == old)) {
                 RUNS.delete(txn, &(app.clone(), old));

@@ -1,7 +1,7 @@
-//! Jobs: commands of an app that run once, on a schedule or when somebody asks, with all that an instance of its release has.
+//! Jobs: commands of an app that run once, on a schedule or on request, with all that an instance of its release has.
 //!
-//! A release says which jobs there are. The leader sees when one is due and has it started; the node of an instance that
-//! serves runs it and reports its end. A job runs once at a time: what becomes due meanwhile is skipped. What was due while
+//! A release declares its jobs. The leader starts a job when it is due; the node of a serving instance runs it and
+//! reports its end. A job has one run at a time: runs that become due meanwhile are skipped. A job that was due while
 //! nothing served runs once, later.
 //!
 //! Owns the `job runs` and `job times` tables. Limits: [`JOBS_MAX`], [`SCHEDULE_BYTES_MAX`], [`RUNS_KEPT_MAX`].

@@ -11,7 +11,7 @@ pub const JOBS_MAX: usize = 32;
 pub const SCHEDULE_BYTES_MAX: usize = 256;
 /// How many runs of an app are kept, of all its jobs.
 pub const RUNS_KEPT_MAX: u64 = 50;
-/// The longest reason for a failure, in bytes; what is longer is cut.
+/// The longest reason for a failure, in bytes; longer reasons are cut.
 pub const REASON_BYTES_MAX: usize = 2048;
 
 crate::deployments::number!(
@@ -19,10 +19,10 @@ crate::deployments::number!(
     Number
 );
 
-/// What an app says of a job.
+/// The declaration of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Job {
-    /// When it is due, as cron(8) has it; without one, when somebody asks.
+    /// The schedule, in the syntax of cron(8); without one, the job runs on request.
     pub schedule: Option<String>,
     /// The time zone of the schedule; UTC without one.
     pub timezone: Option<String>,
@@ -38,7 +38,7 @@ pub struct Run {
     pub job: String,
     pub release: releases::Number,
     pub node: NodeId,
-    /// When it was due, in log time; `None` of one that somebody asked for.
+    /// When the run was due, in log time; `None` for a manual run.
     pub due: Option<Millis>,
     pub started_at: Millis,
     /// How it ended, once it has.
@@ -54,18 +54,18 @@ pub struct End {
     pub failure: Option<String>,
 }
 
-/// What is known of the jobs of an app together.
+/// The scheduling state of all jobs of an app.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Times {
     /// The last run.
     pub last: Number,
-    /// When each was last due, whether it ran or was skipped.
+    /// When each job was last due, whether it ran or was skipped.
     pub due: BTreeMap<String, Millis>,
-    /// Those that run.
+    /// The running jobs.
     pub running: BTreeMap<String, Number>,
 }
 
-/// What is known of the jobs of an app.
+/// The scheduling state of the jobs of an app.
 pub fn times(view: &dyn View, app: &Name) -> Result<Times, Fault> {
     Ok(TIMES.get(view, app)?.unwrap_or_default())
 }
@@ -94,7 +94,7 @@ pub fn failing(view: &dyn View) -> Result<Vec<(Name, String, Number)>, Fault> {
         jobs.retain(|_, job| job.schedule.is_some());
         for (number, run) in list(view, &app, None, usize::MAX)?.items {
             let Some(end) = run.end else { continue };
-            // An earlier run says no more once a later one has ended.
+            // Only the latest ended run of a job counts.
             if jobs.remove(&run.job).is_some() && end.failure.is_some() {
                 failing.push((app.clone(), run.job, number));
             }

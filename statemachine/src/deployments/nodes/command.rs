@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Let a node run no apps, once others run what it has.
+    /// Drain a node: it runs no apps once other nodes have taken over its instances.
     Drain { node: NodeId },
     /// Let a node run apps again.
     Resume { node: NodeId },
@@ -21,7 +21,7 @@ pub enum Command {
         set: BTreeMap<String, String>,
         remove: BTreeSet<String>,
     },
-    /// A node says what it offers.
+    /// A node reports its offer.
     ReportOffer { node: NodeId, offer: Offer },
 }
 
@@ -46,10 +46,10 @@ pub enum Refusal {
     /// No node has this id.
     #[error("0 is the id of no node")]
     NoNode,
-    /// A name or value that no label has.
+    /// An invalid label name or value.
     #[error(transparent)]
     Label(#[from] NameError),
-    /// Too many.
+    /// Too many labels.
     #[error("a node has at most {LABELS_MAX} labels, and this one {count}")]
     Labels { count: usize },
 }

@@ -3,7 +3,7 @@ use crate::core::{Context, Fault, NodeId, Txn};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What happened to nodes.
+/// Events of nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// A node runs no apps from here on.

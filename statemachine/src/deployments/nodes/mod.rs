@@ -1,10 +1,10 @@
 //! Nodes as places for apps: those that are drained run none, so that an operator can work on the machine.
 //!
-//! What runs on a node when it is drained is started elsewhere first. Apps with [data](super::data) stay, since they run
-//! nowhere else. Membership is no matter of this area: a drained node votes and serves.
+//! When a node is drained, its instances are started elsewhere first. Apps with [data](super::data) stay, since they
+//! run nowhere else. Membership is not affected: a drained node votes and serves.
 //!
-//! People label nodes, for apps that run on some only. Each node says what it offers: containers, plain
-//! processes, memory.
+//! Users label nodes, for apps that run only on some of them. Each node reports its offer: containers, plain processes,
+//! memory.
 //!
 //! Owns the `drained nodes` and `node places` tables. Limits: [`LABELS_MAX`].
 

@@ -15,17 +15,17 @@ pub struct Drained {
     pub modified: Revision,
 }
 
-/// What a node is to apps.
+/// The labels and the offer of a node, used to place apps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeProfile {
-    /// What people say of it.
+    /// The labels that users set.
     pub labels: BTreeMap<String, String>,
-    /// What it offers, once it has said so.
+    /// The node's offer, once it has reported one.
     pub offer: Option<Offer>,
     pub modified: Revision,
 }
 
-/// What a node offers to apps.
+/// The capabilities that a node offers to apps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Offer {
     /// Whether it has a container engine that it may use.
@@ -36,7 +36,7 @@ pub struct Offer {
     pub memory_mib: u32,
 }
 
-/// What is known of nodes as places for apps.
+/// The profiles of all nodes.
 pub fn places(view: &dyn View) -> Result<BTreeMap<NodeId, NodeProfile>, Fault> {
     let rows = PLACES.list(view, &Range::all(), usize::MAX)?;
     Ok(rows.into_iter().map(|(node, row)| (NodeId(node), row)).collect())

@@ -1,12 +1,12 @@
-//! What always holds of releases.
+//! Invariants of releases.
 
 use super::types::*;
 use crate::core::{Fault, Order, Range, View, Violation};
 use crate::deployments::{apps, builds, instances};
 use std::ops::ControlFlow;
 
-/// Releases are of apps that exist, made by rollouts that were, from builds with the same inputs; what an app runs or
-/// would run again is kept.
+/// Releases belong to existing apps, and were made by real rollouts from builds with the same inputs; releases that an
+/// app runs or would run again are kept.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut broken = |what: String| violations.push(Violation::new("releases", what));
     RELEASES.scan(view, &Range::all(), Order::Ascending, |(app, number), release| {

@@ -35,7 +35,7 @@ impl Properties for Command {
 
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
-        // Members alone propose these.
+        // Only members propose these commands.
         need(Verb::Write, Kind::Cluster, Objects::ONLY);
     }
 }

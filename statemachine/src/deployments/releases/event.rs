@@ -16,7 +16,7 @@ pub enum Event {
         commit: Commit,
         /// The ref that was asked for.
         reference: String,
-        /// Everything else.
+        /// The app's declaration.
         spec: Box<Spec>,
         /// The generation of the app that declared it.
         generation: Generation,

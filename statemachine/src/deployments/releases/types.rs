@@ -21,7 +21,7 @@ pub struct Release {
     pub commit: Commit,
     /// The ref that was asked for, and meant that commit then.
     pub reference: String,
-    /// Everything else: what was declared of the app when the rollout was asked for.
+    /// The app's declaration when the rollout was requested.
     pub spec: Spec,
     /// The generation of the app that declared it.
     pub generation: Generation,
@@ -33,13 +33,13 @@ pub struct Release {
 }
 
 impl Release {
-    /// What its build depends on, by which its files are known.
+    /// The inputs of the release's build, which identify its files.
     pub fn inputs(&self) -> builds::Inputs {
         self.spec.inputs(self.commit.clone())
     }
 }
 
-/// What a command tells its caller.
+/// The reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The release that was made.

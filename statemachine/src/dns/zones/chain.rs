@@ -1,4 +1,4 @@
-//! The names that a zone is the authority of, in canonical order (RFC 4034, 6.1): what `NSEC` tells.
+//! The authoritative names of a zone in canonical order (RFC 4034, 6.1): the `NSEC` chain.
 
 use super::hashes::is_cut;
 use super::query::{below, node};
@@ -18,7 +18,7 @@ pub fn at_or_before(view: &dyn View, content: &Content, name: &Name) -> Result<N
             None => return Ok(content.zone.clone()),
         },
     };
-    // What is below a delegation belongs to others.
+    // Names below a delegation belong to other zones.
     for depth in content.zone.depth() + 1..found.depth() {
         let above = found.up_to(depth);
         if is_cut(&node(view, content, &above)?) {
@@ -28,7 +28,7 @@ pub fn at_or_before(view: &dyn View, content: &Content, name: &Name) -> Result<N
     Ok(found)
 }
 
-/// The last name before one; the zone itself is the first of all.
+/// The last name before `name`; the zone itself is the first of all.
 pub fn before(view: &dyn View, content: &Content, name: &Name) -> Result<Name, Fault> {
     let all = Range::within(&content.key());
     match RECORDS.last(view, &all.below(&content.place(name)))? {
@@ -37,7 +37,7 @@ pub fn before(view: &dyn View, content: &Content, name: &Name) -> Result<Name, F
     }
 }
 
-/// The name after one that the zone is the authority of; the zone itself after the last.
+/// The next authoritative name after `name`; the zone itself after the last.
 pub fn after(view: &dyn View, content: &Content, name: &Name, sets: &Sets) -> Result<Name, Fault> {
     let all = Range::within(&content.key());
     let key = content.place(name);
@@ -48,7 +48,7 @@ pub fn after(view: &dyn View, content: &Content, name: &Name, sets: &Sets) -> Re
     };
     let mut next = None;
     RECORDS.scan(view, &rest, Order::Ascending, |(_, _, name), _| {
-        // The zone itself may have no more than its start of authority, which is elsewhere.
+        // The apex may have only its SOA record, which is stored elsewhere.
         if name == content.zone {
             return Ok(ControlFlow::Continue(()));
         }

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Have a zone with these records and no others.
+    /// Create or replace a zone with exactly these records.
     Replace {
         zone: Name,
         soa: Set,
@@ -26,69 +26,69 @@ pub enum Command {
         zone: Name,
         sets: Vec<(RrsetKey, Set)>,
         expect: Option<Revision>,
-        /// The start of authority that it has from then on, with a later serial in any case.
+        /// The new SOA record; the serial rises in any case.
         soa: Option<Set>,
     },
-    /// Have no such zone.
+    /// Remove a zone.
     Remove { zone: Name, expect: Option<Revision> },
-    /// Have a zone signed by these keys; without any, it is not.
+    /// Sign a zone with these keys; without keys, it is unsigned.
     Sign {
         zone: Name,
         denial: Denial,
         keys: Vec<SigningKey>,
         expect: Option<Revision>,
     },
-    /// Have it signed anew, if its signatures are valid until then.
+    /// Renew a zone's signatures, if they still expire at `expiration`.
     Renew { zone: Name, expiration: u32 },
-    /// Do what another program asks for, on its conditions.
+    /// Apply a dynamic update, if its conditions hold.
     Update {
         zone: Name,
         key: Name,
         conditions: Vec<Condition>,
         steps: Vec<Step>,
     },
-    /// Have a zone be a copy of what these servers have; of none, it is one of its own.
+    /// Make a zone a secondary of these servers; without servers, it is a primary zone.
     Follow {
         zone: Name,
         servers: Vec<SocketAddr>,
         key: Option<Name>,
     },
-    /// Take over what they have.
+    /// Store a zone transfer from a primary.
     Copy {
         zone: Name,
         soa: Set,
-        /// Of which serial these are the changes; `None` where they are all there is.
+        /// The serial that these changes apply to; `None` for the whole zone.
         base: Option<u32>,
         sets: Vec<(RrsetKey, Set)>,
     },
-    /// Note that they have nothing new.
+    /// Record that the primaries have nothing new.
     Checked { zone: Name },
-    /// Have nobody go by it, since none of them vouched for it for so long.
+    /// Expire a secondary zone that no primary has confirmed for too long.
     Expire { zone: Name },
-    /// Have a key with which other servers and programs sign what they ask.
+    /// Set a TSIG key, with which other servers and programs sign their requests.
     SetKey {
         name: Name,
         hmac: Hmac,
         secret: Option<String>,
         grants: Vec<Grant>,
     },
-    /// Have no such key.
+    /// Remove a TSIG key.
     RemoveKey { name: Name },
-    /// Take a part of a zone that is too large for one command.
+    /// Stage a part of a zone that is too large for one command.
     Stage {
         zone: Name,
-        /// The revision that took the first part.
+        /// The revision that staged the first part.
         load: Option<Revision>,
         sets: Vec<(RrsetKey, Set)>,
     },
-    /// Have the zone be what came in parts.
+    /// Replace the zone with its staged parts.
     Finish {
         zone: Name,
         load: Revision,
         soa: Set,
         expect: Option<Revision>,
     },
-    /// Let go of some records that no zone has.
+    /// Delete some records that belong to no zone.
     Sweep { content: Content },
 }
 
@@ -192,7 +192,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
         (Command::Remove { .. }, current) if current.is_some() || is_copy => {
             Ok(Accepted::event(Event::Removed { zone }))
         }
-        // What is copied may come in parts, too.
+        // A zone transfer may come in parts, too.
         (command, _) if is_copy && !matches!(command, Command::Stage { .. } | Command::Finish { .. }) => {
             refuse(Refusal::Copied { zone })
         }
@@ -231,7 +231,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
     }
 }
 
-/// The serial of a start of authority, if it is one.
+/// The serial of an SOA record, if the record is valid.
 pub(super) fn declared(soa: &Set) -> Option<u32> {
     match soa.data.iter().collect::<Vec<_>>()[..] {
         [soa] => serial(soa),
@@ -259,7 +259,7 @@ pub(super) fn check_sets(zone: &Name, soa: &Set, sets: &[(RrsetKey, Set)]) -> Re
 
 type Difference = (Vec<(RrsetKey, Set)>, Vec<RrsetKey>);
 
-/// The sets that are new or others in `wanted`, and those that are gone.
+/// The RRsets that are new or changed in `wanted`, and those that are gone.
 pub fn differences(
     view: &dyn View,
     zone: &Name,
@@ -268,7 +268,7 @@ pub fn differences(
 ) -> Result<Difference, Fault> {
     let mut sorted: Vec<&(RrsetKey, Set)> = wanted.iter().collect();
     sorted.sort_by(|(one, _), (other, _)| one.cmp(other));
-    // Of two for one place, the last counts.
+    // Of two RRsets with the same name and type, the last counts.
     let mut wanted: Vec<&(RrsetKey, Set)> = Vec::with_capacity(sorted.len());
     for set in sorted {
         match wanted.last_mut() {
@@ -303,7 +303,7 @@ pub fn differences(
     Ok((changed, removed))
 }
 
-/// A start of authority as it takes the place of the present one, with a later serial; `None` where it says nothing new.
+/// The SOA record that replaces the present one, with a later serial; `None` if it changes nothing.
 fn next_soa(zone: &Name, soa: &Set, current: &Zone) -> Result<Option<Set>, Stop<Refusal>> {
     let Some(declared) = declared(soa) else {
         return refuse(Refusal::Soa { zone: zone.clone() });
@@ -372,7 +372,7 @@ pub(super) fn change(
             };
             names.insert(name, (there.clone(), there));
         }
-        // Of several for one place, the last counts.
+        // Of several RRsets with the same name and type, the last counts.
         let (_, wanted) = names.entry(name).or_default();
         match set.data.is_empty() {
             true => drop(wanted.remove(kind)),
@@ -409,7 +409,7 @@ pub(super) fn check_set(zone: &Name, (name, kind): &RrsetKey, set: &Set) -> Resu
     }
     match kind {
         kind::SOA => return refuse(Refusal::Soa { zone }),
-        // OPT, and what is only asked for (RFC 6895, 3.1).
+        // OPT, and query-only types (RFC 6895, 3.1).
         0 | 41 | 128..=255 => return refuse(Refusal::Unkept { name, kind }),
         kind::CNAME | kind::DNAME if set.data.len() > 1 => return refuse(Refusal::Several { name, kind }),
         _ => {}

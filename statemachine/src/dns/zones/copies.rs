@@ -1,4 +1,4 @@
-//! Zones that are copies of what other servers have.
+//! Secondary zones: copies of zones on other servers.
 
 use super::command::{check_sets, differences};
 use super::types::*;
@@ -10,18 +10,18 @@ use std::net::SocketAddr;
 /// The most servers that one zone is copied from.
 pub const PRIMARIES_MAX: usize = 16;
 
-/// Where a zone is copied from.
+/// The primaries of a secondary zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     /// Asked in this order.
     pub servers: Vec<SocketAddr>,
-    /// The key that signs what they are asked.
+    /// The key that signs requests to the primaries.
     pub key: Option<Name>,
-    /// When one of them last said what there is, as far as the log knows; 0 before the first time.
+    /// When a primary last confirmed the zone, as far as the log knows; 0 before the first time.
     pub checked: Millis,
 }
 
-/// Has a zone be a copy; of no servers, it is one of its own.
+/// Makes a zone a secondary; without servers, it is a primary zone.
 pub(super) fn follow(
     view: &dyn View,
     zone: &Name,
@@ -59,7 +59,7 @@ pub(super) fn follow(
     }))
 }
 
-/// Takes what another server has of a zone: all of it, or what changed since `base`.
+/// Stores a zone transfer: the whole zone, or the changes since `base`.
 pub(super) fn copy(
     view: &dyn View,
     zone: &Name,
@@ -95,7 +95,7 @@ pub(super) fn copy(
     }))
 }
 
-/// Notes that another server said that nothing changed.
+/// Records that a primary reported no change.
 pub(super) fn checked(view: &dyn View, ctx: &Context, zone: &Name) -> Decision<Event, Refusal> {
     match ORIGINS.get(view, zone)? {
         None => refuse(Refusal::NoCopy { zone: zone.clone() }),
@@ -104,11 +104,11 @@ pub(super) fn checked(view: &dyn View, ctx: &Context, zone: &Name) -> Decision<E
     }
 }
 
-/// How much longer than its start of authority says a copy may be gone by, as a part of that: so often the log notes that
-/// nothing changed.
+/// How often per SOA expire time the log records that nothing changed. A secondary zone may outlive its expire time by
+/// one such interval.
 const CHECKS: u64 = 4;
 
-/// Has nobody go by a copy for which nobody vouched for longer than its start of authority allows.
+/// Expires a secondary zone that no primary has confirmed for longer than its SOA record allows.
 pub(super) fn expire(view: &dyn View, ctx: &Context, zone: &Name) -> Decision<Event, Refusal> {
     let (Some(origin), Some(row)) = (ORIGINS.get(view, zone)?, ZONES.get(view, zone)?) else {
         return refuse(Refusal::NoCopy { zone: zone.clone() });
@@ -119,7 +119,7 @@ pub(super) fn expire(view: &dyn View, ctx: &Context, zone: &Name) -> Decision<Ev
     }
 }
 
-/// Whether nobody is to go by a copy any more.
+/// Whether a secondary zone is due to expire.
 pub fn is_over(zone: &Zone, origin: &Origin, now: Millis) -> bool {
     let expire_ms = u64::from(zone.times().map_or(0, |[.., expire]| expire)) * 1000;
     now.since(origin.checked) > expire_ms + expire_ms / CHECKS

@@ -1,9 +1,10 @@
-//! Where names stand in the data of records.
+//! The positions of domain names in record data.
 
 use super::kind;
 use std::ops::Range;
 
-/// The names in the data of a record that count in lower case (RFC 4034, 6.2), as long as the data is what the type has.
+/// The names in record data whose canonical form is lower case (RFC 4034, 6.2), as far as the data is well-formed for
+/// its type.
 pub fn names_in(kind: u16, data: &[u8]) -> impl Iterator<Item = Range<usize>> {
     let (from, count) = match kind {
         // Of old mail types, too: MD, MF, MB, MG, MR.
@@ -38,7 +39,7 @@ fn after_strings(data: &[u8], from: usize, count: usize) -> usize {
     })
 }
 
-/// The data in the one form in which it is compared and signed.
+/// The data in canonical form, as it is compared and signed.
 #[must_use]
 pub fn canonical(kind: u16, data: &[u8]) -> Vec<u8> {
     let mut bytes = data.to_vec();

@@ -5,39 +5,39 @@ use super::{Name, Origin, Signing, hashes};
 use crate::core::{Context, Fault, Range, Txn};
 use serde::{Deserialize, Serialize};
 
-/// What happened to zones.
+/// Events of zones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// A zone came into being or changed.
     Changed {
         zone: Name,
-        /// Its start of authority since then, with the new serial.
+        /// The new SOA record, with the new serial.
         soa: Set,
-        /// The sets that are new or others.
+        /// The new or changed RRsets.
         sets: Vec<(RrsetKey, Set)>,
-        /// Those that are gone.
+        /// The removed RRsets.
         removed: Vec<RrsetKey>,
     },
     /// A zone is gone with all of its records.
     Removed {
         zone: Name,
     },
-    /// A zone is signed in another way, anew, or no more.
+    /// A zone's signing changed, was renewed, or was turned off.
     Signed {
         zone: Name,
         soa: Set,
         signing: Option<Signing>,
     },
-    /// A zone is copied from other servers, or no more.
+    /// A zone became a secondary, or stopped being one.
     Followed {
         zone: Name,
         origin: Option<Origin>,
     },
-    /// Nobody vouched for a copied zone for so long that nobody is to go by it.
+    /// A secondary zone expired, since no primary confirmed it for too long.
     Expired {
         zone: Name,
     },
-    /// Other servers have nothing new of a zone.
+    /// The primaries of a zone have nothing new.
     Checked {
         zone: Name,
     },
@@ -48,24 +48,24 @@ pub enum Event {
     KeyRemoved {
         name: Name,
     },
-    /// A part of a zone came.
+    /// A part of a zone was staged.
     Staged {
         content: Content,
         sets: Vec<(RrsetKey, Set)>,
     },
-    /// A zone is what came in parts.
+    /// A zone was replaced with its staged parts.
     Loaded {
         content: Content,
         soa: Set,
     },
-    /// Some records that no zone has are gone.
+    /// Some records that belong to no zone were deleted.
     Swept {
         content: Content,
     },
 }
 
 impl Event {
-    /// The zone, where it is about one.
+    /// The zone that the event is about, if any.
     pub fn zone(&self) -> Option<&Name> {
         match self {
             Event::Changed { zone, .. }
@@ -114,7 +114,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 (true, false) => hashes::clear(txn, &content)?,
                 _ => {}
             }
-            // All signatures are others: whoever has the zone takes it whole.
+            // All signatures changed: secondaries transfer the whole zone.
             forget(txn, zone)?;
             ZONES.put(txn, zone, &row);
         }
@@ -141,13 +141,13 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
     Ok(())
 }
 
-/// Has nobody go by a zone, or all again.
+/// Marks a zone as expired, or clears the mark.
 fn set_expired(txn: &mut Txn<'_>, ctx: &Context, zone: &Name, is_expired: bool) -> Result<(), Fault> {
     if let Some(mut row) = ZONES.get(txn, zone)?
         && row.is_expired != is_expired
     {
         row.is_expired = is_expired;
-        // Answers that were given before count no more.
+        // Earlier answers are no longer valid.
         row.modified = ctx.revision;
         ZONES.put(txn, zone, &row);
     }
@@ -212,7 +212,7 @@ fn changed(
     keep(txn, zone, row.changes, &change)
 }
 
-/// What a zone is once it has this content.
+/// The row of a zone with this content.
 fn row(ctx: &Context, before: Option<&Zone>, content: &Content, soa: &Set, records: u64) -> Zone {
     Zone {
         soa: soa.clone(),
@@ -282,10 +282,10 @@ fn loaded(txn: &mut Txn<'_>, ctx: &Context, content: &Content, soa: &Set) -> Res
     }
 }
 
-/// Keeps a change for other servers, and lets go of the oldest.
+/// Keeps a change for secondaries, and deletes the oldest.
 fn keep(txn: &mut Txn<'_>, zone: &Name, number: u64, change: &Change) -> Result<(), Fault> {
     if change.removed.len() + change.added.len() > CHANGE_SETS_MAX {
-        // Whoever has not what was before it takes the whole zone, which is less.
+        // A secondary without this change transfers the whole zone, which is smaller.
         return forget(txn, zone);
     }
     CHANGES.put(txn, &(zone.clone(), number), change);
@@ -295,7 +295,7 @@ fn keep(txn: &mut Txn<'_>, zone: &Name, number: u64, change: &Change) -> Result<
     Ok(())
 }
 
-/// Lets go of all changes.
+/// Deletes all kept changes of a zone.
 fn forget(txn: &mut Txn<'_>, zone: &Name) -> Result<(), Fault> {
     for (key, _) in CHANGES.list(txn, &Range::within(zone), usize::MAX)? {
         CHANGES.delete(txn, &key);

@@ -1,4 +1,4 @@
-//! The names of zones by their hashes (RFC 5155), for zones that prove with them that there is no such name.
+//! The index of names by hash (RFC 5155), for zones that prove non-existence with `NSEC3`.
 
 use super::query::{below, node};
 use super::types::*;
@@ -12,7 +12,7 @@ pub fn hash(name: &Name) -> Vec<u8> {
     Sha1::digest(name.wire()).to_vec()
 }
 
-/// The name with this hash, or else with the last one before it; the order goes round.
+/// The name with this hash, or else with the last hash before it; the order wraps around.
 pub fn hashed(view: &dyn View, content: &Content, hash: &[u8]) -> Result<Option<(Vec<u8>, Name)>, Fault> {
     let key = |hash: &[u8]| (content.zone.clone(), content.at.0, hash.to_vec());
     let all = Range::within(&content.key());
@@ -24,7 +24,7 @@ pub fn hashed(view: &dyn View, content: &Content, hash: &[u8]) -> Result<Option<
     Ok(found.map(|((_, _, hash), name)| (hash, name)))
 }
 
-/// The hash after this one; the order goes round.
+/// The hash after this one; the order wraps around.
 pub fn next_hash(view: &dyn View, content: &Content, hash: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
     let all = Range::within(&content.key());
     let after = all
@@ -37,7 +37,7 @@ pub fn next_hash(view: &dyn View, content: &Content, hash: &[u8]) -> Result<Opti
     Ok(next.map(|((_, _, hash), _)| hash))
 }
 
-/// Whether others are the authority of a name, which is below a delegation or an alias of a whole tree.
+/// Whether a name is not authoritative in the zone, being below a delegation or a `DNAME`.
 pub fn is_hidden(view: &dyn View, content: &Content, name: &Name) -> Result<bool, Fault> {
     for depth in content.zone.depth() + 1..name.depth() {
         if is_cut(&node(view, content, &name.up_to(depth))?) {
@@ -47,12 +47,12 @@ pub fn is_hidden(view: &dyn View, content: &Content, name: &Name) -> Result<bool
     Ok(false)
 }
 
-/// Whether the zone ends below a name that is not its own.
+/// Whether a name other than the apex hides the names below it: it has `NS` or `DNAME` records.
 pub(super) fn is_cut(node: &Node) -> bool {
     matches!(node, Node::Sets(sets) if sets.contains_key(&kind::NS) || sets.contains_key(&kind::DNAME))
 }
 
-/// Brings what is known of names up to date, at which sets of these types came or went.
+/// Updates the hashes of names at which RRsets of these types were added or removed.
 pub(super) fn update(txn: &mut Txn<'_>, content: &Content, changed: &[RrsetKey]) -> Result<(), Fault> {
     for (name, kind) in changed {
         set(txn, content, name)?;
@@ -68,7 +68,7 @@ pub(super) fn update(txn: &mut Txn<'_>, content: &Content, changed: &[RrsetKey])
     Ok(())
 }
 
-/// Does so for all names below one.
+/// Updates the hashes of all names below `top`.
 fn subtree(txn: &mut Txn<'_>, content: &Content, top: &Name) -> Result<(), Fault> {
     let mut names = Vec::new();
     RECORDS.scan(txn, &below(content, top), Order::Ascending, |(_, _, name), _| {
@@ -135,7 +135,7 @@ pub(super) fn note<'a>(
     }
 }
 
-/// Bytes out of their digits (RFC 4648, 7), in lower case as names are.
+/// Decodes base32hex (RFC 4648, 7), in lower case as names are.
 fn base32(digits: &[u8]) -> Option<Vec<u8>> {
     let (mut bytes, mut bits, mut count) = (Vec::new(), 0u32, 0);
     for digit in digits {

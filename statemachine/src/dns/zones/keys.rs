@@ -1,4 +1,4 @@
-//! Keys by which other servers and programs sign what they ask (TSIG, RFC 8945), and what each may do.
+//! Keys with which other servers and programs sign their requests (TSIG, RFC 8945), and their permissions.
 
 use super::types::*;
 use super::{Event, Name, Refusal, refuse};
@@ -19,17 +19,17 @@ pub enum Hmac {
     Sha512,
 }
 
-/// What a key may do with a zone.
+/// The permissions of a key on a zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
     pub zone: Name,
-    /// Have all of it.
+    /// Transfer the whole zone.
     pub transfers: bool,
     /// Change records.
     pub updates: bool,
-    /// At these names alone; `*.` in front stands for all that is below. All names, if there are none.
+    /// Only at these names; a leading `*.` matches all names below. Empty for all names.
     pub names: Vec<Name>,
-    /// Of these types alone; all, if there are none.
+    /// Only of these types; empty for all types.
     pub kinds: Vec<u16>,
 }
 
@@ -37,7 +37,7 @@ pub struct Grant {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Key {
     pub hmac: Hmac,
-    /// The name of the secret that has it; without one, the servers make it out of its name and `created`.
+    /// The name of the secret that holds the key; without one, the servers derive the key from its name and `created`.
     pub secret: Option<String>,
     pub grants: Vec<Grant>,
     pub created: Revision,
@@ -45,7 +45,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// Whether it may have a whole zone.
+    /// Whether the key may transfer a zone.
     pub fn may_transfer(&self, zone: &Name) -> bool {
         self.grants
             .iter()

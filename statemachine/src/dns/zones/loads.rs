@@ -1,4 +1,5 @@
-//! Zones that are too large for one command: they come in parts, beside what there is, and take its place at once.
+//! Zones that are too large for one command: their parts are staged beside the current records, and replace them at
+//! once.
 
 use super::command::{check_alias, check_set};
 use super::types::*;
@@ -6,16 +7,16 @@ use super::{Content, Event, Name, Refusal, refuse};
 use crate::core::{Accepted, Context, Decision, Fault, Millis, Range, Revision, Txn, View};
 use serde::{Deserialize, Serialize};
 
-/// The most names whose records are let go of at once.
+/// The most names whose records one sweep deletes.
 pub const SWEEP_MAX: usize = 10_000;
 /// How long a zone that comes in parts is waited for, in milliseconds.
 pub const LOAD_PATIENCE_MS: u64 = 3600 * 1000;
 
-/// Records that no zone has: of one that is still coming, or of one that went.
+/// Records that belong to no zone: still being staged, or left over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Apart {
     pub records: u64,
-    /// The last name that came; nothing comes any more after it.
+    /// The last staged name; `None` once no more parts come.
     pub last: Option<Name>,
     /// When the last part came.
     pub touched: Millis,
@@ -23,7 +24,7 @@ pub struct Apart {
     pub hashed: bool,
 }
 
-/// Takes a part of a zone: the first one, or one after others.
+/// Stages a part of a zone: the first, or a later one.
 pub(super) fn stage(
     view: &dyn View,
     ctx: &Context,
@@ -67,7 +68,7 @@ pub(super) fn stage(
     }
 }
 
-/// Has a zone be what came in parts.
+/// Replaces a zone with its staged parts.
 pub(super) fn finish(
     view: &dyn View,
     zone: Name,
@@ -92,7 +93,7 @@ pub(super) fn finish(
         return refuse(Refusal::Soa { zone });
     };
     let soa = match current {
-        // The serial of a copy is theirs.
+        // A secondary zone keeps the serial of its primary.
         Some(current) if !is_copy && !is_newer(declared, current.serial()) => {
             with_serial_of(soa, current.serial().wrapping_add(1))
         }
@@ -101,7 +102,7 @@ pub(super) fn finish(
     Ok(Accepted::event(Event::Loaded { content, soa }))
 }
 
-/// Lets go of some records that no zone has.
+/// Deletes some records that belong to no zone.
 pub(super) fn sweep(view: &dyn View, ctx: &Context, content: &Content) -> Decision<Event, Refusal> {
     let is_over = |apart: &Apart| apart.last.is_none() || ctx.now.since(apart.touched) >= LOAD_PATIENCE_MS;
     match APART
@@ -115,7 +116,7 @@ pub(super) fn sweep(view: &dyn View, ctx: &Context, content: &Content) -> Decisi
     }
 }
 
-/// Sets in parts that have no more than so many bytes, unless one name has more: in order, each name whole.
+/// Splits RRsets into parts of at most `bytes_max` bytes, unless one name has more: in order, each name whole.
 pub fn parts(mut sets: Vec<(RrsetKey, Set)>, bytes_max: usize) -> Vec<Vec<(RrsetKey, Set)>> {
     sets.sort_by(|(one, _), (other, _)| one.cmp(other));
     let (mut parts, mut part, mut bytes) = (Vec::new(), Vec::<(RrsetKey, Set)>::new(), 0);
@@ -132,10 +133,10 @@ pub fn parts(mut sets: Vec<(RrsetKey, Set)>, bytes_max: usize) -> Vec<Vec<(Rrset
     parts
 }
 
-/// About what the name and the type of a set take.
+/// The approximate size of the name and type of an RRset.
 const PLACE_BYTES: usize = 40;
 
-/// Contents that can be swept at a time.
+/// Contents that can be swept at `now`.
 pub fn leftovers(view: &dyn View, now: Millis, limit: usize) -> Result<Vec<Content>, Fault> {
     let all = APART.list(view, &Range::all(), limit)?;
     let is_over = |apart: &Apart| apart.last.is_none() || now.since(apart.touched) >= LOAD_PATIENCE_MS;
@@ -147,7 +148,7 @@ pub fn leftovers(view: &dyn View, now: Millis, limit: usize) -> Result<Vec<Conte
     Ok(found.map(content).collect())
 }
 
-/// Lets go of a content: at once if it is small, and else later, a part at a time.
+/// Deletes a content: at once if it is small, and else later, a part at a time.
 pub(super) fn let_go(txn: &mut Txn<'_>, ctx: &Context, content: &Content, records: u64) -> Result<(), Fault> {
     let apart = Apart {
         records,

@@ -1,7 +1,7 @@
 //! Zones of DNS: records that people and programs declare, beside the names of services and machines, which follow from those.
 //!
-//! The log has the data of records as they go over the wire. Who reads and writes them as text is `api/`, who answers with them
-//! `servers/dns`. A zone changes as a whole or in single sets of records, and its serial rises with each change.
+//! The log has record data in wire format. `api/` reads and writes records as text, and `servers/dns` answers with
+//! them. A zone changes as a whole or in single RRsets, and its serial rises with each change.
 //!
 //! Owns the tables `zones`, `zone_records`, `zone_changes`, which has the last changes of each zone, `zones_changed`,
 //! `zone_hashes`, `zone_apart`, `zone_origins` and `dns_keys`. Limits: [`SET_BYTES_MAX`], [`CHANGES_KEPT_MAX`],

@@ -42,7 +42,7 @@ impl Name {
         (wire.len() < NAME_BYTES_MAX).then(|| Name(turned(&wire)))
     }
 
-    /// The name as it goes over the wire, without compression; `None` where it is none.
+    /// Parses a name in wire format, without compression; `None` if it is invalid.
     pub fn from_wire(wire: &[u8]) -> Option<Name> {
         let (end, labels) = wire.split_last()?;
         let mut rest = labels;
@@ -56,7 +56,7 @@ impl Name {
         (*end == 0 && wire.len() <= NAME_BYTES_MAX).then(|| Name(turned(&labels.to_ascii_lowercase())))
     }
 
-    /// As it goes over the wire.
+    /// The name in wire format.
     pub fn wire(&self) -> Vec<u8> {
         let mut wire = turned(&self.0);
         wire.push(0);
@@ -97,7 +97,7 @@ impl Name {
         (whole.len() < NAME_BYTES_MAX).then_some(Name(whole))
     }
 
-    /// What it has in front of a name that it is below.
+    /// The labels in front of `outer`, if this name is below it.
     #[must_use]
     pub fn inside(&self, outer: &Name) -> Option<Name> {
         self.0
@@ -115,7 +115,7 @@ fn labels(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The same labels the other way round.
+/// The labels in reverse order.
 fn turned(wire: &[u8]) -> Vec<u8> {
     let mut turned = vec![0; wire.len()];
     let mut end = wire.len();
@@ -251,7 +251,7 @@ impl Key for Name {
     }
 }
 
-/// What the keys of a name and of all below it begin with.
+/// The key prefix of a name and of all names below it.
 pub(super) struct Subtree<'a>(pub(super) &'a Name);
 
 impl Subtree<'_> {

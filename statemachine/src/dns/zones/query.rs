@@ -10,7 +10,7 @@ pub fn get(view: &dyn View, zone: &Name) -> Result<Option<Zone>, Fault> {
     ZONES.get(view, zone)
 }
 
-/// When a zone last came or went.
+/// When a zone was last created or removed.
 pub fn changed(view: &dyn View) -> Result<Revision, Fault> {
     Ok(CHANGED.get(view, &())?.unwrap_or_default())
 }
@@ -38,7 +38,7 @@ pub fn records(
     Ok(page.map(|((_, _, name), sets)| (name, sets), |(_, _, name)| name))
 }
 
-/// What changed in a zone since it had a serial, oldest first; `None` where that is not known any more.
+/// The changes of a zone since a serial, oldest first; `None` if they are no longer kept.
 pub fn changes(view: &dyn View, zone: &Name, serial: u32) -> Result<Option<Vec<Change>>, Fault> {
     let mut found = Vec::new();
     let mut is_known = false;
@@ -65,17 +65,17 @@ pub fn zone_of(view: &dyn View, name: &Name) -> Result<Option<(Name, Zone)>, Fau
     Ok(None)
 }
 
-/// What is at a name of a zone.
+/// The records at a name of a zone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Node {
-    /// Nothing, and nothing below it.
+    /// No records, and no names below.
     None,
-    /// Nothing, and something below it (RFC 8020).
+    /// No records, but names below: an empty non-terminal (RFC 8020).
     Empty,
     Sets(Sets),
 }
 
-/// What is at a name of a zone, besides the start of authority.
+/// The records at a name of a zone, besides the SOA record.
 pub fn node(view: &dyn View, content: &Content, name: &Name) -> Result<Node, Fault> {
     if let Some(sets) = RECORDS.get(view, &content.place(name))? {
         return Ok(Node::Sets(sets));
@@ -106,7 +106,7 @@ pub(super) fn below(content: &Content, name: &Name) -> Range {
     Range::within(&Begin(content, name))
 }
 
-/// The first of these types that there are records of at the name of the zone.
+/// The first of these types that has records at the zone's apex.
 pub(super) fn of_kinds(view: &dyn View, content: &Content, kinds: &[u16]) -> Result<Option<u16>, Fault> {
     let there = RECORDS
         .get(view, &content.place(&content.zone))?
@@ -138,7 +138,7 @@ pub fn keys(
     KEYS.page(view, Range::all(), Order::Ascending, after, limit)
 }
 
-/// The secrets that keys of other servers and programs are in.
+/// The secrets that hold TSIG keys.
 pub(crate) fn secrets_of_keys(view: &dyn View) -> Result<Vec<String>, Fault> {
     let keys = KEYS.list(view, &Range::all(), usize::MAX)?;
     Ok(keys.into_iter().filter_map(|(_, key)| key.secret).collect())
@@ -157,7 +157,7 @@ pub fn is_seed_used(view: &dyn View) -> Result<bool, Fault> {
     Ok(is_used)
 }
 
-/// Each record is in a zone, which knows how many there are, or known to be apart.
+/// Each record is either counted by its zone or listed as belonging to no zone.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut broken = |what: String| violations.push(Violation::new("zones", what));
     ZONES.scan(view, &Range::all(), Order::Ascending, |name, zone| {

@@ -21,7 +21,7 @@ pub enum Refusal {
     Soa { zone: Name },
     #[error("`{name}` is not in zone `{zone}`")]
     Outside { zone: Name, name: Name },
-    /// A question, or something that is made when it is asked for.
+    /// A query-only type, or a type that is generated on demand.
     #[error("records of type {kind} are not kept, as that at `{name}`")]
     Unkept { name: Name, kind: u16 },
     #[error(
@@ -54,7 +54,7 @@ pub enum Refusal {
     NoCopy { zone: Name },
     #[error("zone `{zone}` is copied from {PRIMARIES_MAX} servers at most, not from {count}")]
     Primaries { zone: Name, count: usize },
-    /// Somebody else was quicker.
+    /// A concurrent change came first.
     #[error("zone `{zone}` changed meanwhile: try again")]
     Outdated { zone: Name },
     #[error("there is no part of zone `{zone}` that others could follow: import it again")]

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 /// For how long signatures are valid, in seconds.
 pub const SIGNED_FOR: u32 = 14 * 24 * 3600;
-/// How long before they are made they are valid already: clocks differ.
+/// How far the validity of signatures is backdated, since clocks differ.
 const SIGNED_BEFORE: u32 = 3600;
 /// The most keys of a zone: a new one while the one before it goes, and each of another algorithm.
 pub const KEYS_MAX: usize = 4;
@@ -27,14 +27,14 @@ pub enum Denial {
     Nsec3,
 }
 
-/// How far a key is. All of them sign, so that a resolver that knows one of them is content.
+/// The rollover stage of a key. Keys of all stages sign, so that a resolver that knows any one of them can validate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Stage {
-    /// Resolvers get to know it.
+    /// Resolvers are learning the key.
     New,
-    /// The zone above is to vouch for it (RFC 7344).
+    /// The parent zone is to vouch for the key (RFC 7344).
     Present,
-    /// The zone above vouches for another one by now.
+    /// The parent zone now vouches for another key.
     Old,
 }
 
@@ -45,7 +45,7 @@ pub struct SigningKey {
     pub algorithm: u8,
     /// The servers make the private key out of this and the name of the zone.
     pub number: u32,
-    /// As `DNSKEY` has it.
+    /// The public key, as in `DNSKEY`.
     #[serde(with = "crate::core::bytes_field")]
     pub public: Vec<u8>,
     pub stage: Stage,
@@ -60,7 +60,7 @@ pub struct Signing {
     pub changed: Millis,
     /// From when on signatures are valid, in seconds since 1970.
     pub inception: u32,
-    /// Until when.
+    /// The end of the signatures' validity.
     pub expiration: u32,
 }
 
@@ -81,7 +81,7 @@ fn times(now: Millis) -> (u32, u32) {
     (now.wrapping_sub(SIGNED_BEFORE), now.wrapping_add(SIGNED_FOR))
 }
 
-/// Has a zone signed by these keys; by none, it is not signed.
+/// Signs a zone with these keys; without keys, it is unsigned.
 pub(super) fn sign(
     view: &dyn View,
     ctx: &Context,
@@ -96,7 +96,7 @@ pub(super) fn sign(
         return Ok(Accepted::unchanged());
     }
     let is_sound = |key: &SigningKey| key.public.len() <= PUBLIC_BYTES_MAX;
-    // Without one that is present, the zone is on its way to have none.
+    // Without a present key, the zone is on its way to being unsigned.
     let is_vouched_for = keys.iter().any(|key| key.stage == Stage::Present)
         || (before.is_some() && keys.iter().all(|key| key.stage == Stage::Old));
     if !keys.is_empty() && (keys.len() > KEYS_MAX || !is_vouched_for || !keys.iter().all(is_sound)) {
@@ -122,7 +122,7 @@ pub(super) fn sign(
     }))
 }
 
-/// Has a zone signed anew, if its signatures still end to be valid at `expiration`.
+/// Renews a zone's signatures, if they still expire at `expiration`.
 pub(super) fn renew(ctx: &Context, zone: Name, current: &Zone, expiration: u32) -> Decision<Event, Refusal> {
     let Some(before) = &current.signing else {
         return refuse(Refusal::NotSigned { zone });

@@ -45,14 +45,14 @@ pub mod kind {
 pub struct Data(Vec<u8>);
 
 impl Data {
-    /// That of these records, in an order that does not depend on theirs; each is there once (RFC 2181, 5).
+    /// The data of these records, in an order independent of the input, without duplicates (RFC 2181, 5).
     pub fn new(mut records: Vec<Vec<u8>>) -> Self {
         records.sort();
         records.dedup();
         Data::in_order(records)
     }
 
-    /// That of these records in their order, for answers that the log does not have.
+    /// The data of these records in the given order, for answers that the log does not have.
     pub fn in_order(records: Vec<Vec<u8>>) -> Self {
         let mut bytes = Vec::with_capacity(records.iter().map(|record| record.len() + 2).sum());
         for record in records {
@@ -126,10 +126,10 @@ pub struct Set {
     pub data: Data,
 }
 
-/// What is at a name, by the numbers of the types, of which there is one at least.
+/// The RRsets at a name, by type number; at least one.
 pub type Sets = BTreeMap<u16, Set>;
 
-/// Where a set is: its name, and the number of its type.
+/// The key of an RRset: its name and type number.
 pub type RrsetKey = (Name, u16);
 
 /// A zone.
@@ -147,7 +147,7 @@ pub struct Zone {
     /// Where its records are: [`Content::at`].
     pub content: Revision,
     pub signing: Option<Signing>,
-    /// Whether it is a copy for which nobody has vouched for so long that nobody is to go by it (RFC 1034, 4.3.5).
+    /// Whether this is a secondary zone that expired, since no primary confirmed it for too long (RFC 1034, 4.3.5).
     pub is_expired: bool,
 }
 
@@ -204,7 +204,7 @@ pub fn serial_of(soa: &Set) -> u32 {
     serial(soa).unwrap_or_default()
 }
 
-/// A change of a zone, for servers that have the one before (RFC 1995).
+/// A change of a zone, for incremental transfers (RFC 1995).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     /// The start of authority before it, and after it.
@@ -214,7 +214,7 @@ pub struct Change {
     pub added: Vec<(RrsetKey, Set)>,
 }
 
-/// How far before its end the data of a start of authority has the serial: five numbers of four bytes end it.
+/// The offset of the serial from the end of SOA data, which ends in five numbers of four bytes.
 const SERIAL_FROM_END: usize = 20;
 
 pub(super) fn serial(soa: &[u8]) -> Option<u32> {

@@ -8,7 +8,7 @@ use crate::core::{Decision, Fault, Stop, View};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What has to be so (RFC 2136, 2.4).
+/// A prerequisite of an update (RFC 2136, 2.4).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
     /// There is something at a name, or nothing.
@@ -19,7 +19,7 @@ pub enum Condition {
     Data { place: RrsetKey, data: Data },
 }
 
-/// What is to change (RFC 2136, 2.5).
+/// One change of an update (RFC 2136, 2.5).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
     Add { place: RrsetKey, set: Set },
@@ -48,7 +48,7 @@ impl Draft<'_> {
     }
 }
 
-/// Does what a key asks for, if it may and all conditions hold.
+/// Applies an update, if its key is allowed to and all conditions hold.
 pub(super) fn update(
     view: &dyn View,
     zone: Name,
@@ -99,7 +99,7 @@ pub(super) fn update(
         if let Step::Add { place, set } = step
             && place.1 == kind::SOA
         {
-            // One that is no later is passed over (RFC 2136, 3.4.2.2).
+            // An SOA record without a later serial is ignored (RFC 2136, 3.4.2.2).
             soa = Some(set).filter(|soa| place.0 == zone && is_newer(serial_of(soa), current.serial()));
             continue;
         }
@@ -175,7 +175,7 @@ fn same(kind: u16, one: &Data, other: &Data) -> bool {
     of(one) == of(other)
 }
 
-/// Aliases and other records keep each other away, and the zone keeps its name servers (RFC 2136, 3.4.2).
+/// Aliases and other records exclude each other, and the zone keeps its name servers (RFC 2136, 3.4.2).
 fn apply(draft: &mut Draft<'_>, zone: &Name, step: &Step) -> Result<(), Fault> {
     let is_kept = |(name, kind): &RrsetKey| name == zone && *kind == kind::NS;
     match step {

@@ -12,8 +12,8 @@
 //! was cut. The trailer counts the rows and has the hash of the state that they make up
 //! ([`state_hash`](crate::log::backup_checksum::state_hash)). All of it finds damage, not forgery.
 //!
-//! Rows are those of the store, byte for byte, with the journal and the replies to duplicates among them. What belongs to
-//! one node alone is not there: its identity, its log, its vote, the membership.
+//! Rows are those of the store, byte for byte, including the journal and the replies to duplicates. Node-local state is
+//! left out: the node's identity, its log, its vote, the membership.
 //!
 //! Fields of the header and the trailer are only ever added; a reader ignores those that it does not know. The version is raised
 //! when an older reader would misunderstand a file.
@@ -31,7 +31,7 @@ pub use write::Writer;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// What every backup file begins with.
+/// The first bytes of every backup file.
 pub const MAGIC: [u8; 8] = *b"ONWARDBK";
 /// The version of the format that this build writes, and the newest that it reads.
 pub const VERSION: u32 = 1;
@@ -39,7 +39,7 @@ pub const VERSION: u32 = 1;
 const PREFIX_BYTES: usize = MAGIC.len() + 4;
 const FRAME_HEAD_BYTES: usize = 1 + 4 + 4;
 const ROW_HEAD_BYTES: usize = 4 + 4;
-/// A frame of rows is closed when it has come to this size. A larger row has one to itself.
+/// A frame of rows is closed when it reaches this size. A larger row gets its own frame.
 const FRAME_BYTES: usize = 256 << 10;
 /// The largest frame: far above the largest row, and small enough that damage does not exhaust the memory.
 const FRAME_BYTES_MAX: usize = 64 << 20;
@@ -50,7 +50,7 @@ mod kind {
     pub(super) const TRAILER: u8 = 3;
 }
 
-/// What a backup is of.
+/// The origin of a backup: its cluster, node and revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     pub cluster_id: Uuid,
@@ -75,13 +75,13 @@ pub struct Header {
     pub node_max: u64,
 }
 
-/// The folder beside backups of a cluster that has the content of files, each by its digest: a file that did not change is there
-/// once for all of them.
+/// The folder beside a cluster's backups that holds file content by digest: an unchanged file is stored once for all
+/// backups.
 pub fn files_folder(cluster: Uuid) -> String {
     format!("onward-{cluster}.files")
 }
 
-/// What a backup came to.
+/// The row count and hash that end a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trailer {
     /// How many rows there are.

@@ -8,7 +8,7 @@ use crate::log::backup_checksum::StateHasher;
 /// Why bytes are not a whole backup.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    /// It does not begin as one.
+    /// The file does not begin like a backup.
     #[error("this is not a backup: it does not begin with `ONWARDBK`")]
     NotABackup,
     /// A later release wrote it.
@@ -20,18 +20,18 @@ pub enum Damage {
     /// It ends too early.
     #[error("the backup is cut off after {bytes} bytes: it has no end")]
     Cut { bytes: u64 },
-    /// It goes on behind its end.
+    /// The file has bytes after the backup's end.
     #[error("the backup ends at byte {offset}, and more bytes follow")]
     Trailing { offset: u64 },
     /// A frame is not as it was written.
     #[error("the backup is damaged: the checksum of frame {frame} at byte {offset} does not match")]
     Checksum { frame: u64, offset: u64 },
-    /// A frame that means nothing.
+    /// An invalid frame.
     #[error("the backup is damaged: frame {frame} at byte {offset} {what}")]
     Frame {
         frame: u64,
         offset: u64,
-        /// What is wrong with it.
+        /// The defect of the frame.
         what: String,
     },
     /// Rows are missing or too many.
@@ -66,7 +66,7 @@ pub enum Part {
     Trailer(Trailer),
 }
 
-/// A whole backup, in few words.
+/// The summary of a whole backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Summary {
     pub header: Header,
@@ -77,7 +77,7 @@ pub struct Summary {
 /// Reads a backup from pieces of any length, and checks all of it on the way.
 #[derive(Default)]
 pub struct Reader {
-    /// What was fed and not taken yet.
+    /// Bytes that were fed and not yet consumed.
     buffer: Vec<u8>,
     /// Where in `buffer` to go on.
     at: usize,
@@ -91,7 +91,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Before the first byte.
+    /// A reader at the start of a backup.
     pub fn new() -> Reader {
         Reader::default()
     }
@@ -104,7 +104,7 @@ impl Reader {
         self.buffer.extend_from_slice(piece);
     }
 
-    /// What the backup is of, once that was read.
+    /// The header, once it was read.
     pub fn header(&self) -> Option<&Header> {
         self.header.as_ref().map(|(header, _)| header)
     }
@@ -153,7 +153,7 @@ impl Reader {
         Ok(Some(part))
     }
 
-    /// What was read, once all was fed and every part taken.
+    /// The summary, once all bytes were fed and every part taken.
     pub fn finish(self) -> Result<Summary, Damage> {
         match (self.header, self.trailer) {
             (Some((header, _)), Some(trailer)) => Ok(Summary {
@@ -184,7 +184,7 @@ impl Reader {
         }
     }
 
-    /// Checks what comes before the first frame; `false` where more must be fed first.
+    /// Checks the bytes before the first frame; `false` if more must be fed first.
     fn prefix(&mut self) -> Result<bool, Damage> {
         if !MAGIC.starts_with(first(&self.buffer, MAGIC.len())) {
             return Err(Damage::NotABackup);

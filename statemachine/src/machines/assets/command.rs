@@ -11,14 +11,14 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Have a version out of files that are there, at [`super::path`].
+    /// Create a version from existing files at [`super::path`].
     Put {
         name: String,
         version: String,
         /// Their names in the version.
         files: Vec<String>,
     },
-    /// Let machines have a version: all of them, or a share of those that a selector chooses.
+    /// Release a version to all machines, or to a share of those that a selector chooses.
     Release {
         name: String,
         version: String,
@@ -26,9 +26,9 @@ pub enum Command {
         /// 1 to 100.
         percent: u8,
     },
-    /// End the trial, or, where there is none, let machines have the version from before.
+    /// End the trial or, without one, return to the previous version.
     RollBack { name: String },
-    /// Have no such version. Its files are removed by themselves.
+    /// Remove a version. Its files are removed separately.
     Remove { name: String, version: String },
 }
 
@@ -57,7 +57,7 @@ impl Properties for Command {
     }
 }
 
-/// Who may write the files of an asset may say who gets them.
+/// The permission to write an asset's files includes choosing which machines get them.
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
         let files = format!("boot/{}/", self.name());
@@ -77,7 +77,7 @@ pub enum Refusal {
         version: String,
         path: String,
     },
-    /// Somebody wrote over it or removed it.
+    /// A file of the version was overwritten or removed.
     #[error(
         "`{path}` is not what it was when version `{version}` of asset `{name}` was put: put a new version"
     )]
@@ -149,7 +149,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
     Ok(Accepted::event(event))
 }
 
-/// Whether a version can go: it is there, and no machine gets it.
+/// Checks that a version can be removed: it exists, and no machine gets it.
 ///
 /// # Errors
 /// The refusal that [`decide`] would answer.
@@ -260,7 +260,7 @@ fn release(
     Ok(Accepted::event(Event::TrialSet { name, trial }))
 }
 
-/// The first file of a version that is another one by now, or gone.
+/// The first file of a version that has since changed or been removed.
 fn changed(view: &dyn View, name: &str, version: &Version) -> Result<Option<String>, Fault> {
     for part in &version.files {
         let path = query::path(name, &version.name, &part.name);

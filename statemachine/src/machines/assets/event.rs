@@ -2,10 +2,10 @@ use super::types::*;
 use crate::core::{Context, Fault, Txn};
 use serde::{Deserialize, Serialize};
 
-/// What happened to assets.
+/// Events of assets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// There is a further version; the first one is current at once.
+    /// A version was added; the first one is current at once.
     Put {
         name: String,
         version: String,
@@ -13,11 +13,11 @@ pub enum Event {
     },
     /// All machines get this version.
     Released { name: String, version: String },
-    /// Some machines get this version, or none does any more.
+    /// A trial was set or ended.
     TrialSet { name: String, trial: Option<Trial> },
     /// All machines get the version from before.
     RolledBack { name: String, version: String },
-    /// A version is gone; with the last one, the asset.
+    /// A version was removed; the last one takes the asset with it.
     Removed { name: String, version: String },
 }
 

@@ -44,13 +44,13 @@ impl Asset {
     }
 }
 
-/// Where a machine stands among a hundred. It is the same for each asset, so that trials that belong together reach the same
-/// machines, and more of them as the share grows.
+/// A machine's bucket out of a hundred. It is the same for each asset, so that related trials reach the same machines,
+/// and more of them as the share grows.
 fn place(serial: &Serial) -> u8 {
     (XxHash3_128::oneshot(serial.folded().as_bytes()) % 100) as u8
 }
 
-/// Versions that machines get are there.
+/// Every version that machines get exists.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     ASSETS.scan(view, &Range::all(), Order::Ascending, |name, asset| {
         let trial = asset.trial.as_ref().map(|trial| &trial.version);

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub const FEATURE_LEVEL: u32 = 5;
 /// The most assets.
 pub const ASSETS_MAX: usize = 256;
-/// The most versions of one.
+/// The most versions of an asset.
 pub const VERSIONS_MAX: usize = 100;
 /// The most files of a version.
 pub const FILES_MAX: usize = 100;
@@ -36,18 +36,18 @@ pub struct Version {
 pub struct Trial {
     pub version: String,
     pub selector: Selector,
-    /// How many of them, in percent.
+    /// The share of the selected machines, in percent.
     pub percent: u8,
 }
 
-/// What machines boot from, in versions.
+/// Versioned files that machines boot from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Asset {
     /// Oldest first.
     pub versions: Vec<Version>,
     /// The version that machines get.
     pub current: String,
-    /// The one before it, for the way back.
+    /// The previous version, for a rollback.
     pub former: Option<String>,
     pub trial: Option<Trial>,
     pub created: Revision,

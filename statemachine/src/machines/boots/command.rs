@@ -18,14 +18,14 @@ pub enum Command {
         document: Kind,
         to: IpAddr,
     },
-    /// Have a template make a document for a machine, the next time that it asks for it; without one, have nothing of the kind.
+    /// Set a one-time template for a machine's next request of a document; without a body, clear it.
     SetOnce {
         serial: Serial,
         document: Kind,
         /// 1 to [`BODY_BYTES_MAX`] bytes.
         body: Option<String>,
     },
-    /// A machine asks for that.
+    /// A machine asks for its one-time document.
     GiveOnce { serial: Serial, document: Kind },
 }
 
@@ -62,7 +62,7 @@ pub enum Refusal {
     NotFound { serial: Serial },
     #[error("a template has 1 to {BODY_BYTES_MAX} bytes, and this one {length}")]
     BodyLength { length: usize },
-    /// It was given, or taken back.
+    /// The one-time document was already served, or cleared.
     #[error("no template waits for machine `{serial}` to ask for its {document}")]
     NothingOnce { serial: Serial, document: Kind },
 }

@@ -5,31 +5,31 @@ use crate::machines::registry::Serial;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
-/// What happened to the boot of a machine.
+/// Events of machine boots.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// The machine is about to boot.
     Announced { serial: Serial },
-    /// It was given a document with secrets.
+    /// The machine was given a document with secrets.
     Given {
         serial: Serial,
         document: Kind,
         to: IpAddr,
     },
-    /// Somebody was denied one.
+    /// A request for a document with secrets was denied.
     Denied {
         serial: Serial,
         document: Kind,
         to: IpAddr,
         why: Denial,
     },
-    /// The next time that it asks for a document it gets what this template makes; or what it always gets, after all.
+    /// A one-time template was set for the machine's next request of a document, or cleared.
     OnceSet {
         serial: Serial,
         document: Kind,
         body: Option<String>,
     },
-    /// It was given that.
+    /// The machine was given its one-time document.
     OnceGiven { serial: Serial, document: Kind },
 }
 

@@ -1,9 +1,9 @@
 //! Boots that were announced: for each, a machine may fetch every document with secrets in it once.
 //!
-//! A machine has no credentials. What it proves itself by is its planned address, at a time at which it is known to boot.
-//! Documents without secrets are everybody's, and leave no trace here.
+//! A machine has no credentials. It authenticates by its planned address, at a time at which it is known to boot.
+//! Documents without secrets are public, and leave no trace here.
 //!
-//! For the next time that a machine asks, somebody may have set another template for a document.
+//! A one-time template may override a document for a machine's next request.
 //!
 //! Owns the tables `boots` and `boot_overrides`. Limit: [`ANNOUNCED_MS`].
 

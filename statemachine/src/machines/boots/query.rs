@@ -5,7 +5,7 @@ use crate::machines::registry::Machine;
 use std::net::IpAddr;
 use std::ops::ControlFlow;
 
-/// What is known of the last boot of the machine with exactly this serial.
+/// The last boot of the machine with exactly this serial.
 pub fn get(view: &dyn View, serial: &str) -> Result<Option<Boot>, Fault> {
     BOOTS.get(view, &serial.to_owned())
 }
@@ -13,7 +13,7 @@ pub fn get(view: &dyn View, serial: &str) -> Result<Option<Boot>, Fault> {
 /// The text of the template that makes this document for a machine, once.
 pub fn once(view: &dyn View, machine: &Machine, document: Kind) -> Result<Option<String>, Fault> {
     let once = OVERRIDES.get(view, &(machine.serial.0.clone(), document.to_string()))?;
-    // One that was deleted takes its own with it.
+    // An override does not outlive the deletion of its machine.
     let once = once.filter(|once| once.at >= machine.registered_at);
     Ok(once.map(|once| once.body))
 }

@@ -7,32 +7,32 @@ use std::fmt;
 
 /// The feature level from which on the log knows boots.
 pub const FEATURE_LEVEL: u32 = 4;
-/// The same for documents that a machine gets once.
+/// The feature level from which on the log knows one-time documents.
 pub const ONCE_FEATURE_LEVEL: u32 = 5;
 /// How long a boot that was announced may take to fetch its documents, in ms.
 pub const ANNOUNCED_MS: u64 = 3_600_000;
-/// How long a machine that was denied a document is not noted again, in ms.
+/// How long after a denial further denials for that machine are not recorded, in ms.
 pub const DENIED_PAUSE_MS: u64 = 60_000;
 
-/// What is known of the last boot of a machine.
+/// The last boot of a machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Boot {
     /// When it was announced; `None` where none was.
     pub announced: Option<Millis>,
     /// The documents with secrets that the machine was given since.
     pub given: BTreeSet<Kind>,
-    /// When somebody was last denied one.
+    /// When a request for such a document was last denied.
     pub denied: Option<Millis>,
 }
 
 /// Why a document with secrets is not given.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Denial {
-    /// Whoever asks has not the address of the machine.
+    /// The request does not come from the machine's address.
     Address,
     /// No boot of it was announced within [`ANNOUNCED_MS`].
     NotAnnounced,
-    /// It was given since then.
+    /// The document was already given since the announcement.
     GivenAlready,
 }
 
@@ -51,7 +51,7 @@ impl fmt::Display for Denial {
 /// By the serial of the machine.
 pub(super) const BOOTS: Table<String, Boot> = Table::new(keys::BOOTS, "boots");
 
-/// A template in the place of the one that is chosen, for one time.
+/// A one-time template that overrides the chosen template.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Once {
     pub body: String,
@@ -59,7 +59,7 @@ pub struct Once {
     pub at: Millis,
 }
 
-/// By the serial of the machine, and what they make.
+/// By the serial of the machine and the kind of document.
 pub(super) const OVERRIDES: Table<(String, String), Once> =
     Table::new(keys::BOOT_OVERRIDES, "boot_overrides");
 

@@ -9,14 +9,14 @@ use std::net::IpAddr;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Make this the plan.
+    /// Set the address plan.
     SetPlan {
-        /// The whole of it.
+        /// The whole plan.
         plan: AddressPlan,
         /// Only if the plan's modified revision is this; 0 for "there is none".
         expect: Option<Revision>,
     },
-    /// Have no plan: machines are registered without addresses.
+    /// Clear the plan: machines are registered without addresses.
     ClearPlan {
         /// Only if the plan's modified revision is this.
         expect: Option<Revision>,
@@ -46,10 +46,10 @@ impl Needs for Command {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// It cannot be used.
+    /// The plan is invalid.
     #[error(transparent)]
     Unsound(PlanError),
-    /// It would renumber machines.
+    /// The change would renumber machines.
     #[error(
         "the address plan is fixed while machines are registered, since their addresses follow from it: retire and \
          delete them first"
@@ -58,9 +58,9 @@ pub enum Refusal {
     /// A compare-and-set lost.
     #[error("the address plan was last modified at revision {actual}, not at {expected}")]
     RevisionMismatch {
-        /// What the caller had read.
+        /// The revision that the caller read.
         expected: Revision,
-        /// What is there; 0 where nothing is.
+        /// The current revision; 0 if there is no plan.
         actual: Revision,
     },
     /// A machine would lose an address that it has.

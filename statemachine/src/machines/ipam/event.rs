@@ -3,15 +3,15 @@ use crate::core::{Context, Fault, Txn};
 use crate::machines::registry;
 use serde::{Deserialize, Serialize};
 
-/// What happened to the address plan.
+/// Events of the address plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// There is a plan.
+    /// The plan was set.
     PlanSet {
-        /// The whole of it.
+        /// The whole plan.
         plan: AddressPlan,
     },
-    /// There is no plan any more.
+    /// The plan was cleared.
     PlanCleared,
 }
 

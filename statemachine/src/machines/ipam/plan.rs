@@ -44,9 +44,9 @@ pub enum PlanError {
     /// Pools that share addresses.
     #[error("the pools {machines} and {bmcs} of the address plan overlap")]
     Overlap {
-        /// Of the machines.
+        /// The pool of the machines.
         machines: ipnet::Ipv4Net,
-        /// Of the BMCs.
+        /// The pool of the BMCs.
         bmcs: ipnet::Ipv4Net,
     },
     /// A gateway that a machine could be given.
@@ -99,7 +99,7 @@ impl AddressPlan {
         rack < self.racks() && (boot..=last).contains(&index)
     }
 
-    /// Whether it can be used.
+    /// Checks that the plan is usable.
     pub fn check(&self) -> Result<(), PlanError> {
         let indices = (1 << RANGE_BITS_MAX) - 1;
         in_range("index_offset", self.index_offset, 1, indices)?;

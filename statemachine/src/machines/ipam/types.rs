@@ -29,19 +29,19 @@ pub struct AddressPlan {
 /// Addresses, cut into one block of `2^range_bits` for each rack (and each address of a machine).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pool {
-    /// All of them. The host part is zero.
+    /// The whole pool. The host part is zero.
     pub cidr: Ipv4Net,
     /// How many addresses into the pool the first block begins.
     pub offset: u32,
     /// The size of a block as a power of two, 1 to [`RANGE_BITS_MAX`].
     pub range_bits: u8,
-    /// The size of the subnet that a machine is told it is in, in [`MASK_BITS`].
+    /// The prefix length of the subnet that a machine is given, in [`MASK_BITS`].
     pub mask_bits: u8,
     /// Where in its subnet the gateway is. At least 1.
     pub gateway_offset: u32,
 }
 
-/// An address with what its machine must know to use it.
+/// An address with its subnet size and gateway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Address {
     pub ip: Ipv4Addr,
@@ -63,7 +63,7 @@ impl Address {
 pub struct StoredPlan {
     /// The plan.
     pub plan: AddressPlan,
-    /// When there first was one.
+    /// When a plan was first set.
     pub created: Revision,
     /// When it was last set.
     pub modified: Revision,

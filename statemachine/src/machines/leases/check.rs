@@ -2,7 +2,7 @@ use super::types::*;
 use crate::core::{Fault, Range, View, Violation};
 use std::collections::BTreeSet;
 
-/// Clients have the addresses whose leases say so, and the leases are counted.
+/// The client index matches the DHCP leases, and so does their count.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let leases = LEASES.list(view, &Range::all(), usize::MAX)?;
     let held = leases

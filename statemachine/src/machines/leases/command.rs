@@ -8,18 +8,18 @@ use std::net::IpAddr;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Give an address to a client, or have it longer.
+    /// Lease an address to a client, or extend its DHCP lease.
     Take {
         address: IpAddr,
         client: MacAddress,
-        /// What the client calls itself; cut at [`HOST_BYTES_MAX`].
+        /// The client's host name; cut at [`HOST_BYTES_MAX`].
         host: Option<String>,
         /// How long, up to [`DURATION_MS_MAX`].
         duration_ms: u64,
     },
-    /// A client needs its address no more.
+    /// A client releases its address.
     Release { address: IpAddr, client: MacAddress },
-    /// A client found that somebody else uses its address: nobody is to have it for a while.
+    /// A client found its address in use by another host: the address is withheld for a while.
     Decline {
         address: IpAddr,
         client: MacAddress,
@@ -49,16 +49,16 @@ impl Needs for Command {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// Somebody else has it.
+    /// Another client has the address.
     #[error("address {address} belongs to another client")]
     Taken { address: IpAddr },
-    /// It is that of a machine by the plan.
+    /// The plan gives the address to a machine.
     #[error("address {address} belongs to machine `{serial}`")]
     Planned { address: IpAddr, serial: Serial },
     /// A lease that never ends, or that holds for no time.
     #[error("a lease holds for 1 ms to {DURATION_MS_MAX} ms")]
     Duration { duration_ms: u64 },
-    /// There are too many.
+    /// Too many DHCP leases.
     #[error("there are {LEASES_MAX} leases, which is the most")]
     Full,
 }

@@ -4,19 +4,19 @@ use crate::machines::registry::MacAddress;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
-/// What happened to the lease of an address.
+/// Events of DHCP leases.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// A client has it, for longer than before or anew.
+    /// A client leased the address, or extended its DHCP lease.
     Taken {
         address: IpAddr,
         client: MacAddress,
         host: Option<String>,
         until: Millis,
     },
-    /// Its client needs it no more.
+    /// The client released the address.
     Released { address: IpAddr },
-    /// Somebody uses it without a lease; nobody is given it until then.
+    /// A host uses the address without a DHCP lease; it is withheld until `until`.
     Declined { address: IpAddr, until: Millis },
 }
 

@@ -1,8 +1,9 @@
-//! Leases of addresses that DHCP gives to machines nobody registered. What is registered has its addresses by the
-//! [plan](super::ipam), and takes no lease.
+//! DHCP leases for unregistered machines. A registered machine has its addresses by the [plan](super::ipam), and takes
+//! no lease.
 //!
-//! Each node picks addresses out of its own pools; a lease holds once it is in the log, so that two nodes never give one address to
-//! two clients. A lease that has run out stays until somebody else needs its address: a client that comes back finds it.
+//! Each node picks addresses out of its own pools; a lease holds once it is in the log, so that two nodes never give
+//! one address to two clients. An expired lease stays until another client needs its address: a client that comes back
+//! finds it.
 //!
 //! Owns the tables `leases` and `lease_clients`. Limits: [`LEASES_MAX`], [`DURATION_MS_MAX`].
 

@@ -16,9 +16,9 @@ pub const HOST_BYTES_MAX: usize = 255;
 /// A lease of an address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
-    /// Who has it; nobody where a client found the address in use by somebody else.
+    /// The client; `None` if a client found the address in use by another host.
     pub client: Option<MacAddress>,
-    /// What the client calls itself.
+    /// The client's host name.
     pub host: Option<String>,
     /// Log time until which it holds.
     pub until: Millis,

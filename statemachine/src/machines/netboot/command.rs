@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Have this template, new or in place of the one with the name.
+    /// Create or replace a template.
     SetTemplate {
         /// A DNS label.
         name: String,
@@ -58,10 +58,10 @@ impl Needs for Command {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// A name that is none.
+    /// An invalid name.
     #[error(transparent)]
     Name(NameError),
-    /// A selector that chooses by what machines cannot have.
+    /// A selector with a name or value that no machine can have.
     #[error("the selector of boot template `{name}`: {error}")]
     Selector { name: String, error: SelectorError },
     /// A body that is empty or too large.
@@ -71,10 +71,10 @@ pub enum Refusal {
         /// Its size in bytes.
         length: usize,
     },
-    /// As many as there can be.
+    /// The most templates exist already.
     #[error("there are {TEMPLATES_MAX} boot templates already, which is the most; delete one first")]
     TooMany,
-    /// None of that name.
+    /// No template has that name.
     #[error("there is no boot template `{name}`")]
     NotFound {
         /// The name.
@@ -84,9 +84,9 @@ pub enum Refusal {
     #[error("boot template `{name}` was last modified at revision {actual}, not at {expected}")]
     RevisionMismatch {
         name: String,
-        /// What the caller had read.
+        /// The revision that the caller read.
         expected: Revision,
-        /// What is there; 0 where nothing is.
+        /// The current revision; 0 if the template does not exist.
         actual: Revision,
     },
 }

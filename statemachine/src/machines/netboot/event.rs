@@ -4,7 +4,7 @@ use crate::log::system;
 use crate::machines::registry::Selector;
 use serde::{Deserialize, Serialize};
 
-/// What happened to boot templates.
+/// Events of boot templates.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// A template came into being or changed.
@@ -62,7 +62,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
     Ok(())
 }
 
-/// Keeps what a template was, and lets go of the oldest.
+/// Keeps the previous version of a template, and deletes the oldest.
 fn keep(txn: &mut Txn<'_>, template: &Template) -> Result<(), Fault> {
     let (name, generation) = (template.name.clone(), template.generation.0);
     let version = Version {

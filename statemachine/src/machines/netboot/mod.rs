@@ -1,9 +1,9 @@
-//! Boot templates: what a machine is told when it asks how to boot.
+//! Boot templates: the documents that a machine gets when it asks how to boot.
 //!
-//! Owns the tables `boot_templates`, `boot_template_bodies`, which is apart so that choosing a template reads no bodies, and
-//! `boot_template_versions`: what templates were, as long as they are there.
-//! It never renders: whether a body is a template at all is checked by `servers/boot` before a command is
-//! proposed, because template engines change and the log does not.
+//! Owns the tables `boot_templates`, `boot_template_bodies`, which is apart so that choosing a template reads no
+//! bodies, and `boot_template_versions`: the earlier versions of existing templates. It never renders: whether a body
+//! is a template at all is checked by `servers/boot` before a command is proposed, because template engines change and
+//! the log does not.
 //!
 //! A machine gets, of the templates of a kind whose selector chooses it, the one with the highest priority; among
 //! those the one whose selector says most (has the most requirements); among those the first by name.

@@ -14,7 +14,7 @@ pub fn body(view: &dyn View, name: &str) -> Result<Option<String>, Fault> {
     BODIES.get(view, &name.to_owned())
 }
 
-/// What the template of this name was before, newest first.
+/// The earlier versions of the template of this name, newest first.
 pub fn versions(view: &dyn View, name: &str) -> Result<Vec<Version>, Fault> {
     let mut versions = VERSIONS.list(view, &Range::within(&name.to_owned()), usize::MAX)?;
     versions.reverse();
@@ -44,7 +44,7 @@ pub fn choose(view: &dyn View, kind: Kind, machine: &Machine) -> Result<Option<T
         .min_by_key(rank))
 }
 
-/// Whether there are as many as there can be.
+/// Whether the number of templates is at its limit.
 pub(super) fn full(view: &dyn View) -> Result<bool, Fault> {
     Ok(TEMPLATES.list(view, &Range::all(), TEMPLATES_MAX)?.len() == TEMPLATES_MAX)
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// The feature level from which on the log keeps what templates were.
+/// The feature level from which on the log keeps earlier versions of templates.
 pub(super) const VERSIONS_FEATURE_LEVEL: u32 = 5;
 /// The largest body, in bytes.
 pub const BODY_BYTES_MAX: usize = 256 << 10;
@@ -62,7 +62,7 @@ impl fmt::Display for Kind {
     "`{text}` is not a kind of boot template: it is one of ipxe, ignition, user-data, meta-data, network-config"
 )]
 pub struct KindError {
-    /// What was given, cut where it is long.
+    /// The input, cut if it is long.
     pub text: String,
 }
 
@@ -95,7 +95,7 @@ pub struct Template {
     pub modified: Revision,
 }
 
-/// What a template was before it was changed.
+/// An earlier version of a template.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
     pub template: Template,

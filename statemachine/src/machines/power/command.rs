@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Have a machine switched on or off, or boot from something else once; instead of an order that is not done.
+    /// Order a machine to switch on or off, or to boot once from another device; replaces an unfinished order.
     Order {
         serial: Serial,
         action: Action,
@@ -25,7 +25,7 @@ pub enum Command {
         on: Option<bool>,
         /// Why it failed, if it did.
         failure: Option<String>,
-        /// Whether trying again would be in vain.
+        /// Whether a retry is pointless.
         permanent: bool,
     },
 }
@@ -53,13 +53,13 @@ impl Needs for Command {
 pub enum Refusal {
     #[error("there is no machine `{serial}`")]
     NotFound { serial: Serial },
-    /// Nothing could carry it out.
+    /// The machine has no management controller to carry out the order.
     #[error("machine `{serial}` has no management controller with an address: declare its `bmc`")]
     NoController { serial: Serial },
-    /// A report about what is past.
+    /// A stale report.
     #[error("the order of machine `{serial}` is another one by now")]
     Stale { serial: Serial },
-    /// An order for nothing.
+    /// An order that asks for no change.
     #[error("`keep` goes with a device to boot from next")]
     Nothing,
 }

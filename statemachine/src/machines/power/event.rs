@@ -3,10 +3,10 @@ use crate::core::{Context, Fault, Millis, Txn};
 use crate::machines::registry::Serial;
 use serde::{Deserialize, Serialize};
 
-/// What happened to the power of a machine.
+/// Events of machine power.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// Something was asked for.
+    /// An order was given.
     Ordered {
         serial: Serial,
         action: Action,
@@ -16,7 +16,7 @@ pub enum Event {
     /// An attempt has ended.
     Reported {
         serial: Serial,
-        /// How far the order is now.
+        /// The new state of the order.
         state: State,
         /// Whether the machine is on.
         on: Option<bool>,

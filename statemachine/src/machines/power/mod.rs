@@ -1,7 +1,7 @@
-//! Power of machines: what each is to come to next, and what its management controller said last.
+//! Power of machines: the latest order for each, and the state that its management controller last reported.
 //!
-//! An order is a wish until the applier has carried it out and read back what became of it. A newer one takes the place of one that
-//! is not done. What fails is tried again after a growing delay, [`ATTEMPTS_MAX`] times.
+//! An order is pending until the applier has carried it out and read back the result. A newer order replaces an
+//! unfinished one. A failed order is tried again after a growing delay, [`ATTEMPTS_MAX`] times.
 //!
 //! Owns the table `power`.
 

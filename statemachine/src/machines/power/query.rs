@@ -3,7 +3,7 @@ use crate::core::{Fault, Order as Direction, Range, View};
 use crate::machines::registry::Serial;
 use std::ops::ControlFlow;
 
-/// What is known of the power of a machine, if anybody ever asked for something.
+/// The power record of a machine, if it ever had an order.
 pub fn get(view: &dyn View, serial: &Serial) -> Result<Option<Power>, Fault> {
     POWER.get(view, &serial.0)
 }

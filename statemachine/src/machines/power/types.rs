@@ -11,7 +11,7 @@ pub const ATTEMPTS_MAX: u32 = 5;
 /// The longest text of a reason, in bytes; longer ones are cut.
 pub const REASON_BYTES_MAX: usize = 1024;
 
-/// What is to become of the power.
+/// The requested power action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
     On,
@@ -25,7 +25,7 @@ pub enum Action {
     Keep,
 }
 
-/// What a machine boots from next, once.
+/// The device that a machine boots from next, once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Device {
     /// The network, by PXE.
@@ -73,7 +73,7 @@ macro_rules! named {
 named!(Action: On = "on", Off = "off", Shutdown = "shutdown", Cycle = "cycle", Keep = "keep");
 named!(Device: Pxe = "pxe", Http = "http", Disk = "disk", Cd = "cd", Setup = "setup");
 
-/// How far an order is.
+/// The state of an order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum State {
     /// It waits, or is under way.
@@ -92,18 +92,18 @@ pub enum State {
     },
 }
 
-/// What was asked for.
+/// A power order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Order {
     pub action: Action,
-    /// What it boots from next, if that is to be said.
+    /// The next boot device, if the order sets one.
     pub device: Option<Device>,
     pub state: State,
     pub reason: String,
     pub by: Actor,
     /// Log time.
     pub at: Millis,
-    /// When it was asked for, which tells it from others.
+    /// The revision of the request, which identifies the order.
     pub created: Revision,
 }
 

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// A node saw a step of a machine. What names neither a machine nor a hardware address is nothing to keep.
+    /// A node saw a step of a machine. A step that names neither a machine nor a hardware address is not kept.
     See {
         /// As the firmware gives it.
         serial: Option<String>,
@@ -96,7 +96,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
     Ok(Accepted::event(Event::Discovered { mac, serial, step }))
 }
 
-/// The machine that these name: by its serial, or else by its hardware address; where there is neither, by its address.
+/// Finds a machine by its serial, or else by its hardware address; with neither, by its address.
 fn find(
     view: &dyn View,
     serial: Option<&str>,
@@ -117,7 +117,7 @@ fn find(
     }
 }
 
-/// Whether a step says what was just noted.
+/// Whether a step repeats the one just recorded.
 fn is_same(before: &Step, step: &Step) -> bool {
     let same = (before.stage, &before.text, before.address) == (step.stage, &step.text, step.address);
     let pause_ms = match step.stage {

@@ -3,18 +3,18 @@ use crate::core::{Context, Fault, Txn};
 use crate::machines::registry::{MacAddress, Serial};
 use serde::{Deserialize, Serialize};
 
-/// What machines did.
+/// Events of boot progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// A machine came a step further.
+    /// A machine reached a step.
     Progressed { serial: Serial, step: Step },
-    /// A machine that is not registered did.
+    /// An unregistered machine reached a step.
     Discovered {
         mac: MacAddress,
         serial: Option<String>,
         step: Step,
     },
-    /// One that was discovered is registered now, or nobody wants to know of it.
+    /// A discovered machine was registered, or dismissed.
     Forgotten { mac: MacAddress },
 }
 

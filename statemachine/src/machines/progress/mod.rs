@@ -1,8 +1,8 @@
-//! How far machines have come since they were switched on, as this cluster saw it: an address, a loader, a script, a document, and
-//! what they report themselves.
+//! The boot progress of machines since they were switched on, as this cluster saw it: an address, a loader, a script, a
+//! document, and their own reports.
 //!
-//! A machine that nobody registered is noted by its hardware address, as discovered, until it is registered. It all is what somebody
-//! on the network says of himself, and proves nothing.
+//! An unregistered machine is recorded by its hardware address, as discovered, until it is registered. All of this is
+//! claimed by hosts on the network, and proves nothing.
 //!
 //! Owns the tables `progress` and `discovered`. Limits: [`DISCOVERED_MAX`], [`TEXT_BYTES_MAX`].
 

@@ -3,7 +3,7 @@ use crate::core::{Fault, Millis, Order, Page, Range, View};
 use crate::machines::registry::{MacAddress, Machine, Serial};
 use std::ops::ControlFlow;
 
-/// What a registered machine did last, if it was since it was registered.
+/// The last step of a registered machine, if it made one since its registration.
 pub fn get(view: &dyn View, machine: &Machine) -> Result<Option<Step>, Fault> {
     let step = PROGRESS.get(view, &machine.serial.0)?;
     Ok(step.filter(|step| step.at >= machine.registered_at))

@@ -13,10 +13,10 @@ pub const DISCOVERED_MAX: u64 = 10_000;
 pub const TEXT_BYTES_MAX: usize = 512;
 /// The same step is not noted again before this time has passed, in ms.
 pub const PAUSE_MS: u64 = 60_000;
-/// The same for what a machine reports: one that was rebooted may soon say the same again.
+/// The same pause for a machine's own reports, in ms: a rebooted machine may soon repeat a report.
 pub const REPORT_PAUSE_MS: u64 = 2_000;
 
-/// What a machine did last.
+/// The kind of a machine's last step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Stage {
     /// It has an address by DHCP.
@@ -57,15 +57,15 @@ impl fmt::Display for Stage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
     pub stage: Stage,
-    /// What it was about: the name of a file or document, or the words of the machine.
+    /// The name of a file or document, or the text of the machine's report.
     pub text: String,
-    /// Where the machine was.
+    /// The address that the machine had.
     pub address: Option<IpAddr>,
     /// Log time.
     pub at: Millis,
 }
 
-/// What is known of a machine that nobody registered.
+/// An unregistered machine that was seen on the network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Discovered {
     pub step: Step,
@@ -80,7 +80,7 @@ pub struct Discovered {
 pub(super) const PROGRESS: Table<String, Step> = Table::new(keys::MACHINE_PROGRESS, "progress");
 pub(super) const DISCOVERED: Table<MacAddress, Discovered> =
     Table::new(keys::DISCOVERED_MACHINES, "discovered");
-/// How many are discovered, one row.
+/// The number of discovered machines, one row.
 pub(super) const COUNT: Table<(), u64> = Table::new(keys::DISCOVERED_COUNT, "discovered_count");
 
 /// This area's tables.

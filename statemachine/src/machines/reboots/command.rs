@@ -12,13 +12,13 @@ pub enum Command {
     Start { serials: Vec<Serial>, plan: Plan },
     /// Begin no further machine.
     Pause { round: u64 },
-    /// Go on.
+    /// Resume a paused round.
     Resume { round: u64 },
     /// Reboot no further machine.
     Cancel { round: u64 },
     /// A machine is rebooted: in one batch with its power order.
     Begin { round: u64, serial: Serial },
-    /// It is up again, or not.
+    /// A machine's reboot has ended, successfully or not.
     End {
         round: u64,
         serial: Serial,
@@ -69,12 +69,12 @@ pub enum Refusal {
     NotFound { round: u64 },
     #[error("round {round} of reboots has ended")]
     Ended { round: u64 },
-    /// A report about what is past.
+    /// A stale report.
     #[error("machine `{serial}` is at another place in round {round}")]
     Stale { round: u64, serial: Serial },
 }
 
-/// What a command tells its caller.
+/// The reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The number of the round.

@@ -4,7 +4,7 @@ use crate::machines::registry::Serial;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What happened to rounds of reboots.
+/// Events of reboot rounds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// These machines are to be rebooted; with the group of each.
@@ -15,13 +15,13 @@ pub enum Event {
     },
     /// No further machine begins.
     Paused { round: u64, reason: String },
-    /// It goes on.
+    /// The round was resumed.
     Resumed { round: u64 },
     /// No further machine is rebooted.
     Cancelled { round: u64 },
     /// A machine is rebooted.
     Began { round: u64, serial: Serial },
-    /// It is up again, or not.
+    /// A machine's reboot has ended, successfully or not.
     Ended {
         round: u64,
         serial: Serial,
@@ -30,7 +30,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// The machine that it is about, if it is about one.
+    /// The machine that the event is about, if any.
     pub fn serial(&self) -> Option<&Serial> {
         match self {
             Event::Began { serial, .. } | Event::Ended { serial, .. } => Some(serial),

@@ -1,8 +1,8 @@
 //! Rounds of reboots: many machines, a few at a time, and on with the next once these are up again.
 //!
-//! The leader begins a machine together with its [power](super::power) order, in one revision, and says how it ended. So the next
-//! leader finds exactly what is under way. Machines are taken group by group where a label makes groups: a rack, a zone. After too
-//! many failures a round is paused until somebody has had a look.
+//! The leader begins a machine's reboot together with its [power](super::power) order, in one revision, and reports how
+//! it ended. So the next leader finds exactly what is under way. Machines are taken group by group where a label makes
+//! groups: a rack, a zone. After too many failures a round is paused until an operator resumes it.
 //!
 //! Owns the tables `reboot_rounds` and `reboot_members`. Limits: [`MACHINES_MAX`], [`ROUNDS_KEPT_MAX`].
 

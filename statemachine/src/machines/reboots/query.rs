@@ -21,7 +21,7 @@ pub fn members(view: &dyn View, round: u64) -> Result<Vec<(Serial, Member)>, Fau
         .collect())
 }
 
-/// The rounds of which something is to be done.
+/// The rounds that have work left.
 pub fn running(view: &dyn View) -> Result<Vec<(u64, Round)>, Fault> {
     let mut rounds = ROUNDS.list(view, &Range::all(), usize::MAX)?;
     rounds.retain(|(_, round)| round.state == State::Running || round.under_way > 0);

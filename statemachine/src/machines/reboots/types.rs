@@ -12,29 +12,30 @@ pub const ROUNDS_KEPT_MAX: u64 = 100;
 /// The longest reason, in bytes; longer ones are cut.
 pub const REASON_BYTES_MAX: usize = 1024;
 
-/// How a round goes.
+/// The settings of a round.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// What the machines boot from then, if that is to be said.
+    /// The device that the machines boot from, if the round sets one.
     pub device: Option<Device>,
     /// How many machines are under way at once.
     pub at_once: u32,
     /// After more failures than this the round is paused.
     pub failures_max: u32,
-    /// How long a machine may take to report that it is ready, in ms; without it, one is done when its controller says that it is on.
+    /// How long a machine may take to report that it is ready, in ms; without it, a machine is done when its controller
+    /// says that it is on.
     pub ready_ms: Option<u64>,
-    /// Machines with another value of this label begin when those of one are done.
+    /// The label that groups the machines; a group begins when the previous one is done.
     pub by_label: Option<String>,
     /// Whether the machines are installed anew: they are `updating` until they report.
     pub update: bool,
     pub reason: String,
 }
 
-/// How far a round is.
+/// The state of a round.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum State {
     Running,
-    /// What is under way is finished; no other machine begins.
+    /// Reboots under way finish; no other machine begins.
     Paused {
         reason: String,
     },
@@ -57,7 +58,7 @@ pub struct Round {
     pub modified: Revision,
 }
 
-/// How far a machine of a round is.
+/// The state of a machine in a round.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Member {
     Waiting {

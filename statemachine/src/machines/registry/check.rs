@@ -1,4 +1,4 @@
-//! What always holds of machines.
+//! Invariants of machines.
 
 use super::notes::{NOTES, check_notes};
 use super::rules::check_spec;
@@ -8,7 +8,7 @@ use crate::machines::ipam;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-/// Machines keep the rules of what can be declared, have the addresses of their slot, and are indexed exactly once.
+/// Machines have valid declarations, have the addresses of their slot, and are indexed exactly once.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut broken = |what: String| violations.push(Violation::new("registry", what));
     let plan = ipam::plan(view)?.map(|stored| stored.plan);

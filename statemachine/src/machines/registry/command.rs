@@ -19,10 +19,10 @@ pub enum Command {
         /// 1 to [`REGISTER_MAX`] of them.
         machines: Vec<Spec>,
     },
-    /// Have this machine, and have it so: registers it where it is missing, and otherwise changes role, labels,
-    /// hardware addresses and BMC to what is given. Its rack and index stay, and must be those given, if any.
+    /// Register a machine if it is missing, and otherwise set its role, labels, hardware addresses and BMC. Its rack
+    /// and index stay, and must match those given, if any.
     Declare {
-        /// The whole of it.
+        /// The whole declaration.
         machine: Spec,
         /// Only if the machine's modified revision is this; 0 for "does not exist".
         expect: Option<Revision>,
@@ -68,7 +68,7 @@ pub enum Command {
     },
     /// As [`Command::Declare`], with notes. From feature level 4 on.
     DeclareWithNotes {
-        /// The whole of it.
+        /// The whole declaration.
         machine: SpecWithNotes,
         /// Only if the machine's modified revision is this; 0 for "does not exist".
         expect: Option<Revision>,
@@ -124,7 +124,7 @@ pub enum Refusal {
     /// Too many machines at once, or none.
     #[error("the command registers {count} machines; it takes 1 to {REGISTER_MAX}")]
     RegisterLength { count: usize },
-    /// A serial that is none.
+    /// An invalid serial.
     #[error(transparent)]
     Serial(NameError),
     /// A role, label, BMC kind or reason that breaks its rule.
@@ -225,9 +225,9 @@ pub enum Refusal {
     #[error("machine `{serial}` was last modified at revision {actual}, not at {expected}")]
     RevisionMismatch {
         serial: Serial,
-        /// What the caller had read.
+        /// The revision that the caller read.
         expected: Revision,
-        /// What is there; 0 where nothing is.
+        /// The current revision; 0 if the machine does not exist.
         actual: Revision,
     },
     /// Machines do not move.
@@ -241,13 +241,13 @@ pub enum Refusal {
         /// The index that it has.
         index: u32,
     },
-    /// The boot machine of a rack is so from its registration on.
+    /// The boot role is fixed at registration.
     #[error(
         "machine `{serial}` cannot take or leave the role `{ROLE_BOOT}`, which goes with its index: delete it and \
          register it again"
     )]
     RoleFixed { serial: Serial },
-    /// The state may not follow.
+    /// The transition is not allowed.
     #[error("machine `{serial}` is {from}, which {to} may not follow")]
     Transition {
         serial: Serial,
@@ -348,7 +348,7 @@ fn register(view: &dyn View, specs: &[Spec]) -> Decision<Event, Refusal, Reply> 
     })
 }
 
-/// Adds the event by which the machine has these notes, unless it has them.
+/// Adds the event that sets these notes, unless the machine already has them.
 fn annotate(
     view: &dyn View,
     serial: &Serial,
@@ -428,7 +428,7 @@ fn set_state(machine: Machine, to: State, reason: &str) -> Decision<Event, Refus
     }))
 }
 
-/// The machine that a serial means: from feature level 4 on, in whatever letters it is written.
+/// The machine with this serial; from feature level 4 on, in any letter case.
 fn known(view: &dyn View, serial: &Serial) -> Result<Option<Machine>, Fault> {
     if system::gate(view)?.feature_level >= FEATURE_LEVEL {
         query::by_serial(view, serial)

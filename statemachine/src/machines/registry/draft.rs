@@ -1,4 +1,4 @@
-//! Giving machines their places: what is free in the state, and what earlier machines of the same command took.
+//! Assigning slots to machines, given the free slots in the state and those taken earlier in the same command.
 
 use super::command::{Refusal, refuse};
 use super::rules::check_spec;
@@ -11,7 +11,7 @@ use crate::machines::ipam::{self, AddressPlan, Slots};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-/// A command as it is worked through.
+/// The working state of a command that is being decided.
 pub(super) struct Draft<'a> {
     view: &'a dyn View,
     plan: Option<AddressPlan>,
@@ -46,8 +46,7 @@ impl<'a> Draft<'a> {
         })
     }
 
-    /// Finds a place for every machine. Those that say where they want to be go first, so that a machine without a
-    /// wish never sits on another's.
+    /// Finds a slot for every machine. Machines that ask for an index go first, so that no other machine takes it.
     pub(super) fn place(mut self, specs: &[Spec]) -> Result<(Vec<Event>, Vec<Placement>), Stop<Refusal>> {
         let mut serials = BTreeSet::new();
         let mut folded = BTreeMap::new();
@@ -91,7 +90,7 @@ impl<'a> Draft<'a> {
         Ok((events, placements))
     }
 
-    /// What a registered machine at `index` has for a BMC, once `spec` holds.
+    /// The BMC of a registered machine at `index`, once `spec` is applied.
     pub(super) fn redeclare(mut self, spec: &Spec, index: u32) -> Result<Option<Bmc>, Stop<Refusal>> {
         self.take_macs(spec)?;
         let bmc = self.bmc(spec, index);
@@ -168,7 +167,7 @@ impl<'a> Draft<'a> {
         let (serial, rack) = (spec.serial.clone(), spec.rack);
         let Slots { boot, last } = self.slots;
         let (first, last) = match spec.role.as_str() {
-            // Which index it will have to have, a plan says that may come later.
+            // Its required index depends on a plan, which may come later.
             ROLE_BOOT if self.plan.is_none() && self.level => {
                 self.take_boot(spec)?;
                 (boot, last)

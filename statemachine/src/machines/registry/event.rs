@@ -18,10 +18,10 @@ pub enum Event {
         bmc: Option<Bmc>,
         addresses: Vec<ipam::Address>,
     },
-    /// Something else was declared of a machine.
+    /// The declaration of a machine changed.
     Redeclared {
         serial: Serial,
-        /// What it is for from now on.
+        /// The machine's new role.
         role: String,
         /// All its labels.
         labels: Labels,
@@ -55,7 +55,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// The machine that it happened to.
+    /// The machine that the event is about.
     pub fn serial(&self) -> &Serial {
         match self {
             Event::Registered { serial, .. }
@@ -109,7 +109,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
     match event {
         Event::Registered { .. } => unreachable!("returned above"),
         Event::Deleted { serial } => {
-            // A member that has no notes deletes none either: what is written has to be the same on all.
+            // A member that does not know notes writes no deletion either, and all members must write the same.
             if NOTES.contains(txn, &serial.0)? {
                 NOTES.delete(txn, &serial.0);
             }

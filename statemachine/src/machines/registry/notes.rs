@@ -1,4 +1,4 @@
-//! Notes: what people keep beside a machine in their own words. Nothing is computed from them, and no selector reads them.
+//! Notes: free text that people keep about a machine. Nothing is computed from them, and no selector reads them.
 
 use super::types::*;
 use crate::core::{Fault, NameError, Order, Range, Table, View, check_length};
@@ -12,10 +12,10 @@ pub const NOTE_TITLE_BYTES_MAX: usize = 128;
 /// The most that all notes of a machine have together, in bytes, with their titles.
 pub const NOTES_BYTES_MAX: usize = 4096;
 
-/// Texts by their titles. None is empty; lines may end in them.
+/// Texts by their titles. No text is empty; texts may contain line breaks.
 pub type Notes = BTreeMap<String, String>;
 
-/// What is declared of a machine, with its notes.
+/// The declaration of a machine, with its notes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpecWithNotes {
     pub spec: Spec,

@@ -112,7 +112,7 @@ pub(super) fn indices(view: &dyn View, rack: u32) -> Result<Vec<(u32, Serial)>, 
     Ok(indices)
 }
 
-/// Whose hardware address it is.
+/// The machine that has this hardware address, by serial.
 pub(super) fn mac_owner(view: &dyn View, mac: MacAddress) -> Result<Option<Serial>, Fault> {
     MACS.get(view, &mac)
 }

@@ -1,5 +1,5 @@
-//! What a new address plan means for the machines that there are: those that have addresses keep them, and the others
-//! are given theirs.
+//! The effect of a new address plan on existing machines: those with addresses keep them, and the others are given
+//! theirs.
 
 use super::command::Refusal;
 use super::types::*;
@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
-/// Whether the machines that there are can have `plan`.
+/// Checks that `plan` suits the existing machines.
 pub(crate) fn check_plan(view: &dyn View, plan: &AddressPlan) -> Result<(), Stop<ipam::Refusal>> {
     follow(view, plan).map(drop)
 }
 
-/// Gives the machines what `plan` has for them. It was decided that they can have it; where there are none, as always
-/// before feature level 4, nothing is done.
+/// Gives the machines their addresses under `plan`, which `decide` has checked. Without machines, as always before
+/// feature level 4, nothing is done.
 pub(crate) fn readdress(txn: &mut Txn<'_>, ctx: &Context, plan: &AddressPlan) -> Result<(), Fault> {
     let changed = match follow(txn, plan) {
         Ok(changed) => changed,
@@ -87,7 +87,8 @@ fn indices(machine: &Machine, Slots { boot, last }: Slots) -> RangeInclusive<u32
     }
 }
 
-/// Finds an index in the rack, of which `taken` is in use. A machine that has addresses has them by its index, and stays.
+/// Finds an index in the rack, apart from those in `taken`. A machine that has addresses keeps its index, since they
+/// follow from it.
 fn place(
     machine: &Machine,
     slots: Slots,

@@ -1,10 +1,10 @@
-//! The rules that what is declared of a machine keeps by itself, whatever else there is.
+//! The rules of a machine's declaration that do not depend on the state.
 
 use super::command::{Refusal, refuse};
 use super::types::*;
 use crate::core::{NameError, Stop, check_label_key, check_label_value, check_length};
 
-/// Whether what is declared of a machine keeps the rules that need no state.
+/// Checks a machine's declaration against the rules that need no state.
 pub(super) fn check_spec(spec: &Spec) -> Result<(), Stop<Refusal>> {
     check_serial(&spec.serial)?;
     let serial = || spec.serial.clone();

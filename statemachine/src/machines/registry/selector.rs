@@ -25,11 +25,11 @@ pub struct Selector {
 pub struct Requirement {
     /// A field or a label.
     pub name: String,
-    /// What must hold of it.
+    /// The condition on the field or label.
     pub operator: Operator,
 }
 
-/// What a requirement asks of a field or label.
+/// The condition that a requirement puts on a field or label.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operator {
     /// It is one of these.
@@ -126,7 +126,7 @@ impl Selector {
         self.holds(|name| field(machine, name).or_else(|| machine.labels.get(name).cloned()))
     }
 
-    /// Whether all requirements hold for what has these labels, and no fields.
+    /// Whether all requirements hold for an object with these labels and no fields.
     pub fn matches_labels(&self, labels: &BTreeMap<String, String>) -> bool {
         self.holds(|name| labels.get(name).cloned())
     }
@@ -144,7 +144,7 @@ impl Selector {
         )
     }
 
-    /// Whether something has to have a label to be chosen.
+    /// Whether the selector matches only objects that have some label.
     pub fn needs_labels(&self) -> bool {
         let needs = |it: &Requirement| matches!(it.operator, Operator::In(_) | Operator::Exists);
         self.requirements.iter().any(needs)

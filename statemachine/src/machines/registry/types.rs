@@ -44,7 +44,7 @@ impl Serial {
         Serial::new(text.trim_matches(padding))
     }
 
-    /// What all spellings of this serial have in common: padding and letter case do not count.
+    /// The form shared by all spellings of this serial: padding and letter case do not count.
     pub fn folded(&self) -> String {
         Serial::unpadded(&self.0).0.to_ascii_lowercase()
     }
@@ -93,7 +93,7 @@ impl fmt::Display for MacAddress {
      5254.0012.3456 or 525400123456"
 )]
 pub struct MacAddressError {
-    /// What was given, cut where it is long.
+    /// The input, cut if it is long.
     pub text: String,
 }
 
@@ -170,7 +170,7 @@ impl Key for MacAddress {
 /// [`super::FIELDS`], so that a selector can name fields and labels alike.
 pub type Labels = BTreeMap<String, String>;
 
-/// What is declared of a machine.
+/// The declaration of a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spec {
     pub serial: Serial,
@@ -178,7 +178,7 @@ pub struct Spec {
     pub rack: u32,
     /// Its index in the rack; given out where it is `None`.
     pub index: Option<u32>,
-    /// What it is for, in the syntax of a label value, not empty.
+    /// The machine's role, in the syntax of a label value, not empty.
     pub role: String,
     /// Anything else worth selecting by.
     pub labels: Labels,
@@ -187,10 +187,10 @@ pub struct Spec {
     pub bmc: Option<BmcSpec>,
 }
 
-/// What is declared of a management controller.
+/// The declaration of a management controller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BmcSpec {
-    /// What it speaks, as `redfish` or `iDRAC-9`.
+    /// The protocol or model, such as `redfish` or `iDRAC-9`.
     pub kind: String,
     /// Its address; computed from the address plan where it is `None`.
     pub address: Option<IpAddr>,
@@ -206,7 +206,7 @@ pub struct Bmc {
     pub planned: bool,
 }
 
-/// Where in its life a machine is.
+/// The lifecycle state of a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum State {
     /// Registered, or sent back to be set up again.
@@ -277,7 +277,7 @@ impl fmt::Display for State {
      retiring, retired"
 )]
 pub struct StateError {
-    /// What was given, cut where it is long.
+    /// The input, cut if it is long.
     pub text: String,
 }
 
@@ -300,7 +300,7 @@ pub struct Status {
     pub since: Millis,
     /// The state before; `None` for a machine that was only registered.
     pub from: Option<State>,
-    /// Why, in the words of who set it.
+    /// The reason given with the state change.
     pub reason: String,
     pub by: Actor,
 }
@@ -320,11 +320,11 @@ pub struct Machine {
     pub bmc: Option<Bmc>,
     /// Its addresses by the plan of the time; empty where there was none.
     pub addresses: Vec<ipam::Address>,
-    /// Where in its life it is.
+    /// The lifecycle status.
     pub status: Status,
     /// When it was registered, on log time.
     pub registered_at: Millis,
-    /// Counts what was declared: role, labels, hardware addresses, BMC.
+    /// Counts changes to the declaration: role, labels, hardware addresses, BMC.
     pub generation: Generation,
     pub created: Revision,
     /// When anything about it last changed.
@@ -332,7 +332,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// What would have to be declared to get this machine back as it is.
+    /// The declaration that would recreate this machine as it is.
     pub fn spec(&self) -> Spec {
         Spec {
             serial: self.serial.clone(),
@@ -355,7 +355,7 @@ impl Machine {
     }
 }
 
-/// What registering tells its caller.
+/// The reply to a registration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// Where the machines were put, in the order of the command.

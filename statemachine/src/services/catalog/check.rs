@@ -1,4 +1,4 @@
-//! What always holds of instances of services.
+//! Invariants of service instances.
 
 use super::command::check_registered;
 use super::types::*;
@@ -7,8 +7,8 @@ use crate::log::system;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-/// Instances keep the rules of what can be registered, their deadlines follow from their health, and the index and the
-/// summaries are those of the instances.
+/// Instances have valid registrations, their deadlines follow from their health, and the index and the summaries match
+/// the instances.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut broken = |what: String| violations.push(Violation::new("catalog", what));
     let now = system::clock(view)?.now;

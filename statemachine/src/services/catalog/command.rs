@@ -12,9 +12,9 @@ use std::net::IpAddr;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Let these instances be registered, exactly so. One that is so already is renewed.
+    /// Register these instances exactly as given. An identical registration is a renewal.
     Register { registrations: Vec<Registration> },
-    /// An instance lives: its TTL begins anew, and it passes.
+    /// Renew an instance: its TTL begins anew, and it passes.
     Renew { id: Id },
     /// Remove an instance.
     Deregister {
@@ -22,7 +22,7 @@ pub enum Command {
         /// Only if its modified revision is this.
         expect: Option<Revision>,
     },
-    /// Say what an instance's health is. Passing is a renewal; critical lasts until the next one.
+    /// Set an instance's health. Passing is a renewal; critical lasts until the next renewal.
     SetHealth { id: Id, health: Health },
     /// Take an instance out of service, or put it back.
     SetMaintenance {
@@ -79,22 +79,22 @@ impl Needs for Command {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// A name that is none.
+    /// An invalid name.
     #[error(transparent)]
     Name(NameError),
     /// No instance of that id.
     #[error("service instance `{id}` is not registered")]
     NotFound { id: Id },
-    /// A renewal of what does not expire.
+    /// A renewal of an instance without a TTL.
     #[error("service instance `{id}` has no TTL, so there is nothing to renew")]
     NoTtl { id: Id },
-    /// An edit of what has changed meanwhile.
+    /// A compare-and-set lost.
     #[error("service instance `{id}` was last modified at revision {actual}, not at {expected}")]
     RevisionMismatch {
         id: Id,
-        /// What the caller had read.
+        /// The revision that the caller read.
         expected: Revision,
-        /// What is there; 0 where nothing is.
+        /// The current revision; 0 if the instance does not exist.
         actual: Revision,
     },
     /// An address that no client can connect to.
@@ -182,7 +182,7 @@ words! {
     }
 }
 words! {
-    /// What an instance has several of.
+    /// The countable parts of an instance.
     Countable {
         /// Tags.
         Tags => "tags",
@@ -283,7 +283,7 @@ fn register(view: &dyn View, ctx: &Context, registrations: &[Registration]) -> D
     Ok(Accepted::events(events))
 }
 
-/// What a sign of life changes, if anything.
+/// The event that a sign of life causes, if any.
 fn pass(ctx: &Context, id: &Id, instance: &Instance, cause: Cause) -> Option<Event> {
     let id = id.clone();
     if instance.health == Health::Critical {

@@ -2,12 +2,12 @@ use super::types::*;
 use crate::core::{Context, Fault, Revision, Txn, mutant};
 use serde::{Deserialize, Serialize};
 
-/// What happened to instances of services.
+/// Events of service instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// An instance was registered, or registered as something else than before. It passes.
+    /// An instance was registered, or its registration changed. It passes.
     Registered { id: Id, spec: Spec },
-    /// A passing instance said that it lives. Nothing that anyone waits for changed.
+    /// A passing instance renewed. Nothing that anyone waits for changed.
     Renewed { id: Id },
     /// An instance became passing or critical.
     HealthChanged { id: Id, health: Health, cause: Cause },
@@ -32,7 +32,7 @@ pub enum Cause {
 }
 
 impl Event {
-    /// The instance that it happened to.
+    /// The instance that the event is about.
     pub fn id(&self) -> &Id {
         match self {
             Event::Registered { id, .. }

@@ -1,4 +1,4 @@
-//! Instances of services: where a name leads, and whether what is there still answers.
+//! Instances of services: the addresses that a name leads to, and their health.
 //!
 //! Owns the instances, the index of their deadlines, and a summary row for each service. Never judges health itself:
 //! an instance renews itself, a client sets its health by [`Command::SetHealth`], or its deadline

@@ -22,7 +22,7 @@ pub fn services(
     SERVICES.page(view, Range::all(), Order::Ascending, after.as_ref(), limit)
 }
 
-/// Which instances of a service.
+/// A filter on the instances of a service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter {
     /// Only those that clients are sent to.
@@ -32,7 +32,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// Whether `instance` is one of them.
+    /// Whether `instance` passes the filter.
     pub fn matches(&self, instance: &Instance) -> bool {
         (!self.serving || instance.serves()) && self.tags.iter().all(|tag| instance.spec.tags.contains(tag))
     }

@@ -69,7 +69,7 @@ pub struct Spec {
     pub port: u16,
     /// What the port is called in SRV names (`_http._tcp`), besides its number.
     pub port_name: Option<String>,
-    /// What distinguishes it from its siblings.
+    /// Tags that distinguish the instance from its siblings.
     pub tags: BTreeSet<String>,
     /// Its share of the load among instances of one priority (RFC 2782).
     pub weight: u16,
@@ -86,9 +86,9 @@ pub struct Spec {
 /// Whether an instance answers, as far as was last heard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Health {
-    /// It does.
+    /// The instance answers.
     Passing,
-    /// It does not.
+    /// The instance does not answer.
     Critical,
 }
 
@@ -106,7 +106,7 @@ pub struct Instance {
     pub deadline: Option<Millis>,
     /// When it was registered first.
     pub created: Revision,
-    /// When what it is last changed: its spec or its maintenance.
+    /// When its spec or its maintenance last changed.
     pub modified: Revision,
     /// When its health last changed.
     pub health_since: Revision,

@@ -104,7 +104,7 @@ impl Needs for Command {
                         Op::Delete(keys) => selected(keys, need),
                     }
                 }
-                // One without any does nothing, and is a client's all the same.
+                // An empty transaction does nothing, but still needs a permission.
                 if compares.is_empty() && then.is_empty() && otherwise.is_empty() {
                     need(Verb::Write, Kind::Kv, Objects::Some);
                 }
@@ -132,9 +132,9 @@ pub enum Refusal {
     #[error("key `{key}` was last modified at revision {actual}, not at {expected}")]
     RevisionMismatch {
         key: Key,
-        /// What the caller had read.
+        /// The revision that the caller read.
         expected: Revision,
-        /// What is there; 0 where nothing is.
+        /// The current revision; 0 if the key does not exist.
         actual: Revision,
     },
     /// A precondition on a prefix.
@@ -268,7 +268,7 @@ fn decide_txn(
     })
 }
 
-/// The branch of a transaction as it runs: what its operations so far would have written.
+/// A running branch of a transaction, with the writes of its operations so far.
 struct Branch<'a> {
     view: &'a dyn View,
     pending: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
@@ -329,7 +329,7 @@ impl<'a> Branch<'a> {
     }
 }
 
-/// Checks each operation. The first that is wrong is the one that is told: every release has to refuse alike.
+/// Checks each operation. The first invalid one is reported: every release has to refuse alike.
 fn check_branch(ops: &[Op]) -> Result<(), Stop<Refusal>> {
     let twice = put_twice(ops);
     for (index, op) in ops.iter().enumerate() {

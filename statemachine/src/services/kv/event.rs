@@ -2,7 +2,7 @@ use super::types::*;
 use crate::core::{Context, Fault, Txn};
 use serde::{Deserialize, Serialize};
 
-/// What happened to key-value pairs.
+/// Events of key-value pairs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// A key was put.

@@ -72,12 +72,12 @@ impl Selection {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Compare {
     pub key: Key,
-    /// What is compared with what.
+    /// The compared property and its operand.
     pub target: Target,
     pub relation: Relation,
 }
 
-/// What a [`Compare`] looks at, and what it compares it with.
+/// The property that a [`Compare`] looks at, and the value that it compares it with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Target {
     /// The revision of the last put.
@@ -117,7 +117,7 @@ pub enum Op {
     Delete(Selection),
 }
 
-/// What a command tells its caller.
+/// The reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// How many keys were deleted.
@@ -133,7 +133,7 @@ pub enum Reply {
     },
 }
 
-/// What one operation of a transaction came to.
+/// The result of one operation of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OpResult {
     /// The pair read, if there was one.
