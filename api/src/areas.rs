@@ -1,9 +1,9 @@
-//! The lists of what the API serves of each area; machinery that knows no area takes it from here.
+//! The lists of each area's parts of the API; code that is independent of areas takes them from here.
 //!
-//! A row of [`Event`] is an area: its name in events and queries, the areas of the log that it tells of, and its folder. The
-//! folder has `Event` (what a client reads of the log's events), `routes`, and beside them the codes of the log's refusals and
-//! what its events happened to. [`Command`], [`Subject`] and [`Declaration`] list what an area has for batches, history and
-//! manifests. What is missing does not compile.
+//! A row of [`Event`] is an area: its name in events and queries, the areas of the log that it covers, and its folder.
+//! The folder has `Event` (the wire form of the log's events), `routes`, the codes of the log's refusals, and the
+//! objects that its events affect. [`Command`], [`Subject`] and [`Declaration`] list an area's types for batches,
+//! history and manifests. An omission does not compile.
 
 use crate::deployments::{apps, builds, data, instances, jobs, releases};
 use crate::dispatch::{areas, commands, kinds, subjects};
@@ -19,47 +19,47 @@ use onward_statemachine as log;
 use serde_json::Value;
 
 areas! {
-    /// To the machinery itself.
+    /// An event of the system itself.
     System "system" = System: system;
-    /// To a key-value pair.
+    /// An event of a key-value pair.
     Kv "kv" = Kv: services::kv;
-    /// To an instance of a service.
+    /// An event of a service instance.
     Catalog "catalog" = Catalog: services::catalog;
-    /// To a machine.
+    /// An event of a machine.
     Machines "machines" = Registry: machines::registry;
-    /// To the address plan.
+    /// An event of the address plan.
     AddressPlan "address_plan" = Ipam: machines::ipam;
-    /// To a boot template.
+    /// An event of a boot template.
     BootTemplates "boot_templates" = Netboot: machines::netboot;
-    /// To objects.
+    /// An event of the object database.
     Objects "objects" = Objects: objects;
-    /// To an app.
+    /// An event of an app.
     Apps "apps" = Apps, AppData, Nodes, Jobs: deployments::apps;
-    /// To a build.
+    /// An event of a build.
     Builds "builds" = Builds: deployments::builds;
-    /// To a release.
+    /// An event of a release.
     Releases "releases" = Releases: deployments::releases;
-    /// To a rollout or an instance.
+    /// An event of a rollout or an instance.
     Rollouts "rollouts" = Instances: deployments::instances;
-    /// To a token or a role.
+    /// An event of a token or a role.
     Access "access" = Access: access;
-    /// To a secret.
+    /// An event of a secret.
     Secrets "secrets" = Secrets: secrets;
-    /// To the boot of a machine.
+    /// An event of a machine's boot.
     Boots "boots" = Boots: machines::boots;
-    /// To a file.
+    /// An event of a file.
     Files "files" = Files: files;
-    /// To a lease of DHCP.
+    /// An event of a DHCP lease.
     Leases "leases" = Leases: machines::leases;
-    /// To a machine that boots.
+    /// An event of a machine's boot progress.
     Progress "progress" = Progress: machines::progress;
-    /// To the power of a machine.
+    /// An event of a machine's power.
     Power "power" = Power: machines::power;
-    /// To a round of reboots.
+    /// An event of a round of reboots.
     Reboots "reboots" = Reboots: machines::reboots;
-    /// To an asset.
+    /// An event of an asset.
     Assets "assets" = Assets: machines::assets;
-    /// To a zone of DNS.
+    /// An event of a DNS zone.
     Zones "zones" = Zones: dns::zones;
 }
 
@@ -84,9 +84,9 @@ commands! {
     KvPut(kv::wire::Put): Kv;
     /// Deletes a key, or all with a prefix.
     KvDelete(kv::wire::Delete): Kv;
-    /// Compares, then does one thing or the other.
+    /// Compares keys, then applies one of two branches.
     KvTxn(kv::wire::Txn): Kv;
-    /// Registers machines, by what the first release knew of them.
+    /// Registers machines, with the fields of the first release.
     #[serde(skip_deserializing)]
     MachineRegister(compat::machines::Register): Registry;
     /// Registers machines.
@@ -100,7 +100,7 @@ commands! {
     MachineDeclareFull(registry::wire::Declare): Registry;
     /// Sets and removes labels of a machine.
     MachineSetLabels(registry::wire::SetLabels): Registry;
-    /// Takes a machine to a state.
+    /// Sets the lifecycle state of a machine.
     MachineSetState(registry::wire::SetState): Registry;
     /// Takes a machine out of service.
     MachineRetire(registry::wire::Retire): Registry;
@@ -116,9 +116,9 @@ commands! {
     BootTemplateDelete(netboot::wire::Delete): Netboot;
     /// Registers instances of services.
     ServiceRegister(catalog::wire::Register): Catalog;
-    /// Says that an instance of a service lives.
+    /// Renews the TTL of a service instance.
     ServiceRenew(catalog::wire::Id): Catalog by catalog::renew;
-    /// Says whether an instance of a service is well.
+    /// Sets the health of a service instance.
     ServiceSetHealth(catalog::wire::SetInstanceHealth): Catalog;
     /// Takes an instance of a service out of service, or puts it back.
     ServiceSetMaintenance(catalog::wire::SetInstanceMaintenance): Catalog;
@@ -128,7 +128,7 @@ commands! {
     ObjectsCommit(objects::wire::Commit): Objects;
     /// Allocates unused object ids.
     ObjectsAllocate(objects::wire::Allocate): Objects;
-    /// Declares an app, by what the first release knew of one.
+    /// Declares an app, with the fields of the first release.
     #[serde(skip_deserializing)]
     AppSet(compat::apps::Set): Apps;
     /// Declares an app.
@@ -144,13 +144,13 @@ commands! {
     AppDataGiveUp(data::GiveUp): AppData;
     /// Deploys an app.
     AppDeploy(instances::wire::AppDeploy): Instances;
-    /// Brings an earlier release of an app back.
+    /// Rolls an app back to an earlier release.
     AppRollback(instances::wire::AppRollback): Instances;
-    /// Runs the present release of an app anew.
+    /// Restarts the current release of an app.
     AppRestart(instances::wire::AppRestart): Instances;
     /// Runs a job of an app.
     AppRunJob(jobs::wire::RunJob): Jobs;
-    /// Ends the rollout of an app that is under way.
+    /// Cancels the running rollout of an app.
     AppCancel(instances::wire::AppCancel): Instances;
     /// Sets how much of the journal is kept.
     JournalSetRetention(system::wire::Retention): System;
@@ -188,7 +188,7 @@ commands! {
     ZoneChange(zones::wire::Change): Zones;
 }
 
-/// What a command told, as its own route would answer it.
+/// A command's reply, as its own route would return it.
 pub(crate) fn reply(reply: log::Reply) -> Value {
     match reply {
         log::Reply::None => Value::Null,
@@ -229,7 +229,7 @@ subjects! {
     Zone(zones::Zone);
 }
 
-// In the order in which they are applied: what others lean on comes first.
+// In the order in which they are applied: dependencies come first.
 kinds! {
     /// The address plan.
     AddressPlan "address_plan": ipam::wire::AddressPlan;
@@ -252,7 +252,7 @@ kinds! {
 mod tests {
     use super::*;
 
-    /// The names of the lists are those that the types are written with.
+    /// The names in the lists match the serialized names of the types.
     #[test]
     fn names_are_written_as_they_are_listed() {
         let listed = |names: &[&str]| {

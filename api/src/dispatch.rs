@@ -1,8 +1,9 @@
-//! What follows from the lists of [`areas`](crate::areas): the enums over all areas, and the way from a value to its area.
+//! Code generated from the lists of [`areas`](crate::areas): the enums over all areas, and the dispatch of a value to
+//! its area.
 
 macro_rules! areas {
     ($($(#[$doc:meta])* $Area:ident $name:tt = $($Log:ident),+: $($folder:ident)::+;)*) => {
-        /// Something that happened: `area` and `event` say what, the other fields are that event's.
+        /// An event: `area` and `event` name its type, and the other fields belong to that type.
         #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
         #[serde(tag = "area", rename_all = "snake_case")]
         pub enum Event {
@@ -29,7 +30,7 @@ macro_rules! areas {
             }
         }
 
-        /// Finds what an event happened to.
+        /// Finds the objects that an event affects.
         pub(crate) fn affected_objects(
             event: &onward_statemachine::Event,
             found: &mut std::collections::BTreeSet<Subject>,
@@ -68,7 +69,7 @@ macro_rules! areas {
 
 macro_rules! commands {
     ($($(#[$doc:meta])* $Command:ident($($type:ident)::+): $Log:ident $(by $how:path)?;)*) => {
-        /// One command of a batch: an object with one member, whose name says what is demanded.
+        /// One command of a batch: an object with one member, whose name is the kind of command.
         #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
         #[serde(rename_all = "snake_case")]
         #[allow(clippy::large_enum_variant)] // clients make them as they are, and few live at a time
@@ -101,7 +102,7 @@ macro_rules! of_log {
 
 macro_rules! subjects {
     ($($Subject:ident($($type:ident)::+);)*) => {
-        /// An object of any area, as history tells of it.
+        /// An object of any area, as a subject of history.
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
         pub(crate) enum Subject {
             $($Subject($($type)::+),)*
@@ -185,13 +186,13 @@ macro_rules! kinds {
         /// The kinds of objects, as `kind` has them, in the order in which they are applied.
         pub const KINDS: [&str; [$($name),*].len()] = [$($name),*];
 
-        /// What is declared, in the types of the log.
+        /// A declaration in the types of the log.
         #[derive(Clone)]
         pub(crate) enum Desired {
             $($Kind(<$($type)::+ as crate::manifest::Kind>::Desired),)*
         }
 
-        /// A declaration beside what is there.
+        /// A declaration beside the current object.
         pub(crate) struct Comparison {
             pub wanted: Desired,
             pub before: Option<Declaration>,
@@ -207,14 +208,14 @@ macro_rules! kinds {
             use onward_statemachine::{Fault, Revision, View};
 
             impl Declaration {
-                /// Its kind and its name, by which no other object of a manifest is called.
+                /// The object's kind and name, which are unique within a manifest.
                 pub fn id(&self) -> Result<(&'static str, String), Invalid> {
                     Ok(match self {
                         $(Declaration::$Kind(object) => ($name, Kind::name(object)?),)*
                     })
                 }
 
-                /// What a caller must be allowed to read to see it.
+                /// The kind and name that a caller must be allowed to read to see the object.
                 pub(crate) fn access_key(&self) -> Result<(crate::server::access::Kind, Vec<u8>), Invalid> {
                     match self {
                         $(Declaration::$Kind(object) => Kind::access_key(object),)*
@@ -248,7 +249,8 @@ macro_rules! kinds {
             }
         };
 
-        /// What makes everything so, each object on condition that it was last modified at its revision.
+        /// The commands that apply the declarations, each on condition that its object was last modified at the given
+        /// revision.
         pub(crate) fn commands(
             changes: &[(Desired, onward_statemachine::Revision)],
         ) -> Vec<onward_statemachine::Command> {

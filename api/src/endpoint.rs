@@ -1,4 +1,5 @@
-//! A route is declared once, by [`endpoints!`]: router, access check, metrics, OpenAPI document and client all go by that.
+//! A route is declared once, by [`endpoints!`]: router, access check, metrics, OpenAPI document and client all derive
+//! from that.
 
 use http::Method;
 

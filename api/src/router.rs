@@ -37,8 +37,8 @@ pub fn boot_files(dependencies: Dependencies) -> Router {
         .with_state(app)
 }
 
-/// Keeps earlier boot documents (`?at=`) for those who may read boot templates. A password that was taken out of a template is
-/// still in them, and an earlier state costs the node disk and time.
+/// Restricts earlier boot documents (`?at=`) to callers who may read boot templates. A password that was taken out of a
+/// template is still in them, and an earlier state costs the node disk and time.
 pub fn guard_past_documents(dependencies: Dependencies, documents: Router) -> Router {
     let app = App::new(dependencies, Metrics::default());
     let gate = Gate::new(app, "", Allow::All(Verb::Read, Kind::BootTemplate));

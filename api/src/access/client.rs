@@ -13,7 +13,7 @@ use crate::client::{Answer, Client, Done, List, Paging};
 
 /// Access.
 impl Client {
-    /// Who asks, as the server sees it.
+    /// The caller, as the server sees them.
     pub async fn whoami(&self) -> Answer<WhoAmI> {
         self.read_present(WHOAMI.call()).await
     }
@@ -28,7 +28,7 @@ impl Client {
         self.read(TOKEN_GET.with(&[&name])?).await
     }
 
-    /// Lets whoever has a secret sign in; [`crate::client::new_secret`] makes one.
+    /// Creates a token for a secret; [`crate::client::new_secret`] makes a secret.
     pub async fn token_create(&self, token: &CreateToken) -> Done {
         self.call(TOKEN_CREATE.call().json(token)).await
     }
@@ -60,7 +60,7 @@ impl Client {
         self.call(call.if_match(expect)).await
     }
 
-    /// From here on every request needs a token.
+    /// Requires a token for every request from now on.
     pub async fn access_require(&self) -> Done {
         self.call(ACCESS_REQUIRE.call()).await
     }

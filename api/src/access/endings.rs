@@ -1,4 +1,4 @@
-//! Tokens that end while somebody uses them.
+//! The alarm for tokens that expire while in use.
 
 use crate::server::access::Kind;
 use crate::server::app::App;
@@ -6,17 +6,17 @@ use onward_statemachine::access::{self, Token};
 use onward_statemachine::{Fault, Millis, Span, View, every, journal};
 
 const DAY_MS: u64 = 24 * 3_600_000;
-/// How long before its end a token is an alarm.
+/// How long before its expiry a token raises the alarm.
 const SOON_MS: u64 = 14 * DAY_MS;
-/// A token that was made for less is let go without a word.
+/// A token with a shorter lifetime expires without a warning.
 const LIFE_MS: u64 = 30 * DAY_MS;
-/// A token that was not used for so long is not missed.
+/// A token unused for this long no longer counts as in use.
 const IN_USE_MS: u64 = 7 * DAY_MS;
 
-/// The tokens that are read at a time.
+/// The number of tokens read at a time.
 const PAGE: usize = 1000;
 
-/// Those that the caller may see, with what to do about them.
+/// The alarm for expiring tokens that the caller may see, with the remedy.
 pub(crate) fn alarm(app: &App) -> Option<String> {
     let now = app.dependencies.proposer.now();
     let ending = app.session.look(|view| {
@@ -38,7 +38,7 @@ pub(crate) fn alarm(app: &App) -> Option<String> {
     ))
 }
 
-/// When a token ends, or has ended, where somebody will notice.
+/// When a token expires or expired, as text, if its users will notice.
 fn ending_of(view: &dyn View, now: Millis, name: &str, token: &Token) -> Result<Option<String>, Fault> {
     let Some(expires) = token.expires.filter(|expires| *expires < now.plus(SOON_MS)) else {
         return Ok(None);
@@ -50,7 +50,7 @@ fn ending_of(view: &dyn View, now: Millis, name: &str, token: &Token) -> Result<
         let is_tried = used >= expires && now.since(used) < DAY_MS;
         return Ok(is_tried.then(|| format!("ended {} ago", Span(now.since(expires)))));
     }
-    // What the journal no longer has was long ago.
+    // A creation that the journal no longer has counts as long ago.
     let made = journal::at(view, token.created)?.map_or(Millis(0), |record| record.at);
     let is_missed = now.since(used) < IN_USE_MS && expires.since(made) >= LIFE_MS;
     Ok(is_missed.then(|| format!("ends in {}", Span(expires.since(now)))))

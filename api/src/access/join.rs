@@ -25,7 +25,7 @@ endpoints! {
         Anybody, writes, body<Join>, answer<Joined>;
 }
 
-/// What a new server is given, and the member that gives it.
+/// The keys for a new server, and the member that hands them out.
 fn own(app: &App) -> Result<(Keys, Member), Problem> {
     let keys = app.dependencies.keys.clone().ok_or_else(|| {
         NO_KEYS.because("this cluster has no keys, so a server joins it with `onward serve --join` alone")
@@ -59,7 +59,7 @@ async fn join(app: App, peer: Option<Extension<Peer>>, call: Call, Json(join): J
         by: join.id,
     });
     let now = app.dependencies.proposer.now();
-    // A stranger with a wrong secret writes nothing to the log.
+    // An unknown caller with a wrong secret writes nothing to the log.
     let refusal = app.look_up(|view| {
         let revision = system::clock(view)?.revision;
         Ok(match rehearse(view, now, &call.actor, &command) {
@@ -71,7 +71,7 @@ async fn join(app: App, peer: Option<Extension<Peer>>, call: Call, Json(join): J
         app.metrics.refused_sign_ins.add(peer.as_deref()).await;
         return Err(refused(revision, &refusal));
     }
-    // The secret of the invitation is what allows it.
+    // The secret of the invitation authorizes the command.
     let app = app.trusted();
     let done = app.propose(call, command).await?;
     done.answer_with(&Joined {

@@ -27,7 +27,7 @@ async fn renew(app: App, call: Call, Json(body): Json<RenewKeys>) -> Answer {
     let prepared = renewal.prepare(body.without.map(NodeId)).await;
     prepared.map_err(|error| KEYS_NOT_RENEWED.because(error.to_string()))?;
     let call = Call {
-        // Asked again, it seals for other keys.
+        // A retry seals for different keys, so it is a different command.
         command_id: None,
         ..call
     };

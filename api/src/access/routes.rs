@@ -127,7 +127,7 @@ async fn revoke(app: App, Path(name): Path<String>, call: Call) -> Answer {
         .answer()
 }
 
-/// Those that are always there come on the first page.
+/// The built-in roles come on the first page.
 async fn roles(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
     let after = ROLES.text(which.cursor.as_deref())?;
     let listing = app

@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-/// What tokens of a role may do.
+/// A role: the permissions of its tokens.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = AccessRole)]
 pub struct Role {
     pub name: String,
     /// Each as `read,write kv/site/*`: verbs, then a kind with a name, which `*` at its end makes a prefix.
     pub rules: Vec<String>,
-    /// Whether the role is always there: `admin`, `operator`, `developer`, `reader`.
+    /// Whether the role is built in: `admin`, `operator`, `developer`, `reader`.
     pub built_in: bool,
-    /// The revision at which it was last changed; 0 where it is always there.
+    /// The revision at which the role last changed; 0 for a built-in role.
     pub modified: u64,
 }
 
@@ -32,7 +32,7 @@ impl From<(String, access::Role)> for Role {
 }
 
 impl Role {
-    /// A role that is always there.
+    /// The built-in role of this name.
     pub(crate) fn built_in(name: &str) -> Option<Self> {
         let rules = access::built_in(name)?;
         Some(Role {
@@ -105,7 +105,7 @@ impl From<DeleteRole> for access::Command {
 pub struct CreateToken {
     /// A DNS label.
     pub name: String,
-    /// The SHA-256 of the secret in hexadecimal digits: the secret itself stays with whoever made it, at random.
+    /// The SHA-256 of the secret in hexadecimal digits; the random secret itself stays with its creator.
     pub hash: String,
     /// 1 to 16 roles.
     pub roles: Vec<String>,
@@ -146,21 +146,21 @@ impl From<TokenName> for access::Command {
 pub struct Token {
     pub name: String,
     pub roles: Vec<String>,
-    /// When the token ends.
+    /// When the token expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Time>,
-    /// Whether that has passed.
+    /// Whether the token has expired.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub expired: bool,
     /// The revision at which it was made.
     pub created: u64,
-    /// The beginning of the hour in which somebody last signed in with it; missing where nobody has.
+    /// The start of the hour in which the token was last used; missing if it never was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used: Option<Time>,
 }
 
 impl From<(String, access::Token)> for Token {
-    /// As it was made, without what became of it.
+    /// The token as created, without its later use or expiry.
     fn from((name, row): (String, access::Token)) -> Self {
         Token {
             name,
@@ -174,7 +174,7 @@ impl From<(String, access::Token)> for Token {
 }
 
 impl Token {
-    /// As it is at `now`.
+    /// The token's state at `now`.
     pub(crate) fn at(
         now: Millis,
         view: &dyn View,
@@ -194,7 +194,7 @@ pub struct WhoAmI {
     /// The token that signed in; missing where everything is allowed without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<Token>,
-    /// What the caller may do.
+    /// The caller's permissions.
     pub rules: Vec<String>,
 }
 
@@ -208,12 +208,12 @@ pub struct Invite {
     pub valid_ms: u64,
 }
 
-/// What a server needs beside the secret to join.
+/// The details that a server needs, besides the secret, to join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Invited {
-    /// Where the server that was asked has its API.
+    /// The API URL of the server that was asked.
     pub url: String,
-    /// By which the new server knows the cluster: SHA-256 of the certificate of its authority.
+    /// The SHA-256 of the cluster's CA certificate, by which the new server recognizes the cluster.
     pub authority: String,
 }
 
@@ -221,19 +221,19 @@ pub struct Invited {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RenewKeys {
-    /// The member that is to get none: its disk was stolen.
+    /// The member that gets no new keys, because its disk was stolen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub without: Option<u64>,
 }
 
-/// What clients and backups need from then on.
+/// The new credentials for clients and backups.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RenewedKeys {
     /// SHA-256 of the certificate of the new authority.
     pub authority: String,
-    /// That certificate.
+    /// The certificate of the new authority, in PEM.
     pub authority_pem: String,
-    /// What opens the secrets in backups.
+    /// The key that decrypts the secrets in backups.
     pub recovery_key: String,
 }
 
@@ -242,14 +242,14 @@ pub struct RenewedKeys {
 #[serde(deny_unknown_fields)]
 pub struct Join {
     pub secret: String,
-    /// Of the new server, made at random: the same server may ask again.
+    /// A random id of the new server, so that the same server may ask again.
     pub id: Uuid,
 }
 
-/// What a server that joins is given.
+/// The answer to a joining server.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Joined {
-    /// The name of the cluster's members' common cluster.
+    /// The cluster name that all members share.
     pub cluster: String,
     /// Where members reach the server that was asked.
     pub peer_address: String,
@@ -266,7 +266,7 @@ pub(crate) fn hash(field: &str, text: &str) -> Result<Hash, Invalid> {
         .ok_or_else(|| Invalid::new(field, "it is the SHA-256 of a secret: 64 hexadecimal digits"))
 }
 
-/// What happened to access.
+/// An event of access control.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = AccessEvent)]

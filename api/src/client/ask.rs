@@ -1,8 +1,8 @@
-//! Which server is asked: the one that answered last, and the next one early where that one is in doubt.
+//! Server selection: the server that answered last is asked first, and the next one early if the first seems down.
 //!
-//! A machine that froze or lost its power closes no connection, and a node that is cut off from the others takes long to
-//! say so. So a server that is silent for a moment is asked whether it is ready; where it does not say so, the next one is
-//! asked too, and whoever answers first is heard. That is safe: a write has the same id everywhere, and is done once.
+//! A machine that froze or lost power closes no connection, and a partitioned node takes long to say so. So a server
+//! that is silent for a moment gets a readiness probe; if that fails, the next server is asked too, and the first
+//! answer wins. That is safe: a write has the same id everywhere, and is applied once.
 
 use super::key::was_good;
 use super::send::Call;
@@ -25,40 +25,40 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// How long a server may be silent before it is asked whether it is ready: at first, and at most.
 const SILENCE_MIN: Duration = Duration::from_millis(300);
 const SILENCE_MAX: Duration = Duration::from_secs(2);
-/// How long it may take to say so.
+/// The timeout of the readiness probe.
 const READY_MAX: Duration = Duration::from_millis(700);
 
-/// How long a request goes on before it is told whom it waits for.
+/// How long a request runs before the caller is notified which server it waits for.
 const TELL_AFTER: Duration = Duration::from_millis(1500);
 
-/// How one try at one server ended.
+/// The result of one attempt at one server.
 pub(super) enum AttemptResult<T> {
-    /// With an answer, which is final.
+    /// An answer, which is final.
     Answered(T),
-    /// With a no, which is final.
+    /// A refusal, which is final.
     Refused(Box<Problem>),
-    /// With nothing done there; worth trying again after a while.
+    /// The server did nothing; worth retrying after a while.
     NotDone { reason: String, retry_after: Duration },
-    /// With no connection, which was refused, or has no way to go; nothing was sent.
+    /// The connection was refused or has no route; nothing was sent.
     Closed { reason: String },
-    /// With nothing known.
+    /// The outcome is unknown.
     Lost { reason: String },
-    /// With an answer that is not of this API; nothing was done there.
+    /// The answer is not from this API; nothing was done there.
     Foreign { reason: String },
-    /// With no connection, because of who the server is; nothing was sent.
+    /// The server is not trusted; nothing was sent.
     Distrusted { reason: String },
 }
 
-/// What went wrong so far.
+/// The failures of a request so far.
 #[derive(Default)]
 struct Failures {
     /// The last reason of each server.
     reasons: BTreeMap<usize, String>,
-    /// What is wrong with those that need not be tried again.
+    /// The errors of servers that are not worth retrying.
     hopeless: BTreeMap<usize, Error>,
-    /// Those that refuse connections.
+    /// The servers that refuse connections.
     closed: BTreeSet<usize>,
-    /// Whether a try ended with nothing known.
+    /// Whether an attempt ended with an unknown outcome.
     lost: bool,
     /// How long to wait, as a server says.
     retry_after: Duration,
@@ -100,7 +100,7 @@ impl Failures {
         self.reasons.insert(index, format!("{server}: {reason}"));
     }
 
-    /// What is known of each server.
+    /// The last failure of each server, as text.
     fn so_far(&self, servers: &[Url]) -> String {
         let each = servers.iter().enumerate().map(|(index, server)| {
             let silent = || format!("{}: silent so far", server.as_str().trim_end_matches('/'));
@@ -123,8 +123,8 @@ impl Failures {
 }
 
 impl Client {
-    /// Tries one server after another until one answers `call` or the deadline passes. `attempt` gets the place of a server
-    /// and the time that it has.
+    /// Tries one server after another until one answers `call` or the deadline passes. `attempt` gets a server's index
+    /// and its timeout.
     pub(super) async fn ask<T, F>(
         &self,
         call: &Call,
@@ -148,7 +148,7 @@ impl Client {
         let mut queue = self.in_order();
         let mut under_way = FuturesUnordered::new();
         let mut asked = Vec::new();
-        // The one whose failure has the next server asked.
+        // The server asked last: its failure starts the next attempt.
         let mut newest = None;
         let mut next: Pin<Box<dyn Future<Output = ()> + Send + '_>> = Box::pin(ready(()));
         let mut given_up = false;
@@ -225,20 +225,20 @@ impl Client {
         Err(failures.into_error(call.command_id))
     }
 
-    /// The places of all servers, from the one on that answered last.
+    /// The indexes of all servers, starting with the one that answered last.
     fn in_order(&self) -> VecDeque<usize> {
         let (first, count) = (self.preferred.load(Relaxed), self.servers.len());
         (0..count).map(|place| (first + place) % count).collect()
     }
 
-    /// Asks others first from now on, if this server was the one.
+    /// Prefers the next server from now on, if this one was preferred.
     pub(crate) fn avoid(&self, index: usize) {
         let next = (index + 1) % self.servers.len();
-        // Somebody else may have found a better one meanwhile.
+        // Another request may have found a better server meanwhile.
         let _ = self.preferred.compare_exchange(index, next, Relaxed, Relaxed);
     }
 
-    /// Ends once a server that is silent does not say either that it is ready.
+    /// Returns once a silent server fails a readiness probe.
     async fn doubt(&self, index: usize) {
         let mut silence = SILENCE_MIN;
         loop {
@@ -250,7 +250,7 @@ impl Client {
                 .timeout(READY_MAX)
                 .send();
             let is_ready = match asked.await {
-                // A proxy may keep this to itself.
+                // A proxy may not forward this path.
                 Ok(answer) => answer.status() != StatusCode::SERVICE_UNAVAILABLE,
                 Err(_) => false,
             };

@@ -1,4 +1,4 @@
-//! A certificate that is not valid now: whose clock is wrong, or whether it is the certificate.
+//! Diagnoses a certificate that is not valid now: a wrong clock on either side, or the certificate itself.
 
 use super::Url;
 use chrono::{DateTime, TimeDelta, Utc};
@@ -25,7 +25,7 @@ pub(super) async fn explain(server: &Url, error: &rustls::Error) -> Option<Strin
     let (here, there) = (Utc::now(), time_of(server).await);
     let says = format!("its certificate {says} {}", limit.format("%F"));
     Some(match there {
-        // By the time of the server it is valid.
+        // The certificate is valid by the server's clock.
         Some(there) if (there < limit) != (here < limit) => {
             let server = server.as_str().trim_end_matches('/');
             format!(
@@ -42,7 +42,7 @@ pub(super) async fn explain(server: &Url, error: &rustls::Error) -> Option<Strin
     })
 }
 
-/// How the clock of this machine differs from another one, which is so far ahead.
+/// Describes the offset of this machine's clock from one that is `ahead` of it.
 fn off(ahead: TimeDelta) -> String {
     let by = Span(ahead.num_milliseconds().unsigned_abs());
     let way = match ahead > TimeDelta::zero() {
@@ -56,8 +56,8 @@ fn moment(time: UnixTime) -> Option<DateTime<Utc>> {
     DateTime::from_timestamp(time.as_secs().try_into().ok()?, 0)
 }
 
-/// What time it is for a server. A port that speaks TLS says so without, too, where it refuses a request for that. Nobody vouches
-/// for the answer, so nothing but a message may depend on it.
+/// The server's time. A TLS port reports it even when it refuses a plain request. The answer is not authenticated, so
+/// only a message may depend on it.
 async fn time_of(server: &Url) -> Option<DateTime<Utc>> {
     let (host, port) = (server.host()?, server.port_or_known_default()?);
     onward_access::use_ring();

@@ -13,13 +13,13 @@ use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whose certificates a client accepts from `https://` servers.
+/// The certificates that a client accepts from `https://` servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Trust {
-    /// Those of the authorities that the system trusts.
+    /// Certificates of the authorities that the system trusts.
     #[default]
     System,
-    /// Those of this authority alone: its certificate in PEM.
+    /// Only certificates of this authority, given as its certificate in PEM.
     Authority(String),
 }
 
@@ -31,17 +31,17 @@ impl Trust {
     }
 }
 
-/// What servers ask of the connections to them. Lists of servers that are alike in it share an HTTP client.
+/// The kind of connection that servers need. Server lists with equal options share an HTTP client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ConnectionOptions {
     Plain,
-    /// At least one of them speaks TLS.
+    /// At least one server speaks TLS.
     Encrypted,
     Socket(PathBuf),
 }
 
 impl ConnectionOptions {
-    /// The way to these servers, all of which can be asked.
+    /// The options that reach all of these servers.
     pub(super) fn to(servers: &[Url]) -> Result<ConnectionOptions, Error> {
         let mut way = ConnectionOptions::Plain;
         for server in servers {
@@ -67,7 +67,8 @@ impl ConnectionOptions {
         Ok(way)
     }
 
-    /// An HTTP client that goes this way. It follows no redirect where there may be a token, which it could lead elsewhere.
+    /// An HTTP client with these options. It follows no redirect where there may be a token, which a redirect could
+    /// leak.
     pub(super) fn client(&self, trust: &Trust) -> Result<reqwest::Client, Error> {
         onward_access::use_ring();
         let mut client = reqwest::Client::builder()
@@ -109,7 +110,7 @@ fn certificates(pem: &str) -> Result<Vec<Certificate>, Error> {
     }
 }
 
-/// Whether what is sent to this server can be read on a network.
+/// Whether traffic to this server can be read on a network.
 pub(super) fn is_exposed(server: &Url) -> bool {
     let host = server.host_str().unwrap_or_default();
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
@@ -117,7 +118,7 @@ pub(super) fn is_exposed(server: &Url) -> bool {
     server.scheme() == "http" && !is_here
 }
 
-/// Why a server is not talked to, however often it is tried, and what to do about it.
+/// The reason why a server is not trusted, which no retry changes, and the remedy.
 pub(super) async fn distrusted(server: &Url, error: &reqwest::Error) -> Option<String> {
     use rustls::{CertificateError, InvalidMessage};
     let error = tls_error(error)?;
@@ -140,14 +141,14 @@ pub(super) async fn distrusted(server: &Url, error: &reqwest::Error) -> Option<S
     }
 }
 
-/// What TLS found wrong, if that is the reason.
+/// The TLS error behind `error`, if any.
 pub(super) fn tls_error(error: &reqwest::Error) -> Option<&rustls::Error> {
     let mut next: Option<&(dyn std::error::Error + 'static)> = Some(error);
     while let Some(error) = next {
         if let Some(found) = error.downcast_ref() {
             return Some(found);
         }
-        // An I/O error is silent about the one that it wraps.
+        // An I/O error does not report the error that it wraps as its source.
         next = match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
             Some(wrapped) => Some(wrapped),
             None => error.source(),

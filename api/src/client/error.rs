@@ -1,4 +1,4 @@
-//! What a request can end with instead of an answer.
+//! The errors of a request.
 
 use crate::wire::Problem;
 use uuid::Uuid;
@@ -6,7 +6,7 @@ use uuid::Uuid;
 /// Why there is no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The cluster said no; nothing was done.
+    /// The cluster refused the request; nothing was done.
     #[error("{}", .0.detail)]
     Refused(Box<Problem>),
     /// No server took the request; nothing was done.
@@ -22,20 +22,20 @@ pub enum Error {
         command_id: Uuid,
         reason: String,
     },
-    /// The request makes no sense; nothing was sent.
+    /// The request is invalid; nothing was sent.
     #[error("{0}")]
     Usage(String),
     /// The answer is not what this client understands: it comes from something else, or from another version.
     #[error("the answer of {server} is not understood: {reason}")]
     Unreadable {
         server: String,
-        /// What was wrong with it.
+        /// The defect of the answer.
         reason: String,
     },
 }
 
 impl Error {
-    /// Whether what was asked for does not exist.
+    /// Whether the requested object does not exist.
     pub fn is_not_found(&self) -> bool {
         self.problem()
             .is_some_and(|problem| problem.status == 404 && problem.code != "route_not_found")

@@ -1,6 +1,6 @@
-//! The keys of writes. A key has the time at which it was made, and the cluster takes none that is old by its own time, since a
-//! duplicate could then not be recognised. A client whose clock is behind learns what time it is from that refusal, sends the
-//! same again under a fresh key, and goes by that time from then on.
+//! Idempotency keys. A key holds its creation time, and the cluster refuses a key that is too old by its own clock,
+//! since it could not recognise a duplicate. A client whose clock is behind learns the cluster's time from that
+//! refusal, resends under a fresh key, and uses that time from then on.
 
 use super::send::Call;
 use super::{Client, Error};
@@ -30,8 +30,8 @@ impl Client {
         call
     }
 
-    /// Whether nothing but the age of its key was wrong with a write, so that the same may be sent under a fresh one. What time
-    /// it is for the cluster is known then.
+    /// Whether a write was refused only for the age of its key, so that it may be resent under a fresh key. If so,
+    /// records the cluster's time.
     pub(crate) fn learns_time(&self, error: &Error) -> bool {
         let refused = error.problem().filter(|problem| is_too_old(problem));
         let Some(Time(there)) = refused.and_then(|problem| problem.cluster_time) else {
@@ -49,8 +49,8 @@ fn is_too_old(problem: &Problem) -> bool {
     problem.code == "command_id_stale"
 }
 
-/// Whether a key that is too old now may have been good when a write was first sent, `before` now. The clocks of the cluster may
-/// have been set meanwhile, though hardly by as much as the time that a key is good for.
+/// Whether a key that is too old now may have been valid when the write was first sent, `before` ago. The cluster's
+/// clocks may have been set meanwhile, though hardly by as much as a key's lifetime.
 pub(super) fn was_good(key: Uuid, problem: &Problem, before: Duration) -> bool {
     if !is_too_old(problem) {
         return false;

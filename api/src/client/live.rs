@@ -1,4 +1,4 @@
-//! A body that goes on for as long as somebody listens: what came of it, and what becomes of a server that is silent.
+//! An open-ended response body: its buffer, and failover from a silent server.
 
 use super::send::Call;
 use super::{Client, Error};
@@ -15,7 +15,7 @@ pub(crate) struct Live {
     silence_max: Duration,
     server: usize,
     response: Option<reqwest::Response>,
-    /// What came and was not taken yet.
+    /// Bytes received and not yet consumed.
     pub(crate) buffer: Vec<u8>,
 }
 
@@ -35,7 +35,7 @@ impl Live {
         self.response.is_some()
     }
 
-    /// Asks one server after another until one answers; the revision that it answers at.
+    /// Asks one server after another until one answers; returns the revision of the answer.
     pub(crate) async fn connect(&mut self, call: &Call) -> Result<Option<u64>, Error> {
         let (server, response) = self.client.open(call).await?;
         let header = response.headers().get("onward-revision");
@@ -45,7 +45,7 @@ impl Live {
         Ok(revision)
     }
 
-    /// Waits for more. Where nothing comes, the connection is given up with what was not taken of it.
+    /// Waits for more bytes. If none come, drops the connection and its unconsumed bytes.
     pub(crate) async fn receive(&mut self) {
         let Some(response) = &mut self.response else {
             return;

@@ -50,16 +50,16 @@ use std::time::Duration;
 /// How fresh the reads of a client are.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Consistency {
-    /// They see every write that was acknowledged anywhere before.
+    /// Reads see every write that was acknowledged anywhere before.
     #[default]
     Linearizable,
-    /// They see whatever the server that is asked has applied.
+    /// Reads see whatever the server that is asked has applied.
     Local,
-    /// They see at least this revision.
+    /// Reads see at least this revision.
     AtLeast(u64),
 }
 
-/// Which page of a list.
+/// Selects a page of a list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Paging {
     /// The most items; the server's default where it is missing.
@@ -83,11 +83,11 @@ pub struct Client {
     preferred: Arc<AtomicUsize>,
     ahead: key::Ahead,
     actor: Option<String>,
-    /// What `Authorization` carries; it is marked as sensitive, so that nothing prints it.
+    /// The `Authorization` header, marked as sensitive so that nothing prints it.
     token: Option<HeaderValue>,
     deadline: Duration,
     patience: Patience,
-    /// How long a stream may be silent before another server goes on with it.
+    /// How long a stream may be silent before it resumes at another server.
     silence_max: Duration,
     consistency: Consistency,
     at: Option<u64>,
@@ -206,7 +206,7 @@ impl Client {
         Ok(client)
     }
 
-    /// The server at a place of the list.
+    /// The server at an index of the list.
     pub(crate) fn server(&self, index: usize) -> String {
         self.servers[index].to_string()
     }

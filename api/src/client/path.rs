@@ -14,7 +14,7 @@ pub(crate) const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
 /// One segment of a path.
 pub(crate) fn segment(what: impl Display, value: &str) -> Result<String, Error> {
     match value {
-        // A URL has its own meaning for these.
+        // These have a special meaning in a URL.
         "" | "." | ".." => Err(Error::Usage(format!("`{value}` is not {what}"))),
         value => Ok(percent_encode(value.as_bytes(), SEGMENT).to_string()),
     }
@@ -22,12 +22,12 @@ pub(crate) fn segment(what: impl Display, value: &str) -> Result<String, Error> 
 
 const REST: &AsciiSet = &SEGMENT.remove(b'/');
 
-/// The rest of a path, which may have several segments; `None` for what a URL cannot have there.
+/// The rest of a path, which may have several segments; `None` for a value that a URL cannot carry there.
 pub(crate) fn rest(value: &[u8]) -> Option<String> {
     if matches!(value, b"" | b"." | b"..") {
         return None;
     }
-    // A segment of dots, or an empty one, would be taken out of the path: so there are no segments.
+    // A dot segment or an empty segment would be normalized away, so such a value is encoded as one segment.
     let is_lost = |part: &[u8]| matches!(part, b"" | b"." | b"..");
     let kept = match value.split(|byte| *byte == b'/').any(is_lost) {
         true => SEGMENT,

@@ -1,4 +1,4 @@
-//! How long a client waits for servers that do not answer, and whom it tells that it waits.
+//! How long a client waits for servers that do not answer, and how it reports the wait.
 
 use super::Client;
 use std::fmt;
@@ -13,11 +13,11 @@ pub(super) struct Patience {
     /// How long servers are tried that all refuse connections; without it, until the deadline.
     grace: Option<Duration>,
     tell: Option<Tell>,
-    /// Whether one has answered. What is there comes back: a restart, or another leader, is worth waiting for.
+    /// Whether any server has answered. Such a cluster comes back: a restart, or a new leader, is worth waiting for.
     answered: Arc<AtomicBool>,
 }
 
-/// Takes a line for whoever waits.
+/// A callback that gets a status line for the waiting user.
 #[derive(Clone)]
 struct Tell(Arc<dyn Fn(&str) + Send + Sync>);
 
@@ -50,7 +50,7 @@ impl Patience {
         }
     }
 
-    /// The same for other servers, which have not answered yet.
+    /// The same settings for other servers, which have not answered yet.
     pub(super) fn anew(&self) -> Self {
         Patience {
             answered: Arc::default(),
@@ -68,7 +68,7 @@ impl Client {
         self
     }
 
-    /// With `tell` being told whom a request waits for, once it has waited for a second or two.
+    /// With `tell` called to name the servers that a request waits for, once it has waited for a second or two.
     #[must_use]
     pub fn with_teller(mut self, tell: impl Fn(&str) + Send + Sync + 'static) -> Self {
         self.patience.tell = Some(Tell(Arc::new(tell)));

@@ -1,4 +1,4 @@
-//! Sending a request until somebody answers it.
+//! Sends a request until a server answers it.
 
 use super::ask::AttemptResult;
 use super::connect::distrusted;
@@ -48,13 +48,13 @@ impl Call {
         }
     }
 
-    /// One that a server may take long for: nobody else is asked before the deadline.
+    /// Marks a call that may take long: no other server is asked before the deadline.
     pub(crate) fn long(mut self) -> Self {
         self.attempt_max = Duration::MAX;
         self
     }
 
-    /// One that two servers would do twice, because it does not go through the log.
+    /// Marks a call that two servers would both execute, because it does not go through the log.
     pub(crate) fn one_at_a_time(mut self) -> Self {
         self.one_at_a_time = true;
         self
@@ -133,12 +133,12 @@ impl Client {
         self.decode(self.fresh(call)).await
     }
 
-    /// A read of what has no past, in the freshness of this client.
+    /// A read of data without history, with this client's consistency.
     pub(crate) async fn read_present<T: DeserializeOwned>(&self, call: Call) -> Result<Stamped<T>, Error> {
         self.call(self.fresh(call)).await
     }
 
-    /// As [`Client::read`], of what is no JSON.
+    /// As [`Client::read`], for an answer that is not JSON.
     pub(crate) async fn read_bytes(&self, call: Call) -> Result<Vec<u8>, Error> {
         let call = self.fresh(call).maybe("at", self.at);
         let (_, body) = self.send(call).await?;
@@ -153,13 +153,13 @@ impl Client {
         }
     }
 
-    /// Sends a call that is of the present and reads the JSON of its answer.
+    /// Sends a call about the current state and parses its JSON answer.
     pub(crate) async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<T, Error> {
         self.only_now()?;
         self.decode(call).await
     }
 
-    /// Refuses what has no past to a client that reads one.
+    /// Fails if this client reads as of an earlier revision.
     pub(crate) fn only_now(&self) -> Result<(), Error> {
         match self.at {
             None => Ok(()),
@@ -174,7 +174,7 @@ impl Client {
         self.read_json(index, &body)
     }
 
-    /// The answer of the server at a place of the list.
+    /// Parses the answer of the server at an index of the list.
     pub(super) fn read_json<T: DeserializeOwned>(&self, index: usize, body: &[u8]) -> Result<T, Error> {
         serde_json::from_slice(body).map_err(|error| Error::Unreadable {
             server: self.server(index),
@@ -267,7 +267,7 @@ impl Client {
         request
     }
 
-    /// What a try without an answer means.
+    /// Classifies an attempt that got no answer.
     pub(super) async fn unanswered<T>(&self, index: usize, error: &reqwest::Error) -> AttemptResult<T> {
         let reason = innermost(error);
         if error.is_connect() {
@@ -296,19 +296,19 @@ impl Client {
     }
 }
 
-/// Whether a server of this API answered: it says at which revision.
+/// Whether a server of this API answered: its answers carry a revision.
 pub(super) fn is_ours(response: &reqwest::Response) -> bool {
     response.headers().contains_key("onward-revision")
 }
 
-/// Whether an answer is a page for people, such as another server on the port has, or a proxy.
+/// Whether an answer is a web page, as from another server on the port or from a proxy.
 pub(super) fn is_page(response: &reqwest::Response) -> bool {
     let kind = response.headers().get(header::CONTENT_TYPE);
     !is_ours(response) && kind.is_none_or(|kind| kind.as_bytes().starts_with(b"text/html"))
 }
 
-/// What an answer that is not a success means. What is `ours` carries a revision: it says no for a reason, if only as
-/// the text that firmware can show.
+/// Classifies an unsuccessful answer. An answer that is `ours` carries a revision and is a deliberate refusal, even if
+/// only in plain text that firmware can show.
 pub(super) fn judge<T>(status: StatusCode, ours: bool, body: &[u8]) -> AttemptResult<T> {
     let busy = matches!(
         status,
@@ -324,7 +324,7 @@ pub(super) fn judge<T>(status: StatusCode, ours: bool, body: &[u8]) -> AttemptRe
             return AttemptResult::Refused(Box::new(plain(status, body)));
         }
         let reason = format!("it answered {status}, and not as the HTTP API of Onward does");
-        // A proxy says so too while what is behind it is away, and may have passed the request on.
+        // A proxy also answers so while its backend is down, and may have passed the request on.
         return match status.is_server_error() {
             true => AttemptResult::Lost { reason },
             false => AttemptResult::Foreign { reason },
@@ -341,7 +341,7 @@ pub(super) fn judge<T>(status: StatusCode, ours: bool, body: &[u8]) -> AttemptRe
     }
 }
 
-/// A no in plain text as a problem.
+/// Converts a plain-text refusal to a problem.
 fn plain(status: StatusCode, text: &[u8]) -> Problem {
     let title = status.canonical_reason().unwrap_or("no");
     Problem {
@@ -359,7 +359,7 @@ fn plain(status: StatusCode, text: &[u8]) -> Problem {
     }
 }
 
-/// The words of the error at the bottom, which says what happened; those above it say where.
+/// The message of the innermost error, which says what happened; the outer ones say where.
 pub(crate) fn innermost(error: &reqwest::Error) -> String {
     let mut inner: &dyn std::error::Error = error;
     while let Some(source) = inner.source() {

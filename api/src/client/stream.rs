@@ -8,8 +8,8 @@ use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-/// A server says every few seconds how far it has come (one of the first release: every 5 s); one that is silent for so long
-/// is given up. Where that was too early, nothing is lost: another one goes on at the same place.
+/// A server reports its position every few seconds (in the first release: every 5 s); a server that is silent for this
+/// long is given up. If that was too early, nothing is lost: another server resumes at the same position.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(8);
 
 /// Messages of the journal, from a position on.
@@ -74,7 +74,7 @@ impl<T: DeserializeOwned> Stream<T> {
         }
     }
 
-    /// The value of a message; none in those that only tell how far the server has come.
+    /// The value of a message; `None` for a progress message.
     fn read(&self, message: &Message) -> Result<Option<T>, Error> {
         let data = message.data.as_bytes();
         match message.name.as_str() {

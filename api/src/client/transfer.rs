@@ -1,4 +1,4 @@
-//! Bodies that are too large to be sent twice: to one server, once. What to do after a break, the caller knows.
+//! Bodies too large to send twice: they go to one server, once. The caller decides how to recover from a break.
 
 use super::ask::AttemptResult;
 use super::send::{Call, is_ours, is_page, judge};
@@ -10,22 +10,22 @@ use std::time::Duration;
 
 /// Why a body did not get there.
 pub(crate) enum Broken {
-    /// Another try would end the same.
+    /// A retry would fail in the same way.
     Final(Error),
-    /// For a reason that may pass.
+    /// A transient failure.
     Passing(String),
 }
 
 impl Client {
-    /// As [`Client::call`], with the place of the server that answered.
+    /// As [`Client::call`], with the index of the server that answered.
     pub(crate) async fn call_at<T: DeserializeOwned>(&self, call: Call) -> Result<(usize, T), Error> {
         self.only_now()?;
         let (index, body) = self.send(call).await?;
         Ok((index, self.read_json(index, &body)?))
     }
 
-    /// Sends a body to one server, which may take nothing, or keep its answer to itself, for `silence_max`. `sent` counts what the
-    /// body has given so far.
+    /// Sends a body to one server, which may stall reading or answering for `silence_max`. `sent` counts the bytes
+    /// taken from the body so far.
     pub(crate) async fn transfer<T: DeserializeOwned>(
         &self,
         index: usize,

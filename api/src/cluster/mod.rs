@@ -1,4 +1,4 @@
-//! The cluster as a whole: its members, how it is, and its backups.
+//! The cluster as a whole: its members, its status, and its backups.
 
 pub(crate) mod backups;
 pub(crate) mod members;

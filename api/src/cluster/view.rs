@@ -1,4 +1,4 @@
-//! Whose view is shown. A node answers what it knows itself, and passes on what another one does where it is asked to.
+//! Selects the node whose view is shown. A node answers with its own view, or relays another node's on request.
 
 use crate::server::answer::ReadResult;
 use crate::server::app::App;
@@ -8,7 +8,7 @@ use http::StatusCode;
 use onward_statemachine::{NodeId, Revision};
 use serde::de::DeserializeOwned;
 
-/// What another member answers to GET of `path`; `None` where it does not, or not with this.
+/// Another member's answer to a GET of `path`; `None` if it does not answer, or not with a `T`.
 pub(super) async fn answer_of<T: DeserializeOwned>(
     app: &App,
     node: NodeId,
@@ -28,7 +28,7 @@ pub(super) async fn answer_of<T: DeserializeOwned>(
     })
 }
 
-/// Who leads and what that one answers, as `view` asks for; `None` where that is this node, or where it does not answer.
+/// The leader and its answer, if `view` asks for them; `None` if this node leads, or the leader does not answer.
 pub(super) async fn of_leader<T: DeserializeOwned>(
     app: &App,
     view: &str,

@@ -6,12 +6,12 @@ use onward_statemachine::deployments::apps;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What every app can have declared of it. These fields stay the only ones, so that programs that name them all compile;
-/// [`FullSpec`] has the others, too.
+/// The basic declaration of an app. It never gains fields, so that programs that name them all compile; [`FullSpec`]
+/// has the others, too.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Spec {
-    /// Where its source is.
+    /// The location of the app's source.
     pub source: Source,
     /// Shell text that builds it in its source tree; without one the tree is run as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -25,7 +25,7 @@ pub struct Spec {
     pub build_env: BTreeMap<String, String>,
     /// Shell text that runs it in the built tree. It listens on the port that `$PORT` says.
     pub run: String,
-    /// What the app speaks on `$PORT`.
+    /// The protocol that the app speaks on `$PORT`.
     #[serde(default)]
     pub protocol: Protocol,
     /// The environment of the running app.
@@ -73,7 +73,7 @@ impl From<Spec> for FullSpec {
 pub struct Set {
     /// The app's name.
     pub name: String,
-    /// What is declared of the app.
+    /// The declaration of the app.
     pub spec: Spec,
     /// Only if the app's `modified` is this; 0 for "does not exist".
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -8,8 +8,8 @@ use onward_statemachine::machines::registry;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What every machine can have declared of it. These fields stay the only ones, so that programs that name them all compile;
-/// [`FullSpec`] has the others, too.
+/// The basic declaration of a machine. It never gains fields, so that programs that name them all compile; [`FullSpec`]
+/// has the others, too.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Spec {
@@ -20,9 +20,9 @@ pub struct Spec {
     /// Its index in the rack; given out where it is missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<u32>,
-    /// What the machine is for: `worker`.
+    /// The machine's role: `worker`.
     pub role: String,
-    /// Anything else worth selecting by.
+    /// Labels to select the machine by.
     #[serde(
         default,
         skip_serializing_if = "BTreeMap::is_empty",
@@ -56,7 +56,7 @@ impl From<Spec> for FullSpec {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Register {
-    /// 1 to 4096 of them.
+    /// 1 to 4096 machines.
     pub machines: Vec<Spec>,
 }
 
@@ -68,7 +68,7 @@ impl TryFrom<Register> for registry::Command {
     }
 }
 
-/// Has a machine so in a batch; [`FullDeclare`] has all that can be declared.
+/// Creates or updates a machine in a batch; [`FullDeclare`] has all that can be declared.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Declare {

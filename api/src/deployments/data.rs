@@ -1,4 +1,4 @@
-//! `/v1/apps/{app}/data`: where the data of apps are, and running an app without those that it waits for.
+//! `/v1/apps/{app}/data`: the location of an app's data, and running an app without the data that it waits for.
 
 use super::apps::wire::Event;
 use crate::client::{Client, Done};
@@ -20,11 +20,11 @@ codes!(data::Refusal {
     NotFound => 404 "app_data_not_found",
 });
 
-/// What an app keeps in its data folder, and where. An app that has data runs on that node and no other.
+/// The location of an app's data folder. An app that has data runs on that node and no other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = AppData)]
 pub struct Data {
-    /// The node that has them.
+    /// The node that has the data.
     pub node: u64,
     /// The folder, on that node.
     pub path: String,

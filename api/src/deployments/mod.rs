@@ -1,4 +1,4 @@
-//! Apps, from their source to what serves.
+//! Apps, from their source to their serving instances.
 
 pub(crate) mod apps;
 pub(crate) mod builds;
@@ -25,7 +25,7 @@ use std::collections::BTreeSet;
 /// The most parts of each kind that an app has.
 const PARTS_MAX: usize = 10_000;
 
-/// The app that an event happened to, or to a part of which.
+/// The app that an event affects, directly or through one of its parts.
 fn app_of(event: &Event) -> Option<&Name> {
     match event {
         Event::Apps(event) => Some(event.app()),
@@ -38,7 +38,7 @@ fn app_of(event: &Event) -> Option<&Name> {
     }
 }
 
-/// Events of parts of an app happen to the app, which finds its parts.
+/// Events of an app's parts count as affecting the app, which finds its parts.
 macro_rules! happens_to_app {
     ($($event:ty),*) => {$(
         impl AffectedObjects for $event {
@@ -66,7 +66,7 @@ fn number(text: &str) -> Result<u64, Problem> {
         .map_err(|_| PATH_INVALID.because(format!("`{text}` in the path is not a number")))
 }
 
-/// A list of something of one app, newest first: read by `read`, which goes on before a number.
+/// A list of an app's numbered parts, newest first: `read` continues before a given number.
 async fn list_of<T: serde::Serialize>(
     app: &App,
     cursors: Cursors,
@@ -93,7 +93,7 @@ async fn list_of<T: serde::Serialize>(
         .answer()
 }
 
-/// One of something of an app.
+/// One numbered part of an app.
 async fn one_of<T: serde::Serialize>(
     app: &App,
     what: &str,

@@ -24,7 +24,7 @@ codes!(nodes::Refusal {
     Labels => 400 "node_labels",
 });
 
-/// What runs on the nodes.
+/// The nodes with their apps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Nodes {
     /// Every node that runs apps, or is drained.
@@ -36,26 +36,26 @@ pub struct Nodes {
 pub struct Node {
     /// The id of the node.
     pub node: u64,
-    /// The apps of which something runs there.
+    /// The apps that run on the node.
     pub apps: Vec<String>,
-    /// What people say of it; apps may ask for it.
+    /// The node's labels, by which apps may select it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// What the node offers, once it has said so.
+    /// The node's capabilities, once it has reported them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offer: Option<Offer>,
-    /// The memory that the apps on it may take together, as far as they are limited, in MiB.
+    /// The sum of the memory limits of the node's apps, in MiB.
     #[serde(default)]
     pub promised_mib: u64,
-    /// Since when it is to run none.
+    /// Since when the node is drained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drained_since: Option<Time>,
-    /// Who drained the node.
+    /// The actor who drained the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drained_by: Option<String>,
 }
 
-/// What a node offers to apps.
+/// The capabilities of a node for apps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = NodeOffer)]
 pub struct Offer {
@@ -82,10 +82,10 @@ impl From<nodes::Offer> for Offer {
 #[serde(deny_unknown_fields)]
 #[schema(as = NodeLabels)]
 pub struct Labels {
-    /// To set, whether there or not.
+    /// Labels to add or change.
     #[serde(default)]
     pub set: BTreeMap<String, String>,
-    /// To remove, if there.
+    /// Names of labels to remove, if present.
     #[serde(default)]
     pub remove: BTreeSet<String>,
 }

@@ -1,4 +1,4 @@
-//! Files, for clients. What breaks off goes on where it stopped, at another server if need be.
+//! Files, for clients. An interrupted transfer resumes where it stopped, at another server if need be.
 
 use super::routes::{CLUSTER_BACKUP_FILE, FILE_BEGIN, FILE_GET, FILE_LIST, FILE_PUT, FILE_REMOVE};
 use super::wire::{Content, File, Received, Upload};
@@ -26,14 +26,14 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// How long a server may take for the next bytes.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-/// How far an upload is, for whoever shows it.
+/// The progress of an upload, for display.
 #[derive(Debug, Default)]
 pub struct Progress {
     /// The size of the file; 0 before that is known.
     pub size: AtomicU64,
-    /// How much of it was read to know its digest.
+    /// The bytes read so far to compute the digest.
     pub read: AtomicU64,
-    /// How much of it the cluster has.
+    /// The bytes that the cluster has.
     pub sent: AtomicU64,
 }
 
@@ -116,7 +116,7 @@ impl Client {
         self.call(call.if_match(expect)).await
     }
 
-    /// Puts a file with the content of one on this machine. What the cluster has of it is not sent again.
+    /// Uploads a local file. Content that the cluster already has is not sent again.
     pub async fn file_put(
         &self,
         name: &str,
@@ -136,10 +136,10 @@ impl Client {
         // A server reads what it has of a file before it goes on, and slow disks read 50 MB a second.
         let silence_max = SILENCE_MAX + Duration::from_secs(size / 50_000_000);
         let (mut furthest, mut tries) = (0, 0);
-        // Whether all of it got there at least once, so that it may be done.
+        // Whether the whole content arrived at least once, so that the write may have been done.
         let mut arrived = false;
         loop {
-            // An upload may take longer than a key is good for.
+            // An upload may outlast its idempotency key.
             if !arrived {
                 call = self.keyed(call);
             }
@@ -170,7 +170,8 @@ impl Client {
                     }
                     error.to_string()
                 }
-                // What was there of it was something else, or somebody else went on with it: what is there now, the next try asks.
+                // The partial upload had other content, or another client continued it: the next try asks for the
+                // offset again.
                 Err(Broken::Final(Error::Refused(problem)))
                     if from > 0 && ["upload_offset", "upload_digest"].contains(&problem.code.as_str()) =>
                 {
@@ -270,7 +271,7 @@ impl Download {
         self.digest.to_string()
     }
 
-    /// The next bytes; `None` at the end, once all that came is known to be the file.
+    /// The next bytes; `None` at the end, once the received content is verified.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         let mut tries = 0;
         while self.received < self.size {
@@ -304,7 +305,7 @@ impl Download {
         }
     }
 
-    /// Asks for what is missing.
+    /// Requests the remaining bytes.
     async fn resume(&mut self) -> Result<(), Error> {
         let call = Call::get(&*self.path)
             .long()

@@ -20,7 +20,7 @@ use onward_statemachine::files::{self, Digest};
 use std::convert::Infallible;
 use std::io;
 
-/// What a request for content says of it.
+/// The parts of a request that select content.
 pub(crate) struct ContentRequest {
     method: Method,
     headers: HeaderMap,
@@ -53,7 +53,7 @@ pub(super) async fn get(app: App, asked: ContentRequest, uri: Uri, Params(read):
     })
 }
 
-/// A file below `boot/`, from what this node has: machines boot without a majority.
+/// A file below `boot/`, from this node's local state: machines boot without a majority.
 pub(crate) async fn for_machines(State(app): State<App>, asked: ContentRequest, uri: Uri) -> Answer {
     let name = format!("boot/{}", name_behind(&uri, FOR_MACHINES)?);
     let fresh = Fresh {
@@ -148,13 +148,13 @@ fn is_known(headers: &HeaderMap, tag: &str) -> bool {
         .any(|known| known == "*" || known == tag)
 }
 
-/// What a request wants of a file.
+/// The part of a file that a request wants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Part {
     Whole,
     /// From the first offset to before the second.
     Some(u64, u64),
-    /// Nothing that is there.
+    /// A range outside the file.
     None,
     /// Nothing, since the client has it already.
     Known,
@@ -164,7 +164,7 @@ fn part(headers: &HeaderMap, tag: &str, size: u64) -> Part {
     let other = headers.get(header::IF_RANGE).is_some_and(|known| known != tag);
     let range = headers.get(header::RANGE).filter(|_| !other);
     let range = range.and_then(|range| parse_range_header(range.to_str().ok()?).ok());
-    // A range that is none is overlooked, and so may several be.
+    // An invalid range is ignored, and multiple ranges may be.
     let Some(range) = range.filter(|range| range.ranges.len() == 1) else {
         return Part::Whole;
     };
@@ -174,7 +174,7 @@ fn part(headers: &HeaderMap, tag: &str, size: u64) -> Part {
     }
 }
 
-/// So many bytes of what comes; an error breaks the connection, so that nobody takes it for the whole.
+/// A body of `size` bytes; an error breaks the connection, so that a part is not mistaken for the whole.
 fn body(pieces: Box<dyn FilePieces>, size: u64) -> Body {
     let pieces = stream::unfold((pieces, size), |(mut pieces, left)| async move {
         if left == 0 {

@@ -64,7 +64,7 @@ impl AffectedObjects for Happening {
             Happening::Put { name, .. } | Happening::Removed { name } => {
                 found.insert(Subject::File(File(name.clone())));
             }
-            // What is held has no name of its own: whoever may read the settings sees these.
+            // Held content has no name of its own: callers who may read the settings see these events.
             Happening::Held { .. } | Happening::Released { .. } => {}
         }
     }

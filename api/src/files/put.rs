@@ -27,12 +27,12 @@ query! {
     Put {
         /// The SHA-256 of the whole content in hexadecimal digits, which is checked. An upload that breaks off can be resumed with it.
         digest: Option<String>,
-        /// So many bytes are there already, as `POST` to the same path says, and the body is what comes after them.
+        /// The number of bytes already uploaded, as `POST` to the same path reports; the body continues after them.
         from: Option<u64>,
     }
 }
 
-/// What is known of a file that is to be put.
+/// The known facts of a file to upload.
 struct PutRequest<'a> {
     name: &'a str,
     digest: Option<Digest>,
@@ -57,7 +57,7 @@ async fn wait_for_level(app: &App) -> Result<(), Problem> {
     })
 }
 
-/// Refuses at once what the log would refuse after all was sent. Says whether the file has this content already.
+/// Refuses early what the log would refuse after the upload. Returns whether the file has this content already.
 async fn check(
     app: &App,
     store: &dyn FileStore,
@@ -66,7 +66,7 @@ async fn check(
     let decide = |view: &dyn View| -> Result<Result<bool, Problem>, Fault> {
         let file = files::get(view, wanted.name)?;
         let is_there = file.is_some_and(|file| Some(file.digest) == wanted.digest);
-        // It may have been this very demand: then the log answers as it did.
+        // This may be a retry of the request that put it: then the log repeats its answer.
         let expect = wanted.expect.filter(|_| !is_there);
         let content = (wanted.digest, wanted.size.unwrap_or_default());
         match files::check_put(view, wanted.name, content, expect, store.quota()) {
@@ -148,7 +148,7 @@ pub(super) async fn put(
 }
 
 enum UploadStart {
-    /// Nothing is to come: the same was put before.
+    /// No upload is needed: the same content was put before.
     There(Digest, u64),
     Coming(Box<dyn Upload>),
 }
@@ -190,12 +190,12 @@ pub(crate) async fn receive(mut upload: Box<dyn Upload>, mut body: Body) -> Resu
     upload.finish().await.map_err(|error| (error.into(), None))
 }
 
-/// Takes what a client still sends after a no: cut off, it would not see the answer, which most stop at.
+/// Drains the body after a refusal: a client that is cut off would not see the answer, at which most clients stop.
 fn after_rest(kept: Result<(Digest, u64), Failed>, headers: &HeaderMap) -> Result<(Digest, u64), Problem> {
     match kept {
         Ok(kept) => Ok(kept),
         Err((problem, rest)) => {
-            // Whoever waits for a go-ahead has sent nothing yet.
+            // A client that waits for `100 Continue` has sent nothing yet.
             if let Some(rest) = rest.filter(|_| !headers.contains_key(header::EXPECT)) {
                 tokio::spawn(tokio::time::timeout(SILENCE_MAX, drain(rest)));
             }

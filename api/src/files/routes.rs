@@ -24,7 +24,7 @@ const FILES: Cursors = Cursors("files");
 
 query! {
     Prefix {
-        /// Files whose names begin so; all without it.
+        /// Only files whose names have this prefix; all by default.
         prefix: Option<String>,
         fresh: Fresh,
         page: Page,
@@ -59,12 +59,12 @@ endpoints! {
         Named(Write, File), writes_if_match, done;
 }
 
-/// The name that a path says.
+/// The file name in a path.
 pub(super) fn name(uri: &Uri) -> Result<String, Problem> {
     name_behind(uri, ROOT)
 }
 
-/// The same of another root.
+/// The file name in a path below `root`.
 pub(super) fn name_behind(uri: &Uri, root: &str) -> Result<String, Problem> {
     let path = uri.path().strip_prefix(root).unwrap_or_default();
     let name = percent_decode_str(path).decode_utf8();

@@ -32,7 +32,7 @@ impl From<(String, files::File)> for File {
     }
 }
 
-/// Content that is to come.
+/// The content of a planned upload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = FileUpload)]
@@ -43,15 +43,15 @@ pub struct Upload {
     pub size: u64,
 }
 
-/// How much of an upload is there.
+/// The progress of an upload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = FileReceived)]
 pub struct Received {
-    /// So many bytes need not be sent again: `PUT` with this number as `from`, and what comes after them.
+    /// The number of bytes that need not be sent again: `PUT` the rest with this number as `from`.
     pub received: u64,
 }
 
-/// What a file has now.
+/// The current content of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = FileContent)]
 pub struct Content {
@@ -84,7 +84,7 @@ pub(crate) fn digest(text: &str) -> Result<files::Digest, Invalid> {
         .map_err(|error: files::DigestError| Invalid::new("digest", error.to_string()))
 }
 
-/// What happened to files.
+/// An event of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = FileEvent)]
@@ -97,7 +97,7 @@ pub enum Event {
     Removed {
         name: String,
     },
-    /// Something that has no file's name keeps content: an app's release, for example.
+    /// A holder other than a named file keeps content: an app's release, for example.
     Held {
         holder: String,
         digest: String,

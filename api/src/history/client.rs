@@ -1,4 +1,4 @@
-//! What goes over all areas: the journal, batches, differences, manifests.
+//! Calls that span all areas: the journal, batches, differences, manifests.
 
 use super::{DIFF, WHY};
 use crate::batch::BATCH;
@@ -9,25 +9,25 @@ use crate::wire::history::{Diff, Why};
 use crate::wire::manifest::{Exported, Manifest, Plan};
 use crate::wire::{Batch, Entry, JournalPage, Results, Time};
 
-/// Which part of the journal.
+/// A range of the journal.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct JournalRange {
     /// After this revision; from the beginning of what is kept without it.
     pub after: Option<u64>,
     /// Before this revision.
     pub before: Option<u64>,
-    /// The newest of these, and not the oldest.
+    /// Whether to return the newest entries of the range instead of the oldest.
     pub newest: bool,
-    /// Only of these areas, of which there are none for all.
+    /// Only these areas; all if empty.
     pub areas: Vec<String>,
 }
 
-/// Of which events, beside their place in the journal.
+/// A filter on events, besides their range in the journal.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct JournalFilter {
     /// Since this time, by log time.
     pub since: Option<Time>,
-    /// Of those who have this in their name.
+    /// Only events of actors whose name contains this.
     pub actor: Option<String>,
 }
 
@@ -96,7 +96,7 @@ impl Client {
         Stream::open(self, EVENTS.path, areas, after).await
     }
 
-    /// What applying `manifest` would do.
+    /// The changes that applying `manifest` would make.
     pub async fn plan(&self, manifest: &Manifest) -> Answer<Plan> {
         self.read(PLAN.call().read_only().json(manifest)).await
     }

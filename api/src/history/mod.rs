@@ -1,4 +1,4 @@
-//! `/v1/diff`, `/v1/why`: what changed, and what made an object as it is.
+//! `/v1/diff`, `/v1/why`: the changes between revisions, and the events behind an object's state.
 
 pub(crate) mod client;
 
@@ -23,46 +23,46 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// Since when an object has been there, and when it last changed, where a row says that.
+/// The revisions of an object's creation and, if a row records it, of its last change.
 pub(crate) type Life = (Revision, Option<Revision>);
 
-/// An object that history tells of. It is written `KIND/NAME`, and its value is the JSON that its own route answers.
+/// An object that has a history. It is written `KIND/NAME`, and its value is the JSON that its own route returns.
 pub(crate) trait HistoryObject: Sized {
-    /// How a request writes it; empty where none can ask for it.
+    /// The syntax of its name in a request; empty if requests cannot name it.
     const FORM: &'static str = "";
-    /// The object that a request names so, if it is one of these.
+    /// Parses an object's name from a request, if it is of this kind.
     fn parse(_text: &[u8]) -> Result<Option<Self>, Problem> {
         Ok(None)
     }
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
-    /// What a caller must be allowed to read to see it.
+    /// The kind and name that a caller must be allowed to read to see the object.
     fn access_key(&self) -> (Kind, Cow<'_, [u8]>);
-    /// The same, spelled as it is stored.
+    /// The object with its name spelled as it is stored.
     fn stored(self, _view: &dyn View) -> Result<Self, Fault> {
         Ok(self)
     }
-    /// Whether `event` happened to it, or to a part of it.
+    /// Whether `event` affects the object or one of its parts.
     fn is_affected_by(&self, _event: &Event) -> bool {
         false
     }
-    /// Between which revisions its events are, where it is there.
+    /// The range of revisions with the object's events, if it exists.
     fn lifetime(&self, _view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(None)
     }
-    /// What it is, as its own route reads it; `None` where it is not there.
+    /// The object as its own route returns it; `None` if it does not exist.
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault>;
-    /// Finds what belongs to it and changes with it.
+    /// Finds the parts that belong to the object and change with it.
     fn parts(&self, _view: &dyn View, _found: &mut BTreeSet<Subject>) -> Result<(), Fault> {
         Ok(())
     }
 }
 
-/// Events, with what they happened to.
+/// Events that know the objects they affect.
 pub(crate) trait AffectedObjects {
     fn affected_objects(&self, found: &mut BTreeSet<Subject>);
 }
 
-/// Whether the caller may see an event: everything that it happened to.
+/// Whether the caller may see an event, which takes seeing every object that it affects.
 pub(crate) fn shows(view: &AuthorizedView<'_>, event: &Event) -> bool {
     if view.is_whole() {
         return true;
@@ -75,7 +75,7 @@ pub(crate) fn shows(view: &AuthorizedView<'_>, event: &Event) -> bool {
     }
 }
 
-/// Takes out of records what the caller may not see.
+/// Removes the events that the caller may not see from `records`.
 pub(crate) fn visible(view: &AuthorizedView<'_>, records: &mut [(Revision, Record)]) {
     if !view.is_whole() {
         for (_, record) in records {
@@ -96,7 +96,7 @@ pub(crate) fn named(text: &[u8], kind: &str) -> Option<String> {
     (!name.is_empty()).then(|| name.to_owned())
 }
 
-/// The life of a row that says when it came and when it last changed.
+/// The `Life` of a row that records its creation and its last change.
 pub(crate) fn whole(created: Revision, modified: Revision) -> Life {
     (created, Some(modified))
 }
@@ -122,7 +122,7 @@ const CHANGES: Cursors = Cursors("differences");
 
 /// The revisions that are looked at in one go.
 const SCAN_MAX: usize = 20_000;
-/// The same for one page of what made an object as it is.
+/// The revisions that one page of `/v1/why` looks at.
 const WHY_SCAN_MAX: usize = 100_000;
 /// The most objects that a comparison is over.
 const SUBJECTS_MAX: usize = 200_000;
@@ -142,11 +142,11 @@ endpoints! {
 }
 
 query! {
-    /// Between which revisions.
+    /// The revisions to compare.
     Between {
-        /// what was: the state as of this revision
+        /// the earlier revision
         from: Option<Revision>,
-        /// what became of it: the state as of this revision; the present one without it
+        /// the later revision; the present one by default
         to: Option<Revision>,
         /// only of this area; may be there several times
         area: Many<String>,
@@ -156,11 +156,11 @@ query! {
 }
 query! {
     BuildId {
-        /// which: `kv/KEY`, `machine/SERIAL`, `service/NAME`, `app/NAME`, `object/OID`, ...
+        /// the object: `kv/KEY`, `machine/SERIAL`, `service/NAME`, `app/NAME`, `object/OID`, ...
         object: Option<Vec<u8>>,
-        /// only what happened before this revision
+        /// only events before this revision
         before: Option<Revision>,
-        /// also what happened before the object was created, to one of the same name
+        /// also the events of earlier objects of the same name
         all: Option<bool>,
         fresh: Present,
         page: Page,
@@ -223,7 +223,7 @@ async fn diff(app: App, Params(query): Params<Between>) -> Answer {
     .answer()
 }
 
-/// What the events after `from` up to `to` happened to.
+/// The objects affected by the events after `from` up to `to`.
 async fn changed(
     app: &App,
     areas: &Areas,
@@ -263,8 +263,8 @@ async fn changed(
     Ok(subjects)
 }
 
-/// Where a comparison goes on: a place in the order of what its revisions touched, which is the same whenever they are
-/// compared.
+/// The cursor of a comparison: a position among the objects that its revisions touched, whose order is the same in
+/// every comparison of them.
 #[derive(Clone, Copy)]
 struct DiffPosition {
     to: Revision,
@@ -330,7 +330,7 @@ fn change(subject: &Subject, before: &dyn View, now: &dyn View) -> Result<Option
     }))
 }
 
-/// Lets the events of one object through.
+/// A filter for the events of one object.
 struct Story(Subject);
 
 impl Story {

@@ -40,7 +40,7 @@ query! {
     }
 }
 query! {
-    /// Which part of the journal.
+    /// A range of the journal.
     Reading {
         /// After this revision; from the beginning of what is kept without it.
         after: Option<Revision>,
@@ -50,16 +50,16 @@ query! {
         newest: Option<bool>,
         /// Only of this area; may be there several times.
         area: Many<String>,
-        /// What happened at this time or later, by log time; RFC 3339.
+        /// Only events at this time or later, by log time; RFC 3339.
         since: Option<wire::Time>,
-        /// Only what somebody demanded whose name has this in it, in small or capital letters.
+        /// Only events of actors whose name contains this, ignoring case.
         actor: Option<String>,
         fresh: Present,
         page: Page,
     }
 }
 
-/// Lets the events of some areas through.
+/// A filter for the events of some areas.
 pub(super) struct Areas(Vec<String>);
 
 impl Areas {
@@ -171,7 +171,7 @@ fn oldest_of(mut page: journal::Page, before: Revision, lens: &Areas) -> wire::J
     }
 }
 
-/// A page from its end back, turned round.
+/// A page read backwards from its end, then reversed.
 fn newest_of(page: journal::Page, head: Revision, lens: &Areas) -> wire::JournalPage {
     let items = page.records.into_iter().rev();
     wire::JournalPage {

@@ -31,7 +31,7 @@ const CHUNK_SCAN: usize = 4096;
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
-/// Which revisions a stream lets through, and what its messages say of them.
+/// The filter of a stream, and the form of its messages.
 pub(crate) trait Lens: Send + 'static {
     /// The name of its messages.
     const NAME: &'static str;
@@ -46,7 +46,7 @@ struct Following<L> {
     app: App,
     lens: L,
     position: Revision,
-    /// What this node had applied before the last read. It runs ahead of the position where entries carry no command.
+    /// This node's applied revision before the last read. It runs ahead of the position where entries carry no command.
     applied: Revision,
     /// Whether the end of the journal was reached, so that the next step waits.
     caught_up: bool,
@@ -149,8 +149,8 @@ impl<L: Lens> Following<L> {
             if !chunk.is_empty() {
                 return Some(chunk);
             }
-            // What was read is filtered out. Say so from time to time, so that a client that comes back need not
-            // read it again.
+            // All records were filtered out. Report progress from time to time, so that a reconnecting client need not
+            // read them again.
             if told.elapsed() >= progress {
                 return Some(self.progress());
             }

@@ -1,7 +1,7 @@
-//! Manifests: what applying one would do, doing it, and writing one that says what is there.
+//! Manifests: plan, apply and export.
 //!
-//! Applying is one atomic batch of the declarations that differ from what is there, each on condition that its object
-//! is still as the difference was taken from. Objects that the manifest does not name are left alone.
+//! Applying is one atomic batch of the declarations that differ from the current state, each on condition that its
+//! object is unchanged since the comparison. Objects that the manifest does not name are left alone.
 
 pub(crate) mod routes;
 
@@ -23,7 +23,7 @@ pub(crate) const EXPORT_BYTES_MAX: usize = 64 << 20;
 /// The rows that an export reads at once.
 pub(crate) const PAGE_ROWS: usize = 1000;
 
-/// There is more than one export holds.
+/// The data exceed the limit of one export.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct TooMuch;
 
@@ -33,35 +33,36 @@ pub(crate) trait Kind: Sized {
     type Desired: Clone + Send + Sync;
     /// The kind by which callers are allowed to see it.
     const OF: access::Kind;
-    /// What a caller must be allowed to read to see it.
+    /// The kind and name that a caller must be allowed to read to see the object.
     fn access_key(&self) -> Result<(access::Kind, Vec<u8>), Invalid> {
         Ok((Self::OF, self.name()?.into_bytes()))
     }
-    /// By which no other object of its kind in a manifest is called.
+    /// The object's name, unique among its kind in a manifest.
     fn name(&self) -> Result<String, Invalid>;
     fn wanted(self) -> Result<Self::Desired, Invalid>;
-    /// The same, spelled as it is stored.
+    /// The declaration, spelled as it is stored.
     fn stored(wanted: Self::Desired, _view: &dyn View) -> Result<Self::Desired, Fault> {
         Ok(wanted)
     }
     /// The object as it is, and the revision at which it was last modified.
     fn present(wanted: &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault>;
-    /// The declaration as an export would write it, with what it leaves to the cluster as that has it.
+    /// The declaration as an export would write it, with current values for the fields that it leaves to the cluster.
     fn shown(wanted: &Self::Desired, present: Option<&Self>) -> Self;
     /// Whether an app runs as declared only after a deploy.
     fn needs_deploy(_wanted: &Self::Desired, _view: &dyn View) -> Result<bool, Fault> {
         Ok(false)
     }
-    /// What makes objects so, each on condition that it was last modified at its revision; 0 for "does not exist".
+    /// The commands that apply the declarations, each on condition that its object was last modified at the given
+    /// revision; 0 for "does not exist".
     fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command>;
     /// All objects of the kind; of key-value pairs, those whose keys begin with `prefix`.
     fn all(view: &dyn View, prefix: &[u8]) -> Result<Result<Vec<Self>, TooMuch>, Fault>;
 }
 
-/// A manifest that was understood.
+/// A parsed manifest.
 pub(crate) struct Manifest {
     wanted: Vec<Desired>,
-    /// What a caller must be allowed to read to compare it with what is there.
+    /// The objects that a caller must be allowed to read to compare the manifest with the current state.
     places: Vec<(access::Kind, Vec<u8>)>,
 }
 
@@ -100,7 +101,7 @@ impl Manifest {
     }
 }
 
-/// What a manifest comes to on some state.
+/// The changes that a manifest needs on some state.
 pub(crate) struct Draft {
     pub plan: Plan,
     /// The declarations that differ.
@@ -110,13 +111,13 @@ pub(crate) struct Draft {
 }
 
 impl Draft {
-    /// The batch that makes everything so; `None` where it is so already.
+    /// The batch that applies the changes; `None` if there are none.
     pub(crate) fn command(&self) -> Option<Command> {
         (!self.commands.is_empty()).then(|| Command::Batch(self.commands.clone()))
     }
 
-    /// What the log would say now to the batch, tried on throw-away state. Where it would take it, `try_template` is asked
-    /// of each boot template that changes, in that state: what it says becomes a warning.
+    /// The log's verdict on the batch now, tried on throw-away state. If the batch is accepted, `try_template` runs on
+    /// each changed boot template in that state, and its messages become warnings.
     pub(crate) fn rehearse(
         &mut self,
         view: &dyn View,
@@ -135,7 +136,7 @@ impl Draft {
         Ok(Some(outcome))
     }
 
-    /// The state that would be after the batch, and what the log would say to it.
+    /// The state after the batch, and the batch's outcome.
     pub(crate) fn tried<'a>(&self, view: &'a dyn View) -> Result<Option<(Txn<'a>, Outcome)>, Fault> {
         let Some(command) = self.command() else {
             return Ok(None);
@@ -154,7 +155,7 @@ impl Draft {
     }
 }
 
-/// Compares a manifest with what is there; the object that the caller may not see, where there is one.
+/// Compares a manifest with the current state; or returns an object that the caller may not see.
 pub(crate) fn draft(
     view: &AuthorizedView<'_>,
     manifest: &Manifest,

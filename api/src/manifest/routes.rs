@@ -33,7 +33,7 @@ query! {
     What {
         /// only this kind; may be there several times
         kind: Many<String>,
-        /// of key-value pairs, those whose keys begin so
+        /// of key-value pairs, only those whose keys have this prefix
         prefix: Option<Vec<u8>>,
         fresh: Fresh,
     }
@@ -89,7 +89,7 @@ async fn apply(app: App, call: Call, LargeJson(manifest): LargeJson<wire::Manife
     done.answer_with(&seen.value.plan)
 }
 
-/// What was read, unless it has an object that the caller may not see.
+/// The result of a read, unless it has an object that the caller may not see.
 pub(crate) fn shown<T>(
     app: &App,
     seen: ReadResult<Result<T, (Kind, Vec<u8>)>>,

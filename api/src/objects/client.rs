@@ -46,7 +46,7 @@ impl Client {
         self.call(OBJECT_COMMIT.call().json(commit)).await
     }
 
-    /// Asks for oids that nobody has.
+    /// Allocates unused oids.
     pub async fn object_allocate(&self, count: u32) -> Answer<Allocated> {
         let call = OBJECT_ALLOCATE.call();
         self.call(call.json(&Allocate { count })).await

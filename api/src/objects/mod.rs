@@ -48,7 +48,7 @@ codes!(objects::Refusal {
     BlobUsed => 409 "objects_blob_used",
 });
 
-/// What a command told, as its own route would answer it.
+/// A command's reply, as its own route would return it.
 pub(crate) fn reply(reply: &objects::Reply) -> Value {
     match reply {
         objects::Reply::Committed { tid } => shown(&Committed { tid: tid.to_string() }),
@@ -114,7 +114,7 @@ impl HistoryObject for Oid {
         }
     }
     fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
-        // Of all its revisions, the last one says when it came.
+        // The object's newest revision gives the time of its last change.
         let there = current(view, *self)?;
         Ok(there.map(|(_, record)| (Revision(0), Some(record.created()))))
     }

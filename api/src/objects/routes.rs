@@ -117,7 +117,7 @@ impl CursorKey for Oid {
     }
 }
 
-/// What was found, before it is answered.
+/// The result of a lookup, before it becomes an answer.
 enum ObjectLookup {
     No(String),
     Yes(Tid, Option<Tid>, Vec<u8>),

@@ -23,15 +23,15 @@ pub struct Commit {
     /// On whose behalf the transaction is committed; at most 65535 bytes.
     #[serde(default)]
     pub user: String,
-    /// What the transaction is for; at most 65535 bytes.
+    /// The description of the transaction; at most 65535 bytes.
     #[serde(default)]
     pub description: String,
     /// Opaque metadata, as base64; at most 65535 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub extension_base64: String,
-    /// What the transaction writes: 1 to 16384 objects, each once.
+    /// The writes of the transaction: 1 to 16384 objects, each once.
     pub writes: Vec<Write>,
-    /// What else must not have changed since it was read.
+    /// Further objects that must not have changed since they were read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<Check>,
 }
@@ -146,7 +146,7 @@ pub struct Committed {
     pub tid: String,
 }
 
-/// Asks for oids that nobody has.
+/// Allocates unused oids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = AllocateOids)]
@@ -177,7 +177,7 @@ pub struct Object {
     pub oid: String,
     /// The tid of the transaction that wrote these bytes.
     pub serial: String,
-    /// Which transaction wrote it next, if one did: this is current until then.
+    /// The next transaction that wrote the object, if any: this revision is current until then.
     pub next: Option<String>,
     /// The object's bytes, as base64.
     pub bytes_base64: String,
@@ -251,7 +251,7 @@ pub struct Transaction {
     pub tid: String,
     /// On whose behalf the transaction was committed.
     pub user: String,
-    /// What the transaction was for.
+    /// The description of the transaction.
     pub description: String,
     /// Opaque metadata, as base64.
     pub extension_base64: String,
@@ -283,15 +283,15 @@ impl From<(Tid, objects::Transaction)> for Transaction {
 pub struct TransactionDetail {
     /// The transaction itself.
     pub transaction: Transaction,
-    /// What the transaction wrote, in order of oid.
+    /// The objects that the transaction wrote, in order of oid.
     pub objects: Vec<Entry>,
 }
 
-/// Reads the head of the object database.
+/// The head of the object database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = ObjectHead)]
 pub struct Head {
-    /// The last transaction: what a snapshot of now reads at.
+    /// The last transaction, at which a current snapshot reads.
     pub tid: String,
     /// The largest oid that was given out or written.
     pub oid: String,
@@ -309,7 +309,7 @@ impl From<objects::Head> for Head {
     }
 }
 
-/// What happened to objects. The bytes are read by oid and serial.
+/// An event of the object database. The bytes are read by oid and serial.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = ObjectEvent)]
@@ -320,7 +320,7 @@ pub enum Event {
         tid: String,
         /// On whose behalf the transaction was committed.
         user: String,
-        /// What the transaction was for.
+        /// The description of the transaction.
         description: String,
         /// The objects that the transaction wrote.
         writes: Vec<Written>,
@@ -346,12 +346,12 @@ pub enum Event {
         /// How many oids were given out, from the first on.
         count: u32,
     },
-    /// Data of a transaction came.
+    /// Data of a transaction were stored.
     DataStored {
         storage: u64,
         /// The revision that the transaction began with.
         transaction: u64,
-        /// How many bytes came.
+        /// How many bytes were stored.
         bytes: u64,
     },
     /// A transaction voted.
@@ -361,7 +361,7 @@ pub enum Event {
         /// How many bytes came with the vote.
         bytes: u64,
     },
-    /// The vote of a transaction was settled that had waited for others.
+    /// A vote that had waited for other transactions was settled.
     VoteSettled { storage: u64, transaction: u64 },
     /// A transaction that had voted was committed.
     Finished {
@@ -371,12 +371,12 @@ pub enum Event {
         tid: String,
         /// On whose behalf the transaction was committed.
         user: String,
-        /// What the transaction was for.
+        /// The description of the transaction.
         description: String,
         /// The objects that the transaction wrote.
         writes: Vec<Written>,
     },
-    /// A transaction was given up.
+    /// A transaction was aborted.
     Aborted { storage: u64, transaction: u64 },
     /// The settings of a storage changed.
     StorageSet { storage: u64 },
@@ -394,7 +394,7 @@ pub enum Event {
     },
     /// A pack is done.
     PackEnded { storage: u64 },
-    /// Transactions of another storage were taken over.
+    /// Transactions of another storage were imported.
     Imported {
         storage: u64,
         transactions: u64,
@@ -405,7 +405,7 @@ pub enum Event {
     ImportEnded { storage: u64 },
     /// A storage was dropped.
     StorageDropped { storage: u64 },
-    /// Some of what a dropped storage had was deleted.
+    /// Part of a dropped storage's data was deleted.
     Purged { storage: u64 },
     /// A revision got its blob.
     BlobAttached {
@@ -417,7 +417,7 @@ pub enum Event {
     },
 }
 
-/// Text that may be none, of old programs.
+/// Decodes text from old programs, which may not be valid UTF-8.
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }

@@ -11,7 +11,7 @@ impl Client {
         self.read(SECRET_LIST.call().page(page)).await
     }
 
-    /// Has a secret.
+    /// Creates or updates a secret.
     pub async fn secret_put(&self, name: &str, value: Vec<u8>) -> Done {
         let call = SECRET_PUT.with(&[&name])?;
         self.call(call.json(&Value::from(value))).await
@@ -22,7 +22,7 @@ impl Client {
         self.call(SECRET_REMOVE.with(&[&name])?).await
     }
 
-    /// Has a new key seal all secrets; answers with its recovery key.
+    /// Seals all secrets with a new key; returns its recovery key.
     pub async fn sealing_key_rotate(&self) -> Answer<Rotated> {
         self.call(SEALING_KEY_ROTATE.call()).await
     }

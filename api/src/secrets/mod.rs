@@ -1,4 +1,4 @@
-//! Secrets, whose values no route tells.
+//! Secrets, whose values no route returns.
 
 mod client;
 mod routes;
@@ -70,7 +70,7 @@ impl HistoryObject for Secret {
         matches!(event, Logged::Secrets(event) if names(event).contains(&&self.0))
     }
     fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
-        // Who was given it comes after its last change.
+        // Reads of a secret are events after its last change, so the range has no end.
         Ok(secrets::get(view, &self.0)?.map(|secret| (secret.created, None)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {

@@ -15,7 +15,7 @@ use onward_statemachine::{Actor, Command as AnyCommand, View};
 use std::time::{Duration, Instant};
 
 const SECRETS: Cursors = Cursors("secrets");
-/// How often a change that others were quicker than is tried.
+/// How often a change is tried that loses to concurrent changes.
 const TRIES_MAX: usize = 20;
 /// How long the first sealing key is waited for, which a cluster that was just formed gets after its first moments.
 const FIRST_KEY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -79,7 +79,8 @@ pub(crate) async fn with_vault<T: Send>(
     })
 }
 
-/// Proposes what the vault makes of the newest state. Where somebody else changed that just then, it is made anew.
+/// Proposes the command that the vault builds from the newest state. After a concurrent change, the command is built
+/// again.
 pub(crate) async fn propose<T: Send>(
     app: &App,
     mut call: Call,
@@ -96,7 +97,7 @@ pub(crate) async fn propose<T: Send>(
             made => made?,
         };
         let again = Call {
-            // What was refused under an id stays so.
+            // A refused command id stays refused, so the retry needs a new one.
             command_id: None,
             actor: call.actor.clone(),
         };
@@ -109,7 +110,7 @@ pub(crate) async fn propose<T: Send>(
     }
 }
 
-/// Has the cluster know a secret that servers make for themselves.
+/// Stores a secret that servers generate for themselves.
 pub(crate) async fn keep(app: &App, name: &str, value: Vec<u8>) -> Result<(), Problem> {
     let call = Call {
         command_id: None,

@@ -12,7 +12,7 @@ pub struct Secret {
     pub name: String,
     /// The revision at which it was first put.
     pub created: u64,
-    /// The revision at which its value last changed. Apps that were started before have the one of before.
+    /// The revision at which the value last changed. Apps that were started earlier have the old value.
     pub modified: u64,
 }
 
@@ -71,21 +71,21 @@ impl From<SecretName> for secrets::Command {
     }
 }
 
-/// What opens the secrets of the backups to come.
+/// The key that decrypts the secrets of future backups.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Rotated {
     /// The recovery key, which is returned only this once: `onward restore` asks for it.
     pub recovery_key: String,
 }
 
-/// What happened to secrets.
+/// An event of secrets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = SecretEvent)]
 pub enum Event {
-    /// Another key seals them all.
+    /// A new key seals all secrets.
     KeySet {},
-    /// Servers with other keys open them: those of a cluster that was made from a backup.
+    /// The sealing key was handed to servers with other keys: those of a cluster restored from a backup.
     KeyHandedOver {},
     Put {
         name: String,
@@ -93,13 +93,13 @@ pub enum Event {
     Removed {
         name: String,
     },
-    /// A program was given their values.
+    /// A program was given the values of secrets.
     Read {
         names: Vec<String>,
-        /// Which: `app/NAME/RELEASE/INSTANCE`, or the build of an app.
+        /// The reader: `app/NAME/RELEASE/INSTANCE`, or the build of an app.
         reader: String,
     },
-    /// The settings of a server name these.
+    /// The settings of a server name these secrets.
     Named {
         node: u64,
         names: Vec<String>,

@@ -1,4 +1,4 @@
-//! Who may ask for a route. A request is let in, in the name of whoever signed in, before its body is read.
+//! Access control of routes. A request is authenticated and authorized before its body is read.
 
 use crate::server::app::App;
 use crate::server::members::MEMBER;
@@ -20,10 +20,10 @@ use std::time::{Duration, Instant};
 /// How long a refused sign-in takes, so that guessing is slow.
 const REFUSED_SIGN_IN_TIME: Duration = Duration::from_millis(200);
 
-/// Between two messages about refused sign-ins.
+/// The least time between two log messages about refused sign-ins.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Counts secrets that nobody has, and logs the first, and then one every ten seconds.
+/// Counts sign-ins with unknown secrets, and logs the first, and then one every ten seconds.
 #[derive(Debug, Default)]
 pub(crate) struct RefusedSignIns {
     count: AtomicU64,
@@ -35,7 +35,7 @@ impl RefusedSignIns {
         self.count.load(Relaxed)
     }
 
-    /// Takes note of one, and takes its time.
+    /// Records a refused sign-in, and delays its answer.
     pub(crate) async fn add(&self, from: Option<&Peer>) {
         let count = 1 + self.count.fetch_add(1, Relaxed);
         let is_due = {
@@ -58,8 +58,8 @@ impl RefusedSignIns {
     }
 }
 
-/// What a caller must be allowed before the work of a route begins. The work itself shows no more than the caller may see,
-/// and proposes no more than they may do.
+/// The permission that a caller needs before a route's handler runs. The handler itself shows no more than the caller
+/// may see, and proposes no more than they may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Allow {
     /// Anybody may ask, signed in or not.
@@ -77,7 +77,7 @@ pub(crate) enum Allow {
 }
 
 impl Allow {
-    /// What is needed, for the document.
+    /// The required permission, for the OpenAPI document.
     pub(crate) fn describe(self) -> Option<String> {
         Some(match self {
             Allow::Anybody => return None,
@@ -89,7 +89,7 @@ impl Allow {
         })
     }
 
-    /// What is needed for a request to `path`, where the route has `template`.
+    /// The permission required for a request to `path`, where the route has `template`.
     fn need(self, template: &str, path: &str) -> Option<Need> {
         let (verb, kind, name) = match self {
             Allow::Anybody => return None,
@@ -124,7 +124,7 @@ fn named(kind: Kind, template: &str, path: &str) -> Vec<u8> {
     oid.map_or(name, |oid| oid.to_string().into_bytes())
 }
 
-/// Lets in who may ask for one route.
+/// The access check of one route.
 #[derive(Clone)]
 pub(crate) struct Gate {
     app: App,
@@ -132,13 +132,13 @@ pub(crate) struct Gate {
     allow: Allow,
 }
 
-/// How a request proves in whose name it is.
+/// The credentials of a request.
 enum Proof {
-    /// It comes from the server's own machine, over a socket that only its owner can open.
+    /// The request comes from the server's own machine, over a socket that only its owner can open.
     Local,
     Secret(String),
     Certificate(String),
-    /// Another member asks, for a caller that it let in.
+    /// Another member asks, for a caller that it admitted.
     Member(String),
 }
 
@@ -147,7 +147,7 @@ impl Gate {
         Gate { app, template, allow }
     }
 
-    /// Lets in at once whoever is not asked who they are; `false` where that has to be found out.
+    /// Admits a request that needs no authentication; `false` if it needs one.
     pub(crate) fn opens(&self, request: &mut Request) -> bool {
         if self.allow == Allow::Anybody {
             let session = session(&self.app, request.extensions());
@@ -157,7 +157,7 @@ impl Gate {
         !self.app.dependencies.required.get()
     }
 
-    /// Finds out who asks and whether they may; from then on the request is made in their name.
+    /// Authenticates and authorizes the caller; from then on the request is made in their name.
     pub(crate) async fn admit(&self, request: &mut Request) -> Result<(), Problem> {
         let need = self.allow.need(self.template, request.uri().path());
         let caller = match proof(request)? {
@@ -204,7 +204,7 @@ impl Gate {
     }
 }
 
-/// What a request brings to sign in with.
+/// The credentials that a request carries.
 fn proof(request: &Request) -> Result<Proof, Problem> {
     let peer = request.extensions().get::<Peer>();
     if peer.is_some_and(Peer::is_local) {
@@ -239,7 +239,7 @@ impl From<Refusal> for Problem {
     }
 }
 
-/// The session of a request that was let in.
+/// The session of an admitted request.
 pub(crate) fn session(app: &App, extensions: &http::Extensions) -> Session {
     match extensions.get::<Session>() {
         Some(session) => session.clone(),
@@ -258,7 +258,7 @@ pub(crate) fn forbidden(session: &Session, (kind, name): (Kind, Cow<'_, [u8]>)) 
     Refusal::Forbidden { token, missing }.into()
 }
 
-/// What a token is and may do, for whoever has it.
+/// The name of the token that the caller signed in with.
 pub(crate) fn own_token(session: &Session) -> Option<&str> {
     match session.caller() {
         Caller::Token(name) => Some(name),

@@ -13,7 +13,7 @@ pub(crate) const REVISION: HeaderName = HeaderName::from_static("onward-revision
 /// The header that carries the age of a local answer, in ms.
 pub(crate) const AGE_MS: HeaderName = HeaderName::from_static("onward-age-ms");
 
-/// What a handler ends with.
+/// The result of a handler.
 pub(crate) type Answer = Result<Response, Problem>;
 
 /// A write that was accepted.
@@ -35,7 +35,7 @@ impl Done {
     }
 }
 
-/// What a read saw, and when that was.
+/// The value that a read saw, with its revision.
 #[derive(Debug)]
 pub(crate) struct ReadResult<T> {
     pub value: T,

@@ -1,4 +1,4 @@
-//! What every handler holds: the handles of the node, the limits, and the two roads through them, `propose` and `read`.
+//! The state of every handler: the handles of the node, the limits, and the two main operations, `propose` and `read`.
 
 use crate::server::access;
 use crate::server::answer::{Done, ReadResult};
@@ -31,7 +31,7 @@ pub type BootDocument = fn(&dyn View, netboot::Kind, &Machine) -> Result<Result<
 /// The handles that the API depends on. Those that are `None` in tests and simulations are all given by `onward serve`.
 #[derive(Clone)]
 pub struct Dependencies {
-    /// Puts demands into the log.
+    /// Proposes commands to the log.
     pub proposer: Arc<dyn Proposer>,
     /// Reads this node's replica.
     pub reader: Arc<dyn Reader>,
@@ -41,7 +41,7 @@ pub struct Dependencies {
     pub backups: Arc<dyn Backups>,
     /// Looks at the scheduled backups, where there are any.
     pub schedule: Option<Arc<dyn Schedule>>,
-    /// Reads what the apps of this node write, where it runs any.
+    /// Reads the output of this node's apps, where it runs any.
     pub logs: Option<Arc<dyn Logs>>,
     /// Asks the management controllers of machines.
     pub controllers: Option<Arc<dyn Controllers>>,
@@ -53,7 +53,7 @@ pub struct Dependencies {
     pub commands: Option<Arc<dyn Commands>>,
     /// The content of files, on a node that keeps any.
     pub files: Option<Arc<dyn FileStore>>,
-    /// How the servers and loops of this node are.
+    /// The status of this node's servers and loops.
     pub tasks: Option<Arc<Tasks>>,
     /// The certificates that its settings name, each with the name of the setting.
     pub certificates: Vec<(&'static str, Arc<CertificateFiles>)>,
@@ -61,15 +61,15 @@ pub struct Dependencies {
     pub required: Required,
     /// The name that all members have for the cluster.
     pub cluster_name: String,
-    /// What a server that joins is given; without it, none can be invited.
+    /// The keys for a joining server; without them, no server can be invited.
     pub keys: Option<KeyRing>,
-    /// Renews these.
+    /// Renews the keys.
     pub renewal: Option<Arc<Renewal>>,
-    /// What a command must pass beyond what the state machine decides: rules that need more than state, such as that a
-    /// template is one. The text says which object breaks which rule.
+    /// Validates a command beyond the state machine's checks: rules that need more than state, such as that a template
+    /// parses. The text says which object breaks which rule.
     pub check: fn(&Command) -> Result<(), String>,
-    /// What the boot template of a name fails with for a machine that is there: nothing forbids it, and who sets it wants
-    /// to know.
+    /// The error of the named boot template for an existing machine, if any: not a refusal, but a warning for its
+    /// author.
     pub try_boot_template: fn(&dyn View, &str) -> Result<Option<String>, Fault>,
     /// The document that a machine would get now, or why it would get none.
     pub boot_document: BootDocument,
@@ -154,7 +154,7 @@ pub(crate) const LIST_LIMIT_MAX: usize = 5000;
 /// The bytes of values that one page of a list carries.
 pub(crate) const LIST_BYTES_MAX: usize = 4 << 20;
 
-/// What a handler works with, in the name of whoever asks.
+/// The context of a handler, in the name of the caller.
 #[derive(Clone)]
 pub(crate) struct App {
     inner: Arc<Inner>,
@@ -205,7 +205,7 @@ impl App {
         }
     }
 
-    /// The same in the name of the server, for whoever has proved otherwise that they may.
+    /// This context with the server's own rights, for a caller who is authorized by other means.
     pub(crate) fn trusted(self) -> Self {
         App {
             session: self.session.of(Caller::Trusted, None),
@@ -230,8 +230,8 @@ impl App {
         }
     }
 
-    /// As [`App::propose`], for a command that was made from the state. Tried again it may be another one, since the first try
-    /// changed that state; it is the same demand all the same, where the first one's reply is such as `is_such` knows.
+    /// As [`App::propose`], for a command derived from the state. A retry may derive a different command, since the
+    /// first try changed that state; it still counts as the same request if `is_such` accepts the first reply.
     pub(crate) async fn propose_made(
         &self,
         call: Call,
@@ -253,7 +253,7 @@ impl App {
                 let Some((own, first)) = own.zip(first.as_ref()) else {
                     return Ok(first);
                 };
-                // What another token was told is not for this one.
+                // A token must not get the reply that another token got.
                 let record = journal::at(view, first.revision())?;
                 let is_own = record.is_some_and(|record| record.actor.token() == Some(own));
                 Ok(is_own.then(|| first.clone()))

@@ -1,5 +1,5 @@
-//! Cursors: where a list goes on, in a form that only the list that gave it takes back. Whoever has one can read it, so none
-//! is made of what they may not see.
+//! Cursors: positions in lists, in a form that only the issuing list accepts. A caller can decode a cursor, so none is
+//! made from an object that they may not see.
 
 use crate::server::access::Kind;
 use crate::server::problem::{CURSOR_INVALID, Problem};
@@ -31,7 +31,7 @@ impl List {
         }
     }
 
-    /// What is said of a cursor that this list did not give.
+    /// The problem for a cursor that this list did not issue.
     pub(crate) fn foreign(self) -> Problem {
         CURSOR_INVALID.because(format!(
             "query parameter `cursor` is not a cursor of the list of {}: send the `next` of its last answer as it is, or \
@@ -54,7 +54,7 @@ impl List {
             .map(u64::from_be_bytes))
     }
 
-    /// Tells truncated, altered and foreign cursors: FNV-1a over the list's name and the position.
+    /// A checksum that detects truncated, altered and foreign cursors: FNV-1a over the list's name and the position.
     fn check(self, position: &[u8]) -> [u8; 4] {
         let bytes = self.0.bytes().chain([0]).chain(position.iter().copied());
         let hash = bytes.fold(0x811c_9dc5_u32, |hash, byte| {
@@ -64,7 +64,7 @@ impl List {
     }
 }
 
-/// Where a list goes on: behind the object of this name.
+/// A position in a list: after the object of this name.
 pub(crate) trait CursorKey: Clone {
     /// The name, as rules have it.
     fn name(&self) -> Cow<'_, [u8]>;
@@ -85,8 +85,8 @@ impl CursorKey for String {
     }
 }
 
-/// The page behind `after` of what the caller may see. It passes over what they may not, and ends with something that they
-/// see, too: the cursor names that.
+/// The page after `after` of the objects that the caller may see. It skips hidden objects, and ends with a visible one,
+/// since the cursor names that.
 pub(crate) fn visible<T, P: CursorKey>(
     view: &AuthorizedView<'_>,
     kind: Kind,
@@ -114,8 +114,8 @@ pub(crate) fn visible<T, P: CursorKey>(
     }
 }
 
-/// Where to look on behind `from`, which the caller may not see: there may be millions such before the next that they may.
-/// `None` where there is none.
+/// The position to continue at after the hidden object `from`: millions of hidden objects may come before the next
+/// visible one. `None` if there is none.
 fn leap<P: CursorKey>(view: &AuthorizedView<'_>, kind: Kind, from: P) -> Option<P> {
     let is_sorted = P::of(Vec::new()).is_some();
     if !is_sorted {
@@ -126,7 +126,7 @@ fn leap<P: CursorKey>(view: &AuthorizedView<'_>, kind: Kind, from: P) -> Option<
     place.or(Some(from))
 }
 
-/// Something that sorts right before what begins so.
+/// A key that sorts right before all names with the prefix `begin`.
 fn before(begin: &[u8]) -> Vec<u8> {
     let mut name = begin.to_vec();
     if let Some(last) = name.pop()

@@ -1,15 +1,16 @@
-//! What a web page of somebody else may not have a browser do here: write, run commands, or read as if it were a page of this
-//! node. Two rules, which no other program meets with:
+//! Keeps a foreign web page from having a browser write, run commands, or read as if it were a page of this node. Two
+//! rules, which affect no other program:
 //!
 //! - **`Origin`** is the site that is asked, for whatever writes and for WebSockets. Browsers ask nobody before they send a `POST`
 //!   without a body, and they name the page that had them do it.
 //! - **`Host`** is a name of this node. A page can have its own name lead to this node after it was loaded (DNS rebinding); to the
 //!   browser it is then a page of this node, and may read everything.
 //!
-//! Both are needed where access is not required, since there whoever reaches the node may do everything. Where it is required, a
-//! page has no token, and there are no cookies that a browser would add by itself; but it does add a certificate, so the first
-//! rule holds. The second one is the certificate's of the node, without which a browser sends nothing over TLS, whatever name
-//! leads here. Without TLS there are boot documents alone, which machines load by any name, and which browsers get by known ones.
+//! Both are needed where access is not required, since there anyone who reaches the node may do everything. Where it is
+//! required, a page has no token, and there are no cookies that a browser would add by itself; but it does add a
+//! certificate, so the first rule holds. The node's certificate enforces the second: without a match, a browser sends
+//! nothing over TLS, whatever name leads here. Without TLS only boot documents are served: to machines under any name,
+//! and to browsers under known names.
 
 use crate::server::problem::{HOST_UNKNOWN, ORIGIN_FOREIGN, Problem};
 use http::{HeaderMap, HeaderName, Method, Request, Uri, header};
@@ -18,14 +19,14 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
-/// What answers under any name: it tells how the node is, to those who often know it by another one.
+/// The paths served under any host name: they report the node's health, to monitors that often know it by another name.
 const UNDER_ANY_NAME: [&str; 3] = ["/metrics", "/healthz", "/readyz"];
 
-/// What browsers send with each request, whatever a page wants, and firmware does not. The latter they leave out for plain HTTP
-/// beyond loopback.
+/// Headers that browsers send with each request, whatever a page wants, and firmware does not. Browsers omit the second
+/// for plain HTTP beyond loopback.
 const BROWSERS_SEND: [HeaderName; 2] = [header::ACCEPT_LANGUAGE, HeaderName::from_static("sec-fetch-site")];
 
-/// Whether somebody asks with a browser.
+/// Whether a request comes from a browser.
 pub fn is_browser(headers: &HeaderMap) -> bool {
     BROWSERS_SEND.iter().any(|name| headers.contains_key(name))
 }
@@ -50,7 +51,7 @@ impl Hosts {
         }
     }
 
-    /// Refuses a request that came from the network, with TLS or without, if it has to be a foreign page's.
+    /// Refuses a request from the network, with TLS or without, if it must come from a foreign page.
     ///
     /// # Errors
     /// If so, with what to set where it is none.
@@ -88,12 +89,12 @@ impl Hosts {
         }
     }
 
-    /// Whether what is asked for is only for those who know the node by a name of its own.
+    /// Whether the path is served only under one of the node's own names.
     fn needs_name(&self, path: &str, headers: &HeaderMap) -> bool {
         match path {
             path if UNDER_ANY_NAME.contains(&path) => false,
             path if path.starts_with("/boot/") || path == "/dns-query" => is_browser(headers),
-            // Whoever asks without TLS then is told to ask with it, and nothing else.
+            // Where access is required, a request without TLS only gets the answer that it needs TLS.
             _ => !self.required.get(),
         }
     }
@@ -141,8 +142,8 @@ fn spelt(host: &str) -> Cow<'_, str> {
     }
 }
 
-/// Whether a host is an IP address, which nobody can have lead elsewhere. A host whose last part is a number is one of IPv4, or none
-/// that browsers take (WHATWG URL, section 3.5).
+/// Whether a host is an IP address, which cannot be rebound. A host whose last part is a number is an IPv4 address, or
+/// invalid for browsers (WHATWG URL, section 3.5).
 fn is_address(host: &str) -> bool {
     if let Some(inner) = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
         let address = inner.split('%').next().unwrap_or_default();
@@ -152,7 +153,7 @@ fn is_address(host: &str) -> bool {
     !last.is_empty() && last.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Whether a page of `origin` is one of the site that is asked.
+/// Whether `origin` is the site that is asked.
 fn is_own(origin: &str, asked: &str, is_encrypted: bool) -> bool {
     let Some((scheme, site)) = origin.split_once("://") else {
         // `null`: the browser does not tell.
@@ -166,7 +167,7 @@ fn is_own(origin: &str, asked: &str, is_encrypted: bool) -> bool {
         let (host, port) = host_and_port(site);
         (spelt(host), port.unwrap_or(usual))
     });
-    // Anybody on the way can write what came without TLS.
+    // Anyone on the network path can forge a page that came without TLS.
     page == asked && !(is_open && is_encrypted)
 }
 
@@ -236,7 +237,7 @@ mod tests {
             None,
             "HTTP/1.0"
         );
-        // The request itself goes before the header.
+        // The authority in the request line takes precedence over the header.
         let two = request("GET", "http://elsewhere.example/v1/kv", &[("host", "localhost")]);
         assert!(hosts.check(&two, false).is_err());
         let two = request("GET", "http://localhost/v1/kv", &[("host", "elsewhere.example")]);
@@ -269,8 +270,8 @@ mod tests {
         assert!(!ask("/bootstrap", &[]));
     }
 
-    /// What Chromium and Firefox send, word by word: a form or `fetch` of another site, the same after its name was made to lead
-    /// here, and a page of this node.
+    /// The exact headers that Chromium and Firefox send: for a form or `fetch` of another site, the same after DNS
+    /// rebinding, and a page of this node.
     #[test]
     fn a_foreign_page_neither_writes_nor_opens_a_socket() {
         let hosts = hosts();

@@ -1,8 +1,8 @@
-//! What the secret of a stranger stands for, found without the log.
+//! Looks up the secret of an unauthenticated caller, without the log.
 //!
-//! Most secrets that this node does not know are wrong, and some were made at another node a moment ago. Only the leader can
-//! tell, so it is asked; but all who wait for that share its answers, of which there are few: strangers cost the leader no
-//! more than that, however much they ask.
+//! Most secrets that this node does not know are wrong, and some were made at another node a moment ago. Only the
+//! leader can tell, so it is asked; but all waiting requests share its few answers, so unauthenticated callers cost the
+//! leader no more than that, however much they ask.
 
 use crate::server::app::App;
 use crate::server::problem::Problem;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-/// From the beginning of one question to the leader to that of the next, at least.
+/// The least time between the starts of two questions to the leader.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// The last question to the leader: when it began, and how it ended.
@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct Questions(Mutex<Option<(Instant, Result<(), ReadError>)>>);
 
 impl Questions {
-    /// Waits until this node has what the cluster had when this was called.
+    /// Waits until this node has caught up with the cluster's state at the time of the call.
     async fn catch_up(&self, reader: &dyn Reader) -> Result<(), ReadError> {
         let called = Instant::now();
         let mut last = self.0.lock().await;
@@ -38,7 +38,7 @@ impl Questions {
 }
 
 impl App {
-    /// Looks for something in what this node has and, where it is not there, again in what the cluster has.
+    /// Looks in this node's state and, on a miss, again after catching up with the cluster.
     pub(crate) async fn look_up<T, E>(
         &self,
         find: impl Fn(&dyn View) -> Result<Result<T, E>, Fault>,

@@ -1,4 +1,4 @@
-//! What this node asks other members over HTTP. All such requests are made here.
+//! This node's HTTP requests to other members. All such requests are made here.
 
 use http::{HeaderMap, StatusCode, header};
 use onward_access::KeyRing;
@@ -41,7 +41,7 @@ impl Members {
         }
     }
 
-    /// What trusts the members by the keys that they have now.
+    /// An HTTP client that trusts the members by their current keys.
     fn client(&self) -> reqwest::Client {
         let changes = changes(self.keys.as_ref());
         let mut made = self.client.lock().unwrap_or_else(PoisonError::into_inner);
@@ -51,7 +51,7 @@ impl Members {
         made.1.clone()
     }
 
-    /// A GET of `path` at another member, and where that is.
+    /// A GET of `path` at another member, with its location.
     fn request(
         &self,
         cluster: &dyn Cluster,
@@ -75,7 +75,7 @@ impl Members {
         Ok((request, url))
     }
 
-    /// Begins a request to another member that may become a connection for something else.
+    /// Begins a request to another member that may be upgraded to another protocol.
     pub(crate) async fn open(
         &self,
         cluster: &dyn Cluster,
@@ -90,7 +90,7 @@ impl Members {
         sent.map_err(|error| silent(node, &url, &error))
     }
 
-    /// GET of `path` at another member, for a caller who may have the answer; why there is none, with the name of the node.
+    /// GET of `path` at another member, for a caller who may have the answer; an error names the node.
     pub(crate) async fn get(
         &self,
         cluster: &dyn Cluster,

@@ -1,5 +1,5 @@
-//! What `/metrics` shows: the engine's numbers, and requests and their times by route. Times go into fixed buckets of
-//! atomics, so that counting costs a request nothing that it would notice.
+//! The content of `/metrics`: the engine's metrics, and requests and their durations by route. Durations go into fixed
+//! buckets of atomics, so that counting costs a request nothing noticeable.
 
 use crate::server::access::RefusedSignIns;
 use onward_node::{BOUNDS_US, Histogram, Metric, Reading, Times};
@@ -35,14 +35,15 @@ impl RouteStats {
         self.times.count(took);
     }
 
-    /// The span of one request, for whoever wants to follow it through the logs. Who proposes its command records the id.
+    /// The tracing span of one request, to follow it through the logs. The code that proposes its command records the
+    /// id.
     pub(crate) fn span(&self, path: &str) -> tracing::Span {
         let command_id = tracing::field::Empty;
         tracing::debug_span!("http", method = self.method, path, command_id)
     }
 }
 
-/// The numbers of all routes.
+/// The metrics of all routes.
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
     pub routes: Vec<Arc<RouteStats>>,
@@ -53,7 +54,7 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    /// The Prometheus text format 0.0.4, the engine's numbers first. Routes that nobody asked for are left out.
+    /// The Prometheus text format 0.0.4, the engine's metrics first. Routes without requests are left out.
     pub(crate) fn render(&self, engine: &[Metric]) -> String {
         let mut out = String::new();
         self.write(&mut out, engine)

@@ -21,13 +21,13 @@ pub(crate) struct Param {
 
 /// The query parameters of a route.
 pub(crate) trait Query: Sized + Send {
-    /// All that are known.
+    /// All known parameters.
     fn documented() -> Vec<Param>;
-    /// Takes them out of the request.
+    /// Takes the parameters out of the request.
     fn take(pairs: &mut Pairs) -> Result<Self, Problem>;
 }
 
-/// What a field of a [`Query`] is read from: one parameter mostly.
+/// A field of a [`Query`], mostly read from one parameter.
 pub(crate) trait Field: Sized + Send {
     fn documented(name: &'static str, about: &'static str) -> Vec<Param>;
     fn take(name: &'static str, pairs: &mut Pairs) -> Result<Self, Problem>;
@@ -51,7 +51,7 @@ macro_rules! query {
 }
 pub(crate) use query;
 
-/// The decoded pairs of a query string that nobody took yet.
+/// The decoded pairs of a query string that are not yet consumed.
 #[derive(Debug, Default)]
 pub(crate) struct Pairs(Vec<(String, Vec<u8>)>);
 
@@ -79,7 +79,7 @@ impl Pairs {
         taken.map(|(_, value)| value).collect()
     }
 
-    /// Whatever is left is unknown.
+    /// Refuses the remaining pairs as unknown.
     pub(crate) fn finish<Q: Query>(self) -> Result<(), Problem> {
         let Some((name, _)) = self.0.first() else {
             return Ok(());
@@ -300,7 +300,7 @@ query! {
     }
 }
 query! {
-    /// A read of what has no past.
+    /// A read of data without history.
     Now {
         fresh: Present,
     }
@@ -313,7 +313,7 @@ query! {
     }
 }
 
-/// No parameters: of a look at the node that is asked, as it is. One that is there is refused, and not overlooked.
+/// No parameters, for a read of the asked node's current state. Any parameter is refused, not ignored.
 #[derive(Debug, Clone)]
 pub(crate) struct Nothing;
 

@@ -1,6 +1,6 @@
-//! Every no of the API, as an RFC 9457 problem document with a stable code.
+//! Every error of the API, as an RFC 9457 problem document with a stable code.
 //!
-//! Each area says the codes of its refusals with `codes!`; what goes wrong before or beside the log has its codes here.
+//! Each area declares the codes of its refusals with `codes!`; errors that arise outside the log have their codes here.
 //! [`table`] lists all of them, for the documentation and `GET /v1/errors`.
 
 use crate::{areas, wire};
@@ -12,7 +12,7 @@ use onward_node::membership::{ChangeError, ChangeRefusal};
 use onward_node::{BackupError, PastError, ProposeError, ReadError};
 use onward_statemachine::{CommandId, Refusal, Revision, system};
 
-/// A kind of problem: what a client can tell apart.
+/// A kind of problem that a client can distinguish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Code {
     /// The HTTP status.
@@ -82,33 +82,33 @@ macro_rules! edge_codes {
 edge_codes! {
     /// The body is not the JSON that the route takes.
     BODY_INVALID = 400 "body_invalid";
-    /// A field is JSON of the right shape and still means nothing.
+    /// A field is JSON of the right shape, but its value is invalid.
     FIELD_INVALID = 400 "field_invalid";
-    /// A query parameter is unknown or means nothing.
+    /// A query parameter is unknown or invalid.
     QUERY_INVALID = 400 "query_invalid";
-    /// A part of the path means nothing.
+    /// A part of the path is invalid.
     PATH_INVALID = 400 "path_invalid";
     /// The request came without TLS, and this cluster requires it.
     HTTPS_REQUIRED = 400 "https_required";
-    /// A header means nothing.
+    /// A header is invalid.
     HEADER_INVALID = 400 "header_invalid";
     /// A cursor that this list did not give.
     CURSOR_INVALID = 400 "cursor_invalid";
-    /// Nobody signed in.
+    /// The caller is not signed in.
     NOT_SIGNED_IN = 401 "not_signed_in";
     /// No token has this secret.
     TOKEN_UNKNOWN = 401 "token_secret_unknown";
     /// A certificate of another authority.
     CERTIFICATE_FOREIGN = 401 "certificate_foreign";
-    /// A web page of another site had the browser ask.
+    /// The request comes from a web page of another site.
     ORIGIN_FOREIGN = 403 "origin_foreign";
-    /// Nothing is served there.
+    /// No route has this path.
     ROUTE_NOT_FOUND = 404 "route_not_found";
-    /// There is no such thing.
+    /// The object does not exist.
     NOT_FOUND = 404 "not_found";
     /// The path takes other methods.
     METHOD_NOT_ALLOWED = 405 "method_not_allowed";
-    /// A storage has other transactions than a file that it is to take over.
+    /// A storage has other transactions than the file to import.
     OBJECTS_OTHER = 409 "objects_other";
     /// A history that does not reach back so far.
     COMPACTED = 410 "compacted";
@@ -144,7 +144,7 @@ edge_codes! {
     HOST_UNKNOWN = 421 "host_unknown";
     /// The body is of a type that the route does not take.
     MEDIA_TYPE_UNSUPPORTED = 415 "media_type_unsupported";
-    /// The content of an object means nothing, such as a template that does not parse.
+    /// The content of an object is invalid, such as a template that does not parse.
     CONTENT_INVALID = 422 "content_invalid";
     /// Too many proposals are under way, too many reads wait, or too much is being received.
     OVERLOADED = 429 "overloaded";
@@ -156,13 +156,13 @@ edge_codes! {
     COMMAND_POISONOUS = 500 "command_poisonous";
     /// The state of this node could not be copied.
     BACKUP_FAILED = 500 "backup_failed";
-    /// The node that has what is asked for does not answer this one.
+    /// The node that has the requested data does not answer this node.
     NODE_SILENT = 502 "node_silent";
     /// No majority.
     NO_LEADER = 503 "no_leader";
     /// The revision that was asked for has not arrived at this node.
     REVISION_NOT_APPLIED = 503 "revision_not_applied";
-    /// Nobody knows whether what this node has is right.
+    /// This node's state is not confirmed to be right.
     NOT_VOUCHED = 503 "not_vouched";
     /// An earlier state is still being put together, or the disk of the node has no room for that.
     HISTORY_NOT_READY = 503 "history_not_ready";
@@ -174,11 +174,11 @@ edge_codes! {
     CONTROLLER_SILENT = 502 "controller_silent";
     /// No member that answers has the content of a file.
     FILE_UNAVAILABLE = 503 "file_unavailable";
-    /// Too few members have the content of a file to call it kept.
+    /// Too few members have the content of a file for it to be durable.
     UPLOAD_NOT_KEPT = 503 "upload_not_kept";
     /// The disk of this node failed.
     FILE_FAILED = 500 "file_failed";
-    /// The disks have no room for what adds to them.
+    /// The disks have no room for writes that add data.
     DISK_NEARLY_FULL = 507 "disk_nearly_full";
     /// The command may have been done, or may yet be.
     OUTCOME_UNKNOWN = 504 "outcome_unknown";
@@ -252,7 +252,7 @@ pub async fn https_required() -> Problem {
     )
 }
 
-/// The log said no.
+/// The problem for a refusal of the log.
 pub(crate) fn refused(revision: Revision, refusal: &Refusal) -> Problem {
     let code = areas::code(refusal);
     let mut problem = code.because(refusal.to_string()).at(revision);
@@ -291,7 +291,7 @@ pub(crate) fn not_proposed(error: &ProposeError) -> Problem {
     }
 }
 
-/// The cluster was not changed, or not seen to be.
+/// The problem for a change of the cluster that failed or was not confirmed.
 pub(crate) fn not_changed(error: &ChangeError) -> Problem {
     let detail = error.to_string();
     match error {

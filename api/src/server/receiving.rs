@@ -1,8 +1,8 @@
-//! How much of request bodies is held while the rest of them is on its way.
+//! Limits the memory held by request bodies that are still arriving.
 //!
-//! A body is bounded by its route, and so is the number of connections; all of them together would still be more than a
-//! node has memory for. What counts are the bytes that came, and not those that were announced: whoever announces much and
-//! sends nothing takes nothing from anybody.
+//! A body is bounded by its route, and so is the number of connections; all of them together would still exceed a
+//! node's memory. Received bytes count, not announced ones: a client that announces much and sends nothing takes
+//! nothing from others.
 
 use crate::server::problem::{OVERLOADED, Problem};
 use onward_node::{Metric, Reading};
@@ -16,7 +16,7 @@ pub(crate) struct Receiving {
     turned_away: AtomicU64,
 }
 
-/// What one body has of them, given back when it is dropped.
+/// One body's share of these bytes, released on drop.
 pub(crate) struct Reservation<'a> {
     of: &'a Receiving,
     bytes: usize,
@@ -40,14 +40,14 @@ impl Receiving {
         )
     }
 
-    /// A body of which nothing came yet.
+    /// An empty reservation for a new body.
     pub(crate) fn none(&self) -> Reservation<'_> {
         Reservation { of: self, bytes: 0 }
     }
 }
 
 impl Reservation<'_> {
-    /// Takes so many more bytes, or gives back all that it has and says no.
+    /// Reserves more bytes, or releases the whole reservation and refuses.
     pub(crate) fn add(&mut self, bytes: usize) -> Result<(), Problem> {
         self.bytes += bytes;
         let before = self.of.bytes.fetch_add(bytes, Relaxed);

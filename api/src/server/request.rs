@@ -1,5 +1,5 @@
-//! What requests carry: bodies, the caller, preconditions, freshness. Every no here is a problem that names the part
-//! of the request and what is taken instead.
+//! The parts of requests: bodies, the caller, preconditions, freshness. Every refusal here is a problem that names the
+//! part of the request and what is accepted instead.
 
 use crate::server::app::App;
 use crate::server::params::{Pairs, Query};
@@ -29,7 +29,7 @@ const ACTOR: HeaderName = HeaderName::from_static("onward-actor");
 /// A whole JSON body.
 pub(crate) struct Json<T>(pub T);
 
-/// A whole JSON body where much may come at once.
+/// A whole JSON body that may be large.
 pub(crate) struct LargeJson<T>(pub T);
 
 /// A whole JSON body that may as well be empty.
@@ -83,8 +83,8 @@ pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem
         .map_err(|error| BODY_INVALID.because(format!("the body is refused: {error}")))
 }
 
-/// Bytes as they are, or JSON: the two forms in which a value is put. Whatever does not say that it is JSON is bytes: curl, for
-/// one, says of them that they are a form.
+/// Raw bytes or JSON: the two forms in which a value is put. A body not declared as JSON is bytes: curl, for one,
+/// declares bytes as a form.
 pub(crate) enum BytesOr<T> {
     Bytes(Bytes),
     Json(T),
@@ -140,7 +140,7 @@ impl<T: DeserializeOwned> FromRequest<App> for TextOr<T> {
     }
 }
 
-/// Refuses a form, which has bytes and more.
+/// Refuses a multipart form, which wraps the value.
 fn not_wrapped(headers: &HeaderMap) -> Result<(), Problem> {
     match content_type(headers).eq_ignore_ascii_case("multipart/form-data") {
         false => Ok(()),
@@ -151,7 +151,7 @@ fn not_wrapped(headers: &HeaderMap) -> Result<(), Problem> {
     }
 }
 
-/// Refuses a body that is another than its bytes.
+/// Refuses a body that is wrapped or encoded.
 pub(crate) fn sent_as_it_is(headers: &HeaderMap) -> Result<(), Problem> {
     not_wrapped(headers)?;
     not_encoded(headers)
@@ -189,7 +189,7 @@ pub(crate) fn wants_bytes(headers: &HeaderMap) -> bool {
 /// The most bytes of a refused body that are read, so that its sender gets to see the answer.
 const DISCARD_BYTES_MAX: usize = 32 << 20;
 
-/// Reads on and keeps nothing: a client that is cut off while it sends sees a broken pipe and not the reason.
+/// Reads and discards the body: a client that is cut off while it sends sees a broken pipe and not the reason.
 async fn discard(mut body: Body) {
     let mut seen = 0;
     while let Some(Ok(frame)) = body.frame().await {
@@ -211,7 +211,7 @@ async fn read_body(headers: &HeaderMap, mut body: Body, app: &App, max: usize) -
         .get(header::CONTENT_LENGTH)
         .and_then(|value| value.to_str().ok()?.parse::<usize>().ok());
     if announced.is_some_and(|length| length > max) {
-        // Whoever waits for a go-ahead has sent nothing yet.
+        // A client that waits for `100 Continue` has sent nothing yet.
         if !headers.contains_key(header::EXPECT) {
             discard(body).await;
         }
@@ -244,7 +244,7 @@ async fn read_body(headers: &HeaderMap, mut body: Body, app: &App, max: usize) -
     Ok(whole.unwrap_or_else(|| parts.freeze()))
 }
 
-/// Whoever is at the other end of a connection: an extension of its requests, which names those who do not name themselves.
+/// The peer of a connection: an extension of its requests, which names callers who do not name themselves.
 #[derive(Debug, Clone)]
 pub struct Peer {
     actor: Actor,
@@ -282,29 +282,29 @@ impl Peer {
         }
     }
 
-    /// The same with a certificate: the name in it, or `None` where it is one of another authority.
+    /// The peer with a certificate: the name in it, or `None` for a certificate of another authority.
     #[must_use]
     pub fn with_certificate(mut self, name: Option<String>) -> Self {
         self.certificate = Some(name.ok_or(ForeignCertificate));
         self
     }
 
-    /// Notes that a request of this connection proved in whose name it is.
+    /// Records that a request of this connection authenticated.
     pub fn signs_in(&self) {
         self.has_signed_in.store(true, Relaxed);
     }
 
-    /// Whether one did.
+    /// Whether a request of this connection authenticated.
     pub fn has_signed_in(&self) -> bool {
         self.has_signed_in.load(Relaxed)
     }
 
-    /// By which the journal names a peer that says nothing of itself.
+    /// The journal's name for a peer that does not name itself.
     pub(crate) fn actor(&self) -> &Actor {
         &self.actor
     }
 
-    /// Where it is on the network.
+    /// The peer's network address.
     pub fn address(&self) -> Option<IpAddr> {
         self.address
     }
@@ -320,7 +320,8 @@ impl Peer {
     }
 }
 
-/// Who writes, and which demand it is. Refuses what must not be overlooked: conditions, and a part of a value.
+/// The actor and the command id of a write. Refuses headers that must not be ignored: conditions, and a part of a
+/// value.
 #[derive(Debug, Clone)]
 pub(crate) struct Call {
     pub command_id: Option<CommandId>,
@@ -364,7 +365,7 @@ impl FromRequestParts<App> for Conditional {
                      exist\""
                 ))
             })?),
-            // RFC 9110, section 13.1.2: only where there is nothing.
+            // RFC 9110, section 13.1.2: only if the object does not exist.
             (None, Some(value)) if value.trim() == "*" => Some(Revision(0)),
             (None, Some(value)) => {
                 return Err(HEADER_INVALID.because(format!(
@@ -418,13 +419,13 @@ impl Call {
     }
 }
 
-/// How the names begin by which servers call those who write, themselves among them.
+/// The prefixes of actor names that servers assign, including their own.
 const GIVEN: [&str; 9] = [
     "token:", "http:", "local:", "node:", "applier:", "raft:", "dns:", "zeo:", "restore:",
 ];
 
-/// Who the journal says it was. What clients say of themselves is a note behind who they are. Only while nobody is asked who
-/// they are it stands for them, unless it is a name that servers give.
+/// The actor for the journal. The name that a client claims is a note after its real identity. Only while no sign-in is
+/// required does it replace that identity, unless it is a name that servers assign.
 fn author(caller: Option<&Caller>, peer: Option<&Actor>, claimed: Option<&str>) -> Actor {
     let seen = match (caller, peer) {
         (Some(Caller::Token(token)), _) => return Actor::signed_in(token, claimed),
@@ -486,7 +487,7 @@ pub(crate) struct Fresh {
     pub(crate) at: Option<Revision>,
 }
 
-/// How fresh a read must be that has no past: as [`Fresh`], without `at`.
+/// The freshness of a read of data without history: as [`Fresh`], without `at`.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Present(pub Fresh);
 

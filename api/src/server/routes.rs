@@ -32,7 +32,7 @@ fn add_schemas<T: ToSchema>(schemas: &mut Schemas) {
     schemas.push((T::name().into_owned(), <T as PartialSchema>::schema()));
 }
 
-/// What the document says of one route.
+/// The OpenAPI description of one route.
 pub(crate) struct Operation {
     tag: &'static str,
     id: &'static str,
@@ -53,7 +53,7 @@ fn bytes_schema() -> Value {
 }
 
 impl Operation {
-    /// Describes a route: its stable name, what it does, and what a caller must be allowed.
+    /// Describes a route: its stable name, its summary, and the required permission.
     pub(crate) fn new(tag: &'static str, id: &'static str, about: &'static str, allow: Allow) -> Operation {
         Operation {
             tag,
@@ -86,7 +86,7 @@ impl Operation {
         self
     }
 
-    /// The route changes the cluster in somebody's name, which no log entry has room for.
+    /// The route changes the cluster for an actor, for whom its log entry has no room.
     pub(crate) fn logs_who(mut self) -> Self {
         self.headers.push((
             "Onward-Actor",
@@ -256,7 +256,7 @@ fn path_parameters(path: &str) -> impl Iterator<Item = &str> {
     parts.filter_map(|part| Some(part.strip_prefix('{')?.strip_suffix('}')?.trim_start_matches('*')))
 }
 
-/// Routes with what is known of them.
+/// Routes with their descriptions.
 pub(crate) struct Routes {
     handlers: Vec<(&'static str, MethodRouter<App>, Arc<RouteStats>, Allow)>,
     pub(crate) stats: Vec<Arc<RouteStats>>,
@@ -294,7 +294,7 @@ impl Routes {
         self.operations.push((method, path, operation));
     }
 
-    /// The router, which lets in who may, and counts.
+    /// The router, with access checks and metrics.
     pub(crate) fn into_router(self, app: &App) -> Router<App> {
         let handlers = self.handlers.into_iter();
         handlers.fold(Router::new(), |router, (path, handler, stats, allow)| {
@@ -352,7 +352,7 @@ impl Routes {
     }
 }
 
-/// Lets requests of one route in, counts and times them.
+/// Admits, counts and times the requests of one route.
 #[derive(Clone)]
 struct Enter {
     stats: Arc<RouteStats>,

@@ -1,4 +1,4 @@
-//! What runs somewhere and can be found: services and their instances, and key-value pairs.
+//! Service discovery: services and their instances, and key-value pairs.
 
 pub(crate) mod catalog;
 pub(crate) mod kv;

@@ -17,7 +17,7 @@ impl Client {
         self.call(call.json(retention)).await
     }
 
-    /// Lets go of events up to the revision `to`.
+    /// Deletes the events up to the revision `to`.
     pub async fn journal_compact(&self, to: u64) -> Done {
         let call = JOURNAL_COMPACT.call();
         self.call(call.json(&Compact { to })).await

@@ -1,4 +1,4 @@
-//! The machinery itself: the feature level, ids of nodes, and how much of the journal is kept.
+//! The system itself: the feature level, ids of nodes, and the retention of the journal.
 
 mod client;
 mod routes;
@@ -30,7 +30,7 @@ codes!(system::Refusal {
     CommandIdReused => 422 "idempotency_key_reused",
 });
 
-/// What a command told.
+/// A command's reply as JSON.
 pub(crate) fn reply(system::Reply::NodeId(id): &system::Reply) -> Value {
     json!({"node": id.0})
 }
@@ -50,7 +50,7 @@ impl AffectedObjects for Happening {
     }
 }
 
-/// What is set of the cluster as a whole.
+/// The settings of the cluster as a whole.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Settings;
 

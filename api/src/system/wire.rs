@@ -1,4 +1,4 @@
-//! What is set of the machinery itself: how much of the journal is kept.
+//! The settings of the system itself: the retention of the journal.
 
 use crate::wire::{Invalid, Time, known};
 use onward_node::membership::Change;
@@ -6,7 +6,7 @@ use onward_statemachine::{Revision, retention, system};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// How much of the journal is kept. What is past either limit is let go of; without both, everything stays.
+/// The retention policy of the journal. Events past either limit are deleted; with neither limit, everything stays.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = JournalRetention)]
@@ -37,7 +37,7 @@ impl From<retention::Retention> for Retention {
     }
 }
 
-/// What is kept of the journal.
+/// The retention policy and the size of the journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct JournalState {
     /// The settings in force.
@@ -47,7 +47,7 @@ pub struct JournalState {
     pub oldest: u64,
     /// The time of the oldest event that is kept.
     pub oldest_at: Option<Time>,
-    /// How much is kept, in bytes before compression; missing while nobody measures.
+    /// The size of the journal, in bytes before compression; missing while it is not measured.
     pub bytes: Option<u64>,
 }
 
@@ -78,11 +78,11 @@ impl TryFrom<Compact> for system::Command {
     }
 }
 
-/// What happened to the machinery itself.
+/// An event of the system itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum SystemEvent {
-    /// Behaviour up to a level is in force.
+    /// The feature level was raised.
     FeatureLevelRaised {
         /// The feature level that is in force from now on.
         level: u32,
@@ -97,7 +97,7 @@ pub enum SystemEvent {
         /// The id that was given out.
         node: u64,
     },
-    /// So much of the journal is kept.
+    /// The retention policy of the journal was set.
     RetentionSet {
         /// Events at least this young, in ms.
         age_ms: Option<u64>,
@@ -119,7 +119,7 @@ pub enum SystemEvent {
     },
     /// An operator asked to transfer the leadership.
     LeaderTransferAsked {
-        /// The id of the one that was wanted; any without it.
+        /// The id of the requested leader; any if missing.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<u64>,
     },

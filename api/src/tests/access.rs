@@ -1,4 +1,4 @@
-//! While access is required, each request is made in somebody's name, and shows and does no more than that one may.
+//! While access is required, each request has a caller, and shows and does no more than that caller may.
 
 use super::{Answered, Site};
 use crate::client::hash;
@@ -379,7 +379,7 @@ async fn tokens_show_when_they_were_last_used() {
     assert_eq!(uses[0]["events"][0]["names"], json!(["lost", "root"]));
 }
 
-/// Whoever uses it will notice, and whoever may not see tokens is not told of it.
+/// Its users will notice the expiry; callers who may not see tokens get no alarm.
 #[tokio::test(start_paused = true)]
 async fn a_token_that_ends_while_it_is_used_is_an_alarm() {
     const DAY: u64 = 24 * 3_600_000;

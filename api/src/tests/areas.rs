@@ -34,7 +34,7 @@ async fn keys_and_values_are_bytes_of_any_kind() {
         .await
         .ok();
     assert_eq!(site.get("/v1/kv/txt").await.ok()["value"], "héllo");
-    // Keys that are called as operations are.
+    // Keys with the names of operations.
     for key in ["txn", "watch"] {
         site.put(key, "1").await;
         let path = format!("/v1/kv/%{:02x}{}", key.as_bytes()[0], &key[1..]);

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// The commands that members propose and clients must not, with who does.
+/// The commands that members propose and clients must not, each with its proposer.
 const RESERVED: [(&str, &str); 87] = [
     (
         "System.RaiseFeatureLevel",
@@ -195,7 +195,7 @@ fn samples() -> Value {
     samples
 }
 
-/// The variants that there may be in the place of `?`, which is none: the error names them.
+/// The valid variants in the place of the invalid `?`: the error names them.
 fn variants(command: Value) -> Vec<String> {
     let error = serde_json::from_value::<Command>(command).expect_err("there is no `?`");
     let error = error.to_string();

@@ -1,4 +1,4 @@
-//! Certificates that settings name: how they are is told before they end.
+//! Certificates that settings name are reported before they expire.
 
 use super::Site;
 use crate::router;

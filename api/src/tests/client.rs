@@ -166,7 +166,7 @@ async fn a_lost_answer_is_asked_for_again_and_done_once() {
     task.abort();
 }
 
-/// The cluster takes no key that is old by its own time, since it could not tell a duplicate.
+/// The cluster refuses a key that is old by its own clock, since it could not detect a duplicate.
 #[tokio::test]
 async fn a_client_whose_clock_is_wrong_writes_once() {
     const HOUR: i64 = 3_600_000;

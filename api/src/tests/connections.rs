@@ -20,7 +20,7 @@ use tokio::net::{TcpListener, TcpStream, UnixListener};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// A listener that speaks TLS, and shows its authority. To a request without TLS it says no, and what time it is.
+/// A TLS listener that presents its authority. It refuses a request without TLS, and reports its time.
 struct Encrypted {
     listener: TcpListener,
     acceptor: TlsAcceptor,
@@ -118,7 +118,7 @@ async fn servers_of_a_trusted_authority_are_asked_over_tls() {
     assert_eq!(change.revision, 1);
 }
 
-/// What is said of a server that has this authority to a client that trusts another one.
+/// The error of a client that trusts another authority than the server's.
 #[tokio::test]
 async fn another_authority_is_refused_at_once() {
     let (served, other) = (serve(Router::new()).await, serve(Router::new()).await);

@@ -239,7 +239,7 @@ async fn bodies_that_come_slowly_are_bounded_together() {
     site.get("/v1/kv/a").await.problem(404, "not_found", &[]);
     put(20).await.ok();
 
-    // What one has is given back when it is there, and when it is gone.
+    // A body's reservation is released when it is complete, and when it is dropped.
     sender.unbounded_send(piece(20)).expect("is received");
     drop(sender);
     let response = slow.await.expect("ends").expect("the router never fails");
@@ -409,7 +409,7 @@ async fn servers_and_loops_are_shown_where_they_are_asked_for() {
     ingress.failed("no descriptors");
     site.dependencies.tasks = Some(tasks);
     site.router = router(site.dependencies.clone());
-    // Clients of before would not know them.
+    // Older clients would not know these fields.
     let plain = site.get("/v1/cluster").await.ok();
     assert_eq!(plain["members"][0].get("tasks"), None);
     for whose in ["own", "all"] {

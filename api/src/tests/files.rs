@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 /// SHA-256 of `hello`.
 const HELLO: &str = "2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824";
 
-/// Content in memory. What an upload brought stays, as far as it came.
+/// Content in memory. The received part of an upload is kept.
 #[derive(Default)]
 pub(super) struct Memory {
     whole: Arc<Mutex<BTreeMap<Digest, Bytes>>>,
@@ -101,7 +101,7 @@ impl Upload for Receiving {
     }
 }
 
-/// What a client gets of `boot/hello` with these headers: status, some headers, body.
+/// The answer for `boot/hello` with these headers: status, some headers, body.
 async fn read(site: &Site, method: &str, headers: &[(&str, &str)]) -> (u16, [Option<String>; 3], Bytes) {
     let answer = site.raw(method, "/v1/files/boot/hello", headers, "").await;
     let header = |name: &str| Some(answer.headers().get(name)?.to_str().expect("ASCII").to_owned());
@@ -155,7 +155,7 @@ async fn content_is_given_whole_in_part_or_not_at_all() {
     ] {
         let expected = (status, [etag.clone(), length, range], Bytes::from(body));
         let found = read(&site, method, headers).await;
-        // The length of nothing may be left out.
+        // The length of an empty body may be left out.
         let is_same = found.0 == expected.0 && found.1[0] == expected.1[0] && found.1[2] == expected.1[2];
         assert!(
             is_same && found.2 == expected.2,
@@ -203,7 +203,7 @@ async fn what_cannot_be_put_is_refused_with_the_rule() {
         .await
         .problem(412, "file_revision_mismatch", &["`a`"]);
 
-    // The same demand again is answered as the first time, and has nothing to send.
+    // A retry gets the first answer, and has nothing to send.
     let key = uuid::Uuid::now_v7().to_string();
     let modified = first["revision"].to_string();
     let headers = [("idempotency-key", &*key), ("if-match", &*modified)];

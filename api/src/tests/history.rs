@@ -83,7 +83,7 @@ async fn every_read_takes_a_revision() {
     );
 }
 
-/// What a node is, and what it streams, has no past here: who asks for one is told.
+/// A node's status and streams have no history: a request for an earlier revision is refused.
 #[tokio::test]
 async fn what_is_of_the_present_refuses_a_revision() {
     let site = Site::new();

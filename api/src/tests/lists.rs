@@ -122,7 +122,7 @@ async fn a_cursor_that_names_something_hidden_still_goes_on_there() {
     assert_eq!(answer["items"][0]["key"], "f-seen");
 }
 
-/// Whoever may read one of many is answered at once: a page looks at few of those before it.
+/// A caller who may read one of many is answered at once: a page looks at few of the hidden objects before it.
 #[tokio::test]
 async fn what_is_hidden_is_leapt_over() {
     let site = Site::new();

@@ -1,4 +1,4 @@
-//! What apps write: which outputs are read, and how they are told.
+//! The output of apps: which outputs are read, and how they are streamed.
 
 use super::Site;
 use crate::router;
@@ -195,7 +195,7 @@ async fn an_output_is_told_part_by_part_and_goes_on_after_a_cursor() {
 #[tokio::test]
 async fn what_cannot_be_read_is_named() {
     let site = site().await;
-    // Without an instance, the newest build is what there is.
+    // Without an instance, the newest build is shown.
     let told = parts(&site, "/v1/apps/hello/logs").await;
     assert_eq!((&told[0]["build"], &told[0]["node"]), (&2.into(), &2.into()));
     let problem = told[0]["problem"].as_str().expect("a problem");

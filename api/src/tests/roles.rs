@@ -1,4 +1,4 @@
-//! Nobody gets beyond their role by what others have been given.
+//! No caller exceeds their role through the permissions of others.
 
 use super::Site;
 use super::access::{SECRET, give_keys};
@@ -130,7 +130,7 @@ async fn nobody_else_has_what_servers_keep_for_themselves() {
         .problem(409, "app_secret_kept", &["`X`", "onward.dns"]);
 }
 
-/// What others sign with can be asked for, so a key of DNS names only what its author may read.
+/// The secret of a TSIG key can be read, so a key may name only a secret that its author may read.
 #[tokio::test]
 async fn a_key_of_dns_tells_no_secret_that_its_author_may_not_read() {
     let site = site().await;

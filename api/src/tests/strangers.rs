@@ -1,4 +1,4 @@
-//! What those get who are not known: an answer, and no way to the log or to other people's names.
+//! Unauthenticated callers get an answer, but no access to the log or to other callers' names.
 
 use super::Site;
 use super::access::{SECRET, give_keys};
@@ -97,7 +97,7 @@ fn revision(site: &Site) -> Revision {
     site.node.stamp().applied
 }
 
-/// Who wrote last.
+/// The actor of the last write.
 fn last_author(site: &Site) -> String {
     let reader: &dyn Reader = site.node.as_ref();
     let record = reader.read(|view| journal::at(view, system::clock(view)?.revision));

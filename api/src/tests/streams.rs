@@ -75,7 +75,7 @@ async fn a_watch_sees_what_it_watches_and_goes_on_where_it_was() {
     let together = json!([{"event": "put", "key": "p/b", "value": "2"}, {"event": "deleted", "key": "p/a"}]);
     assert_eq!(data["events"], together, "what happened at once arrives at once");
 
-    // What happens while it is open.
+    // Events that happen while the stream is open.
     let (next, ()) = tokio::join!(watch.next(), async {
         site.put("p/c", "3").await;
     });

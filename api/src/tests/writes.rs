@@ -1,4 +1,4 @@
-//! What a write says besides its value: conditions, its key for retries, and of what type it is.
+//! The metadata of a write: conditions, its idempotency key, and its content type.
 
 use super::Site;
 use onward_node::{Proposal, Proposer};
@@ -154,7 +154,7 @@ async fn a_key_that_is_used_again_for_something_else_is_refused() {
     assert_eq!(site.get("/v1/kv/a").await.ok()["value"], "1");
 }
 
-/// What a manifest comes to depends on what is there, which the first try changed.
+/// A manifest's commands depend on the state, which the first try changed.
 #[tokio::test]
 async fn a_manifest_is_the_same_demand_however_the_state_went_on() {
     let site = Site::new();

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Batch {
-    /// 1 to 4096 of them; each sees what the ones before it did.
+    /// 1 to 4096 commands; each sees the effects of the earlier ones.
     pub commands: Vec<Command>,
 }
 
@@ -36,10 +36,10 @@ impl TryFrom<Batch> for log::Command {
     }
 }
 
-/// What a batch told.
+/// The replies of a batch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Results {
-    /// One for each command: what its own route would have answered beside the revision, or null.
+    /// One for each command: the answer of its own route without the revision, or null.
     #[schema(value_type = Vec<Object>)]
     pub results: Vec<Value>,
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-/// All that happened in one revision.
+/// All events of one revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = JournalEntry)]
 pub struct Entry {
@@ -19,7 +19,7 @@ pub struct Entry {
     pub actor: String,
     /// The id of the command: the `Idempotency-Key` of its request.
     pub command_id: Uuid,
-    /// What happened, in order.
+    /// The events, in order.
     #[serde(deserialize_with = "known::items")]
     pub events: Vec<Event>,
 }

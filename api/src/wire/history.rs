@@ -1,4 +1,4 @@
-//! What history tells: differences between revisions, and why an object is as it is.
+//! History as JSON: differences between revisions, and the events behind an object's state.
 
 use super::{Entry, manifest::Difference};
 pub use crate::system::wire::{Compact, JournalState, Retention};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-/// What became of an object.
+/// The kind of change of an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Became {
@@ -24,9 +24,9 @@ pub enum Became {
 pub struct Change {
     /// The object, as `kv/site/name` or `machine/S1001`.
     pub object: String,
-    /// What became of the object.
+    /// The kind of change.
     pub became: Became,
-    /// What the object was, as its own route reads it; null where it was not there.
+    /// The object at the earlier revision, as its own route returns it; null if it did not exist.
     #[schema(value_type = Object)]
     pub before: Option<Value>,
     /// The object at the later revision; null where it was gone.

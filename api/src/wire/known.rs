@@ -1,4 +1,4 @@
-//! Answers of newer servers: what this client does not know of them is ignored.
+//! Answers of newer servers: fields and items that this client does not know are ignored.
 //!
 //! Specifications stand in requests, where an unknown field is refused, and in answers, where it is not.
 

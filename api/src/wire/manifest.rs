@@ -20,30 +20,30 @@ pub struct Manifest {
     pub expect_revision: Option<u64>,
 }
 
-/// Shows the changes that applying a manifest would make.
+/// The changes that applying a manifest would make.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Plan {
     /// One for each object, in the order in which they are applied.
     pub steps: Vec<Step>,
-    /// How many objects would come into being.
+    /// How many objects would be created.
     pub create: u64,
     /// How many objects would change.
     pub update: u64,
-    /// How many objects are so already.
+    /// How many objects are already as declared.
     pub unchanged: u64,
     /// Why the log would refuse it now, if it would.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<Problem>,
-    /// What would not work then, though nothing forbids it, as a boot template that fails for a machine that it is for. Only
-    /// a plan has them.
+    /// Problems that do not prevent applying, such as a boot template that fails for a machine that it selects. Only a
+    /// plan has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// What applying a manifest would do to one object.
+/// The effect of a manifest on one object.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Step {
-    /// What applying the manifest does to the object.
+    /// The action on the object.
     pub action: Action,
     /// The kind of the object: `machine`.
     pub kind: String,
@@ -53,7 +53,7 @@ pub struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Declaration>)]
     pub before: Option<Value>,
-    /// The object as it would be, if it would change or come into being.
+    /// The object as it would be, if it would be changed or created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Declaration>)]
     pub after: Option<Value>,
@@ -65,7 +65,7 @@ pub struct Step {
     pub needs_deploy: bool,
 }
 
-/// What would be done to an object.
+/// The planned action on an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
@@ -82,10 +82,10 @@ pub enum Action {
 pub struct Difference {
     /// The field: `labels.zone`, `routes[0].host`.
     pub field: String,
-    /// What is there, or null.
+    /// The current value, or null.
     #[schema(value_type = Object)]
     pub from: Value,
-    /// What would be there, or null.
+    /// The new value, or null.
     #[schema(value_type = Object)]
     pub to: Value,
 }

@@ -47,7 +47,7 @@ pub mod commands {
     pub use crate::deployments::commands::wire::{FromCommand, TerminalSize, ToCommand};
 }
 
-/// What apps run at times.
+/// The jobs of apps.
 pub mod jobs {
     pub use crate::deployments::jobs::Jobs;
     pub use crate::deployments::jobs::wire::{Job, Run, RunJob, Spec, Started};
@@ -90,10 +90,10 @@ pub(crate) fn time(at: Millis) -> Time {
 /// An answer with the revision of the write, or of the state that was read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamped<T> {
-    /// What was asked for.
+    /// The requested value.
     #[serde(flatten)]
     pub value: T,
-    /// When.
+    /// The revision of the write or the read.
     pub revision: u64,
     /// How old a `local` answer may be, in ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -142,7 +142,7 @@ pub struct Problem {
     /// The first revision that the journal still has, or whose state is still kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub floor: Option<u64>,
-    /// What time it is for the cluster, where an `Idempotency-Key` is too old for it.
+    /// The cluster's time, if an `Idempotency-Key` is too old for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_time: Option<Time>,
 }
@@ -156,13 +156,13 @@ pub struct ProblemCode {
     pub code: String,
 }
 
-/// A field whose JSON is of the right shape and still means nothing.
+/// A field whose JSON has the right shape, but whose value is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("field `{field}`: {reason}")]
 pub struct Invalid {
-    /// Which.
+    /// The name of the field.
     pub field: String,
-    /// Why, and what it takes.
+    /// The reason, and the accepted values.
     pub reason: String,
 }
 

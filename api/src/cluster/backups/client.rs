@@ -1,4 +1,4 @@
-//! Backups, for clients; one that is on its way is checked as it comes.
+//! Backups, for clients; a download is verified as it arrives.
 
 use super::wire::Backups;
 use super::{CLUSTER_BACKUP, CLUSTER_BACKUPS};
@@ -20,13 +20,13 @@ pub struct Download {
 }
 
 impl Client {
-    /// Where the scheduled backups stand, as the server that is asked knows.
+    /// The status of scheduled backups, as the server that is asked knows it.
     pub async fn backups(&self) -> Answer<Backups> {
         self.call(CLUSTER_BACKUPS.call()).await
     }
 
-    /// Where they stand as the leader knows, which takes them, asked through the server that answers; as that one knows, if the
-    /// leader is silent.
+    /// The status of scheduled backups from the leader, which takes them, relayed by the server that answers; that
+    /// server's own view if the leader is silent.
     pub async fn backups_as_leader_sees(&self) -> Answer<Backups> {
         self.call(CLUSTER_BACKUPS.call().query("view", "leader")).await
     }
@@ -47,7 +47,7 @@ impl Client {
 }
 
 impl Download {
-    /// The revision that it is of, once that was received.
+    /// The revision of the backup, once it was received.
     pub fn revision(&self) -> Option<u64> {
         self.reader.header().map(|header| header.revision)
     }
@@ -96,7 +96,7 @@ impl Download {
         Ok(Some(piece.to_vec()))
     }
 
-    /// What was received, if it was whole.
+    /// The summary of the backup, if it is complete.
     pub fn finish(self) -> Result<Summary, Error> {
         let server = self.server;
         self.reader.finish().map_err(|damage| Error::Unreadable {

@@ -39,9 +39,9 @@ endpoints! {
 }
 
 query! {
-    /// Who is to say where they stand.
+    /// Selects the node that reports the status.
     Whose {
-        /// `leader` for what the leader knows, if it answers: it takes them
+        /// `leader` for the view of the leader, which takes the backups, if it answers
         view: Option<String>,
     }
 }
@@ -73,8 +73,8 @@ async fn backups(app: App, Params(Whose { view }): Params<Whose>) -> Answer {
     .answer()
 }
 
-/// What an operator has to see to about the scheduled backups, as this node knows. Whether they are late, the leader
-/// knows, which takes them: a node whose directory is its own has none in it before it led.
+/// The alarm for scheduled backups, as this node knows them. Only the leader, which takes them, knows whether they are
+/// late: a node with a directory of its own has no backups there before it has led.
 pub(crate) fn alarm(app: &App, leads: bool) -> Option<String> {
     let schedule = app.dependencies.schedule.as_ref()?;
     alarm_of(&schedule.status(), leads)
@@ -98,7 +98,7 @@ fn alarm_of(status: &ScheduleStatus, leads: bool) -> Option<String> {
     })
 }
 
-/// The numbers of scheduled backups; none where nothing is scheduled.
+/// The metrics of scheduled backups; none without a schedule.
 pub(crate) fn metrics(app: &App) -> Vec<Metric> {
     let Some(status) = app
         .dependencies
@@ -175,7 +175,7 @@ async fn backup(app: App, Params(Now { fresh }): Params<Now>) -> Answer {
     Ok(response)
 }
 
-/// A backup on its way.
+/// A backup that is being sent.
 struct Sending {
     pieces: Box<dyn BackupPieces>,
     shutdown: CancellationToken,
@@ -183,7 +183,7 @@ struct Sending {
 }
 
 impl Sending {
-    /// The next bytes; an error breaks the connection, so that nobody takes what came for the whole.
+    /// The next bytes; an error breaks the connection, so that a partial backup is not mistaken for a whole one.
     async fn next(&mut self) -> Option<io::Result<Bytes>> {
         if self.broken {
             return None;

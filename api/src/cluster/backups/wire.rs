@@ -11,7 +11,7 @@ pub struct Backups {
     /// The node whose view this is, where a `view` was asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_to: Option<KnownTo>,
-    /// Where they stand; null where nothing is scheduled.
+    /// The status of the schedule; null if there is none.
     pub schedule: Option<Schedule>,
 }
 
@@ -25,27 +25,27 @@ pub struct KnownTo {
     pub leads: bool,
 }
 
-/// Where scheduled backups stand.
+/// The status of scheduled backups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = BackupSchedule)]
 pub struct Schedule {
     /// Where backups go: a directory, or the URL of an S3 bucket, without secrets.
     pub destination: String,
-    /// How long after one the next is taken, in ms.
+    /// The interval between backups, in ms.
     pub interval_ms: u64,
     /// How many backups are kept at the destination.
     pub keep: u64,
-    /// How many were there when this node last looked.
+    /// The number of backups at the destination when this node last looked.
     pub kept: u64,
     /// The newest backup at the destination; null while there is none.
     pub newest: Option<Stored>,
-    /// Whether this node is taking one; the leader does.
+    /// Whether this node is taking a backup; only the leader takes them.
     pub running: bool,
-    /// How many this node took since it started.
+    /// The number of backups that this node took since it started.
     pub taken: u64,
-    /// How many it could not take.
+    /// The number of backups that failed on this node.
     pub failures: u64,
-    /// Why it could not, the last time, unless it could since.
+    /// The error of the last failed backup, unless one succeeded since.
     pub error: Option<String>,
 }
 
@@ -59,7 +59,7 @@ pub struct Stored {
     pub revision: u64,
     /// When the backup was taken, by the clock of the cluster.
     pub taken_at: Time,
-    /// How long ago that was, in ms.
+    /// The age of the backup, in ms.
     pub age_ms: u64,
 }
 

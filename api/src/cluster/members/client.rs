@@ -4,29 +4,29 @@ use super::wire::{AdmittedMember, Leader, NewMember, Transfer};
 use super::{CLUSTER_ADD, CLUSTER_REMOVE, CLUSTER_REPLACE, CLUSTER_TRANSFER};
 use crate::client::{Answer, Client, Done};
 
-/// Who belongs to the cluster, and who leads it.
+/// Membership and leadership.
 impl Client {
-    /// Lets a node in that will run at an address.
+    /// Admits a node that will run at an address.
     pub async fn cluster_add(&self, peer_address: &str) -> Answer<AdmittedMember> {
         let peer_address = peer_address.to_owned();
         let call = CLUSTER_ADD.call().one_at_a_time();
         self.call(call.json(&NewMember { peer_address })).await
     }
 
-    /// Lets a node in that takes the place of a member.
+    /// Admits a node that replaces a member.
     pub async fn cluster_replace(&self, gone: u64, peer_address: &str) -> Answer<AdmittedMember> {
         let peer_address = peer_address.to_owned();
         let call = CLUSTER_REPLACE.with(&[&gone])?.one_at_a_time();
         self.call(call.json(&NewMember { peer_address })).await
     }
 
-    /// Lets go of a member.
+    /// Removes a member.
     pub async fn cluster_remove(&self, node: u64) -> Done {
         let call = CLUSTER_REMOVE.with(&[&node])?;
         self.call(call.one_at_a_time()).await
     }
 
-    /// Makes another voter the leader; the best one where it is not said which.
+    /// Makes another voter the leader; by default the best one.
     pub async fn cluster_transfer(&self, to: Option<u64>) -> Answer<Leader> {
         let call = CLUSTER_TRANSFER.call().one_at_a_time();
         self.call(call.json(&Transfer { to })).await

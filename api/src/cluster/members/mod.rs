@@ -1,7 +1,7 @@
-//! `/v1/cluster/members` and `/v1/cluster/transfer`: who belongs to the cluster, and who leads it.
+//! `/v1/cluster/members` and `/v1/cluster/transfer`: membership and leadership.
 //!
-//! The engine has entries of its own for it, and repeating a request is harmless without a key; the log of commands has only
-//! who asked.
+//! The engine has its own entries for these changes, and repeating a request is harmless without a key; the command log
+//! records only who asked.
 
 mod client;
 pub mod wire;
@@ -79,7 +79,7 @@ async fn admit(app: &App, call: &Call, body: NewMember, replaces: Option<NodeId>
     done(app, &admitted)
 }
 
-/// What starts a node where access is required: it needs the keys of the cluster first.
+/// The command that starts a node where access is required: the node needs the keys of the cluster first.
 fn join_command(app: &App, admitted: &AdmittedMember) -> Option<String> {
     let keys = app
         .dependencies
@@ -127,7 +127,7 @@ async fn make(app: &App, call: &Call, change: Change) -> Result<Changed, Problem
     });
     let note = Proposal::new(call.actor.clone(), note);
     match app.dependencies.proposer.propose(note, deadline_ms).await {
-        // Until every member knows it, the line above is all that says who it was.
+        // Until every member knows this command, only the log line above records who asked.
         Ok(_) | Err(ProposeError::TooNew { .. }) => {}
         Err(error) => return Err(problem::not_proposed(&error)),
     }
@@ -148,7 +148,7 @@ fn node_id(text: &str) -> Result<NodeId, Problem> {
     id.ok_or_else(|| PATH_INVALID.because(format!("`{text}` is not the id of a node: a whole number from 1")))
 }
 
-/// An address that other machines can be told.
+/// An address that can be advertised to other machines.
 fn address(text: String) -> Result<String, Problem> {
     let invalid = |rule: &str| {
         Err(FIELD_INVALID.because(format!(

@@ -1,4 +1,4 @@
-//! Changes of who belongs to the cluster and of who leads it.
+//! Changes of membership and leadership.
 
 use onward_node::membership::{Changed, JoinStep, UnderWay as NodeUnderWay};
 use onward_statemachine::NodeId;
@@ -25,7 +25,7 @@ pub struct AdmittedMember {
     /// The member whose place it takes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<u64>,
-    /// What starts it, with a directory to be chosen.
+    /// The command that starts the node, with a directory to be chosen.
     pub command: String,
 }
 
@@ -33,7 +33,7 @@ pub struct AdmittedMember {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Transfer {
-    /// Which voter; the one who has most of the log where it is not said.
+    /// The voter; by default the one with the most of the log.
     #[serde(default)]
     pub to: Option<u64>,
 }
@@ -45,7 +45,7 @@ pub struct Leader {
     pub leader: u64,
 }
 
-/// What is changing about who belongs to the cluster. Members change one at a time.
+/// The membership change in progress. Members change one at a time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum UnderWay {
@@ -104,7 +104,7 @@ impl From<NodeUnderWay> for UnderWay {
 }
 
 impl AdmittedMember {
-    /// What is answered to a change that let a node in at this address.
+    /// The answer to a change that admitted a node at this address.
     pub(crate) fn of(changed: Changed, peer_address: String, replaces: Option<u64>) -> Option<Self> {
         let Changed::Admitted {
             id,
@@ -116,7 +116,7 @@ impl AdmittedMember {
         };
         let mut command =
             format!("onward serve --cluster {cluster_name} --data-dir DIR --peer-listen {peer_address}");
-        // The API is found next to the peers, as it is by default.
+        // The API port is the one below the peer port, as by default.
         if let Some((host, port)) = peer_address.rsplit_once(':')
             && let Some(port) = port.parse::<u16>().ok().and_then(|port| port.checked_sub(1))
         {

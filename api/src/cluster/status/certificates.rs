@@ -1,4 +1,4 @@
-//! Certificates that the settings of this node name, and that end some day.
+//! The expiry of the certificates that this node's settings name.
 
 use crate::server::app::App;
 use onward_node::{Metric, Reading};

@@ -1,4 +1,4 @@
-//! How the cluster is, for clients.
+//! The status of the cluster, for clients.
 
 use super::wire::{StateHash, Status};
 use super::{CLUSTER, CLUSTER_HASH, READYZ};
@@ -7,37 +7,38 @@ use crate::wire::Time;
 use chrono::Utc;
 use serde::Deserialize;
 
-/// What a server that is ready says of itself.
+/// The readiness answer of a server.
 #[derive(Deserialize)]
 struct Ready {
-    /// Releases before this one do not tell.
+    /// Earlier releases do not send it.
     time: Option<Time>,
 }
 
-/// How the cluster is.
+/// The status of the cluster.
 impl Client {
-    /// What the server that answers sees of the cluster.
+    /// The status of the cluster, as the answering server sees it.
     pub async fn cluster(&self) -> Answer<Status> {
         self.call(CLUSTER.call()).await
     }
 
-    /// The same with what each member that answers says of itself: its servers and loops, and what is wrong with it alone.
+    /// The status with the report of each member that answers: its servers and loops, and its own alarms.
     pub async fn cluster_with_tasks(&self) -> Answer<Status> {
         self.call(CLUSTER.call().query("tasks", "all")).await
     }
 
-    /// What the leader sees of the cluster, asked through the server that answers; what that one sees, if the leader is silent.
+    /// The leader's view of the cluster, relayed by the server that answers; that server's own view if the leader is
+    /// silent.
     pub async fn cluster_as_leader_sees(&self) -> Answer<Status> {
         self.call(CLUSTER.call().query("view", "leader")).await
     }
 
-    /// What the leader sees, with what each member says of itself; asked through the server that answers.
+    /// The leader's view with each member's own report, relayed by the server that answers.
     pub async fn cluster_as_leader_sees_with_tasks(&self) -> Answer<Status> {
         let call = CLUSTER.call().query("view", "leader");
         self.call(call.query("tasks", "all")).await
     }
 
-    /// What time it is for the cluster, whatever the clock of this machine shows.
+    /// The cluster's time, whatever the clock of this machine shows.
     pub async fn time(&self) -> Result<Time, Error> {
         let ready: Ready = self.call(READYZ.call()).await?;
         Ok(ready.time.unwrap_or(Time(Utc::now())))

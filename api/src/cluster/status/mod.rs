@@ -1,4 +1,4 @@
-//! `/v1/cluster`, health, metrics, and what the API says of itself.
+//! `/v1/cluster`, health, metrics, and the API's description of itself.
 
 mod certificates;
 mod client;
@@ -59,11 +59,11 @@ endpoints! {
 }
 
 query! {
-    /// What is shown beside the members.
+    /// Optional additions to the status.
     Also {
-        /// `own` for what this node says of itself, such as its servers and loops, `all` for what every member says that answers
+        /// `own` for this node's own report, such as its servers and loops; `all` for that of every member that answers
         tasks: Option<String>,
-        /// `leader` for what the leader sees, if it answers: how far the others are, only it knows
+        /// `leader` for the leader's view, if it answers: only the leader knows the lag of the others
         view: Option<String>,
     }
 }
@@ -89,7 +89,7 @@ async fn status(app: App, Params(also): Params<Also>) -> Answer {
     let mut value = wire::Status::from(status);
     match also.tasks {
         Some(whose) => own::show(&app, &mut value, own, &whose).await?,
-        // Clients of the first release take no field that they do not know.
+        // Clients of the first release refuse unknown fields.
         None => value.notes.clear(),
     }
     ReadResult {
@@ -100,13 +100,13 @@ async fn status(app: App, Params(also): Params<Also>) -> Answer {
     .answer()
 }
 
-/// What is wrong with this node, and no other one can see. Whoever asks for the cluster is told by each member.
+/// The alarms that only this node can see. Each member reports its own for the cluster status.
 fn own_alarms(app: &App, leads: bool) -> Vec<String> {
     let backups = backups::alarm(app, leads).into_iter();
     backups.chain(certificates::alarms(app)).collect()
 }
 
-/// That nobody is asked who they are, where others than this machine can ask.
+/// The alarm that no sign-in is required although other machines can reach the API.
 fn access_open(app: &App, members: &[Member]) -> Option<String> {
     let is_reachable = |member: &Member| {
         let url: Option<http::Uri> = member.http_url.parse().ok();
@@ -119,7 +119,7 @@ fn access_open(app: &App, members: &[Member]) -> Option<String> {
     })
 }
 
-/// Reads every row, so away from the threads that serve.
+/// Reads every row, so it runs off the serving threads.
 async fn hash(app: App, Params(Nothing): Params<Nothing>) -> Answer {
     let node = app.dependencies.cluster.status().node.0;
     let age_ms = app.dependencies.reader.stamp().age_ms;

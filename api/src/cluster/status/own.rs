@@ -1,4 +1,4 @@
-//! What only a member itself knows: its servers and loops, how far it is, and what is wrong with it alone.
+//! A member's own report: its servers and loops, its progress, and its own alarms.
 
 use super::wire::{Member, Status, Task};
 use crate::cluster::view::answer_of;
@@ -8,14 +8,15 @@ use futures::future::join_all;
 use onward_statemachine::NodeId;
 use std::time::Duration;
 
-/// How long another member may take. One that is well says it at once, and whoever asks wants to know of one that is not.
+/// How long another member may take. A healthy member answers at once, and the caller wants to learn of an unhealthy
+/// one.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What the loop is called that takes scheduled backups.
+/// The name of the loop that takes scheduled backups.
 const BACKUPS: &str = "backups";
 
-/// Adds to each member what it says of itself: this node, which has these `alarms` of its own, or `all`. A member that does
-/// not answer says nothing, and one of an earlier release less.
+/// Adds the members' own reports: that of this node, which has these `alarms`, or those of `all`. A member that does
+/// not answer has no report, and one of an earlier release a shorter one.
 pub(super) async fn show(
     app: &App,
     status: &mut Status,
@@ -46,7 +47,7 @@ pub(super) async fn show(
     Ok(())
 }
 
-/// What is wrong by what the others say of themselves.
+/// The alarms that follow from the other members' reports.
 fn of_others(status: &Status) -> Vec<String> {
     let others = status.members.iter().filter(|member| member.id != status.node);
     let told = others.flat_map(|member| {
@@ -56,7 +57,7 @@ fn of_others(status: &Status) -> Vec<String> {
     told.chain(untaken(status)).collect()
 }
 
-/// That no backups are taken, though there is a schedule: the leader takes them, and each node has settings of its own.
+/// The alarm that no backups are taken despite a schedule: the leader takes them, and each node has its own settings.
 fn untaken(status: &Status) -> Option<String> {
     let leader = status
         .members
@@ -132,7 +133,7 @@ mod tests {
         for well in [
             [(&["backups"][..], &[][..]), (&["http"], &[]), (&[], &[])],
             [(&["http"], &[]), (&["http"], &[]), (&[], &[])],
-            // It tells nothing of itself.
+            // The member sends no report.
             [(&[], &[]), (&["backups"], &[]), (&[], &[])],
         ] {
             assert_eq!(of_others(&status(well)), [""; 0]);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-/// How a node takes part.
+/// The Raft role of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
@@ -29,7 +29,7 @@ pub struct Status {
     pub cluster_id: Uuid,
     /// The node that was asked.
     pub node: u64,
-    /// How the node that was asked takes part.
+    /// The role of the node that was asked.
     pub role: Role,
     /// The id of the leader, as far as the node knows; null while it knows none.
     pub leader: Option<u64>,
@@ -51,7 +51,7 @@ pub struct Status {
     pub log_time: Time,
     /// All members of the cluster, the node that was asked included.
     pub members: Vec<Member>,
-    /// What is changing about who belongs to the cluster.
+    /// The membership change in progress.
     #[serde(default)]
     pub under_way: Option<UnderWay>,
     /// The last revision at which this node was found to have the state of the majority; 0 before the first.
@@ -63,14 +63,15 @@ pub struct Status {
     /// How large the events that are kept are, in bytes; `null` while the cluster has no feature level that measures.
     #[serde(default)]
     pub journal_bytes: Option<u64>,
-    /// What is wrong, for people, the worst first; then `notes`.
+    /// The alarms, for people, worst first; then `notes`.
     #[serde(default)]
     pub alarms: Vec<String>,
-    /// Those of `alarms` that are none, where `tasks` were asked for: nothing is wrong, and an operator may want to know.
+    /// The entries of `alarms` that are only informational, if `tasks` were asked for: nothing is wrong, but an
+    /// operator may want to know.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
-    /// The feature level that is in force: what is new in a release is taken once every member knows it. 0 of a server that
-    /// does not tell.
+    /// The feature level in force: a release's new features are enabled once every member knows them. 0 if the server
+    /// does not report it.
     #[serde(default)]
     pub feature_level: u32,
     /// The highest feature level that this node's release knows.
@@ -93,8 +94,8 @@ pub struct Member {
     pub matched: Option<u64>,
     /// How many entries of the leader's log it lacks, where that is known.
     pub lag: Option<u64>,
-    /// When the member last answered, in ms ago; only the leader knows it of others. Of one that has not answered this leader, for
-    /// how long it might have; `null` where its place is kept and it has not come.
+    /// The time since the member last answered, in ms; only the leader knows it of others. If the member never answered
+    /// this leader, the time in which it could have; `null` if it was admitted and has not joined yet.
     pub last_contact_ms: Option<u64>,
     /// The member's disk, as it last reported it.
     #[serde(default)]
@@ -102,16 +103,17 @@ pub struct Member {
     /// The highest feature level that its release knows, as it last reported it; `null` while it reports nothing.
     #[serde(default)]
     pub feature_level_max: Option<u32>,
-    /// The member's servers and loops, where they were asked for (`tasks`) and it tells.
+    /// The member's servers and loops, if they were asked for (`tasks`) and it reports them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<Task>,
-    /// Whether the member knows a leader that it heard lately; as it says itself, where `tasks` were asked for and it answered.
+    /// Whether the member heard from a leader lately, by its own report: present if `tasks` were asked for and it
+    /// answered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healthy: Option<bool>,
-    /// The last entry that it applied; as it says itself, in the same way.
+    /// The last entry that the member applied, by its own report, like `healthy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied: Option<u64>,
-    /// What only it knows to be wrong, in the same way.
+    /// The alarms that only the member knows, by its own report, like `healthy`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alarms: Vec<String>,
 }
@@ -124,13 +126,13 @@ pub struct Task {
     pub name: String,
     /// Where it listens, `HOST:PORT`; empty for a loop.
     pub listens: Vec<String>,
-    /// What the task does or waits for, for people.
+    /// The task's current activity or wait, for people.
     pub state: String,
-    /// For how long, in ms.
+    /// The time in that state, in ms.
     pub state_ms: u64,
-    /// What last went wrong with it, if anything did since the node started.
+    /// The task's last error since the node started, if any.
     pub error: Option<String>,
-    /// How long ago that was, in ms.
+    /// The age of that error, in ms.
     pub error_age_ms: Option<u64>,
 }
 
@@ -156,7 +158,7 @@ pub struct Disk {
     pub free_bytes: u64,
     /// The size of the disk, in bytes.
     pub total_bytes: u64,
-    /// What is kept free: with less, writes that add are refused.
+    /// The reserved space: with less free, writes that add data are refused.
     pub reserve_bytes: u64,
     /// Whether less than `reserve_bytes` is free.
     pub nearly_full: bool,
@@ -173,7 +175,7 @@ impl From<NodeDisk> for Disk {
     }
 }
 
-/// The whole state of the node that is asked, in few digits.
+/// A hash of the whole state of the node that is asked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StateHash {
     /// The node; 0 from a release that did not say so.
@@ -184,7 +186,7 @@ pub struct StateHash {
 }
 
 impl StateHash {
-    /// What a node came to.
+    /// The hash that a node computed.
     pub fn new(node: u64, hash: u64) -> Self {
         let hash = format!("{hash:016x}");
         StateHash { node, hash }

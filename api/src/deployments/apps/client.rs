@@ -25,7 +25,7 @@ impl Client {
         self.call(call.json(&spec.clone().into()).if_match(expect)).await
     }
 
-    /// Lets an app go.
+    /// Deletes an app.
     pub async fn app_delete(&self, app: &str, expect: Option<u64>) -> Done {
         let call = APP_DELETE.with(&[&app])?;
         self.call(call.if_match(expect)).await
@@ -37,7 +37,7 @@ impl Client {
         self.call(call.if_match(expect)).await
     }
 
-    /// Lets no instance of an app run.
+    /// Stops all instances of an app.
     pub async fn app_stop(&self, app: &str, expect: Option<u64>) -> Done {
         let call = APP_STOP.with(&[&app])?;
         self.call(call.if_match(expect)).await

@@ -1,4 +1,4 @@
-//! How the apps are, for operators: numbers in `/metrics`, and alarms of the cluster.
+//! The condition of apps, for operators: metrics in `/metrics`, and alarms of the cluster.
 
 use crate::server::app::App;
 use onward_node::{Metric, Reading};
@@ -30,8 +30,8 @@ pub(crate) fn metrics(app: &App) -> Vec<Metric> {
     serving.chain(failures).collect()
 }
 
-/// What an operator has to see to about apps, each with the command that shows the cause. An app that waits for its data
-/// has an alarm of its own.
+/// The alarms for apps, each with the command that shows the cause. An app that waits for its data has a separate
+/// alarm.
 pub(crate) fn alarms(app: &App) -> Vec<String> {
     let conditions = app.dependencies.reader.read(|view| {
         let mut conditions = instances::conditions(view)?;

@@ -17,14 +17,14 @@ use utoipa::ToSchema;
 pub struct App {
     /// The app's name: a DNS label, at most 63 characters.
     pub name: String,
-    /// All that is declared of it.
+    /// The whole declaration of the app.
     pub spec: Spec,
 }
 
 impl App {
     fn new(name: Name, spec: apps::Spec) -> Self {
         let mut spec = Spec::from(spec);
-        // The source says the same, and whoever edits the one should not have to edit the other.
+        // `source` has the same information, and a user should not have to edit both.
         (spec.image, spec.archive) = (None, None);
         App { name: name.0, spec }
     }

@@ -1,4 +1,4 @@
-//! Apps: what is declared of them, and how they are.
+//! Apps: their declarations and their condition.
 
 mod client;
 pub(crate) mod condition;

@@ -1,4 +1,4 @@
-//! `/v1/apps`: what is declared of apps.
+//! `/v1/apps`: the declarations of apps.
 
 use super::wire::{App as WireApp, Spec};
 use crate::deployments::missing;

@@ -1,4 +1,4 @@
-//! All that can be declared of an app.
+//! The full declaration of an app.
 
 use crate::deployments::jobs::wire as jobs;
 use crate::wire::Invalid;
@@ -8,22 +8,23 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
-/// All that can be declared of an app, but its name. It grows: begin with the default.
+/// The full declaration of an app, without its name. It gains fields over time: start from the default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 #[schema(as = AppSpec)]
 pub struct Spec {
-    /// The Git repository and the ref that a deploy builds. Of an app with an `image` or an `archive` it says the same, and may
-    /// be left out.
+    /// The Git repository and the ref that a deploy builds. For an app with an `image` or an `archive` it repeats that
+    /// field, and may be left out.
     #[serde(default)]
     #[schema(required = true)]
     pub source: Source,
-    /// The image that the app runs in a container: `NAME[:TAG]`, or `NAME@sha256:DIGEST`. A deploy takes what the tag means then.
+    /// The image that the app runs in a container: `NAME[:TAG]`, or `NAME@sha256:DIGEST`. Each deploy resolves the tag
+    /// anew.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// The file of the cluster that has the source of the app, instead of a repository: a tar archive, plain or compressed by
-    /// gzip. A deploy takes what it has then.
+    /// The file in the cluster that holds the app's source, instead of a repository: a tar archive, plain or compressed
+    /// by gzip. A deploy uses the file's content at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<String>,
     /// The file in the source tree that makes the image of the app: `Dockerfile`.
@@ -45,18 +46,19 @@ pub struct Spec {
         deserialize_with = "crate::wire::text::map"
     )]
     pub build_env: BTreeMap<String, String>,
-    /// What each copy may take at most, in a container.
+    /// The resource limits of each copy, in a container.
     #[serde(default, skip_serializing_if = "Resources::is_empty")]
     pub resources: Resources,
-    /// Folders of the image that last, by name: `uploads: /var/www/uploads`. They stay on their node, as `$DATA_DIR` does.
+    /// Persistent folders of the image, by name: `uploads: /var/www/uploads`. They stay on their node, as `$DATA_DIR`
+    /// does.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub volumes: BTreeMap<String, String>,
     /// How many copies of the app run, over the nodes: 1 to 100. A change takes effect without a deploy.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub replicas: u32,
-    /// Whether two instances never run at once: a deploy stops the old one before it starts the new one, and what is lost is
-    /// started elsewhere only when it has ended for certain. For an app with `volumes` this is so unless it says `false`. A change
-    /// takes effect with the next start.
+    /// Whether two instances never run at once: a deploy stops the old one before it starts the new one, and a lost
+    /// instance is replaced elsewhere only once it has certainly ended. For an app with `volumes` this holds unless set
+    /// to `false`. A change takes effect with the next start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub single: Option<bool>,
     /// Whether deploys wait once the first copy has switched, until this is `false`. A change takes effect at once.
@@ -68,10 +70,11 @@ pub struct Spec {
     /// Ports for other protocols than HTTP, on which every node listens. A change takes effect at once.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<PublishedPort>,
-    /// Shell text that runs once before the first instance of a new release starts, with all that it would have: migrations.
+    /// Shell text that runs once before the first instance of a new release starts, in the environment of an instance:
+    /// migrations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<String>,
-    /// What the app runs at times, by name.
+    /// The app's jobs, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub jobs: BTreeMap<String, jobs::Spec>,
     /// The folder that the ingress serves itself, of what is built or of the image that the Dockerfile makes; nothing runs then.
@@ -85,7 +88,7 @@ pub struct Spec {
     #[serde(default)]
     #[schema(required = true)]
     pub run: String,
-    /// What the app speaks on `$PORT`; `http` if not said.
+    /// The protocol that the app speaks on `$PORT`; `http` by default.
     #[serde(default)]
     pub protocol: Protocol,
     /// The environment of the running app: at most 256 variables and 64 KiB.
@@ -167,7 +170,7 @@ pub(crate) fn drain_ms() -> u64 {
     apps::DRAIN_MS_DEFAULT
 }
 
-/// Where source comes from.
+/// The location of an app's source.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Source {
@@ -178,15 +181,15 @@ pub struct Source {
     pub reference: String,
 }
 
-/// What a container may take at most; nothing is limited that is not said.
+/// The resource limits of a container; an omitted resource is unlimited.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = AppResources)]
 pub struct Resources {
-    /// Memory, in MiB: 6 at least. One that takes more is ended.
+    /// Memory, in MiB: at least 6. A container that uses more is killed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_mib: Option<u32>,
-    /// Time on processors, in thousandths of one: 1500 for one and a half.
+    /// CPU time, in thousandths of a processor: 1500 for one and a half.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu_milli: Option<u32>,
 }
@@ -198,18 +201,18 @@ impl Resources {
     }
 }
 
-/// A port of an app, whatever it speaks there.
+/// A published port of an app, for any protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PublishedPort {
-    /// Where every node listens, at the address of its ingress.
+    /// The port on which every node listens, at the address of its ingress.
     pub listen: u16,
-    /// The port in the container; the one that the app serves on without it.
+    /// The port in the container; by default the one that the app serves on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
 }
 
-/// On which nodes an app runs.
+/// The nodes on which an app runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = AppPlacement)]
@@ -229,7 +232,7 @@ impl Placement {
     }
 }
 
-/// What an app speaks on its port.
+/// The protocol that an app speaks on its port.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Protocol {

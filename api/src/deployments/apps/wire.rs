@@ -1,4 +1,4 @@
-//! Apps: what is declared of them.
+//! Apps and their declarations.
 
 pub use super::spec::*;
 use crate::deployments::data::Data;
@@ -16,14 +16,14 @@ use utoipa::ToSchema;
 pub struct App {
     /// The app's name: a DNS label, at most 63 characters.
     pub name: String,
-    /// What was last declared of the app.
+    /// The app's latest declaration.
     #[serde(deserialize_with = "known::fields")]
     pub spec: Spec,
     /// Whether the app is to run; false after `stop`.
     pub running: bool,
-    /// Whether the app was deleted, and goes once nothing of it runs.
+    /// Whether the app is marked for deletion; it is removed once nothing of it runs.
     pub deleting: bool,
-    /// How often what is desired changed, from 1.
+    /// The count of changes of the desired state, from 1.
     pub generation: u64,
     /// The revision at which it was first declared.
     pub created: u64,
@@ -31,22 +31,22 @@ pub struct App {
     pub modified: u64,
     /// When the app last changed, by the clock of the cluster.
     pub modified_at: Time,
-    /// What of it is under way and what serves.
+    /// The app's current rollout and serving instances.
     pub serving: Serving,
-    /// What the app keeps in its data folder, if it has written there.
+    /// The app's data folder, if it has written there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Data>,
-    /// What is wrong with it: `down` (no instance serves, though one did), `crashing` (it serves, and crashes again and
-    /// again) or `never_served` (its last rollout failed, and none did better).
+    /// The app's problem: `down` (no instance serves, though one did), `crashing` (it serves, and crashes repeatedly)
+    /// or `never_served` (its last rollout failed, and none succeeded before).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
-    /// Whether what is declared differs from what runs, so that it takes a deploy.
+    /// Whether the declaration differs from the running release, so that a deploy is needed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_deploy: bool,
 }
 
 impl App {
-    /// An app with how it is.
+    /// An app with its condition.
     pub(crate) fn read(view: &dyn View, name: apps::Name, row: apps::App) -> Result<Self, Fault> {
         let serving = instances::serving(view, &name)?;
         let data = data::get(view, &name)?;
@@ -90,7 +90,7 @@ impl From<(apps::Name, apps::App, Option<instances::Serving>)> for App {
 pub struct Set {
     /// The app's name: a DNS label, at most 63 characters.
     pub name: String,
-    /// All that is declared of the app.
+    /// The whole declaration of the app.
     pub spec: Spec,
     /// Only if the app's `modified` is this; 0 for "does not exist".
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -125,7 +125,7 @@ impl AppName {
     }
 }
 
-/// What happened to an app.
+/// An event of an app.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = AppEvent)]
@@ -134,7 +134,7 @@ pub enum Event {
     Set {
         /// The app's name.
         app: String,
-        /// All that is declared of the app from now on.
+        /// The app's whole declaration from now on.
         #[serde(deserialize_with = "known::fields")]
         spec: Box<Spec>,
     },
@@ -153,7 +153,7 @@ pub enum Event {
         /// The app's name.
         app: String,
     },
-    /// Nothing of it is kept.
+    /// The app was removed for good.
     Removed {
         /// The app's name.
         app: String,
@@ -201,14 +201,14 @@ pub enum Event {
         /// All of its labels.
         labels: BTreeMap<String, String>,
     },
-    /// A node offers this to apps.
+    /// A node reported its capabilities for apps.
     NodeOfferReported {
         /// The id of the node.
         node: u64,
-        /// What the node offers.
+        /// The node's capabilities.
         offer: Offer,
     },
-    /// A node runs a job of it.
+    /// A node runs a job of the app.
     JobStarted {
         /// The app's name.
         app: String,
@@ -220,11 +220,11 @@ pub enum Event {
         release: u64,
         /// The id of the node.
         node: u64,
-        /// When the run was due; missing where somebody asked for it.
+        /// When the run was due; missing for a manual run.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         due_at: Option<Time>,
     },
-    /// A job of it was due while it still ran.
+    /// A job of the app was skipped: it was due while it still ran.
     JobSkipped {
         /// The app's name.
         app: String,
@@ -233,7 +233,7 @@ pub enum Event {
         /// When the run was due.
         due_at: Time,
     },
-    /// A job of it ended.
+    /// A job of the app ended.
     JobEnded {
         /// The app's name.
         app: String,
@@ -243,7 +243,7 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
     },
-    /// The runs of its jobs are not kept any more.
+    /// The runs of the app's jobs were deleted.
     JobsForgotten {
         /// The app's name.
         app: String,

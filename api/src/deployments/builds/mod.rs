@@ -29,12 +29,12 @@ codes!(builds::Refusal {
     Kept => 409 "build_kept",
 });
 
-/// What a command told.
+/// A command's reply as JSON.
 pub(crate) fn reply(builds::Reply::Number(number): &builds::Reply) -> Value {
     json!({"build": number.0})
 }
 
-/// One of an app, by its number.
+/// A build of an app, by its number.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct BuildId(Name, u64);
 
@@ -51,7 +51,7 @@ impl HistoryObject for BuildId {
     }
 }
 
-/// Finds those of an app.
+/// Finds the builds of an app.
 pub(crate) fn find(view: &dyn View, app: &Name, found: &mut BTreeSet<Subject>) -> Result<(), Fault> {
     let listing = builds::list(view, app, None, PARTS_MAX)?;
     let numbers = listing.items.into_iter().map(|(number, _)| number.0);

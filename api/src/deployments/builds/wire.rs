@@ -31,7 +31,7 @@ pub struct Build {
     pub queued_at: Time,
     /// When the build was last started.
     pub started_at: Option<Time>,
-    /// When the build last came to an end.
+    /// When the build last ended.
     pub finished_at: Option<Time>,
     /// The revision at which it was queued.
     pub created: u64,
@@ -74,7 +74,7 @@ impl Build {
     }
 }
 
-/// What happened to a build.
+/// An event of a build.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum BuildEvent {
@@ -87,7 +87,7 @@ pub enum BuildEvent {
         /// The commit to build.
         commit: String,
     },
-    /// A node works on it.
+    /// A node started the build.
     Started {
         /// The app's name.
         app: String,

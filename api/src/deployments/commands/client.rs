@@ -14,7 +14,7 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 use tokio_tungstenite::tungstenite::{self, Message};
 
-/// A server says every 15 s that it is there.
+/// A server sends a keep-alive every 15 s.
 const SILENCE_MAX: Duration = Duration::from_secs(45);
 
 /// Where a command runs: beside the newest instance that serves, if nothing else is said.
@@ -22,7 +22,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(45);
 pub struct Which {
     /// Beside this instance.
     pub instance: Option<u64>,
-    /// In the place of a new instance, which nobody else sees.
+    /// As a new instance, which is hidden from others.
     pub new: bool,
     /// Of this release, with `new`.
     pub release: Option<u64>,
@@ -30,31 +30,31 @@ pub struct Which {
     pub node: Option<u64>,
 }
 
-/// What a command says.
+/// The output or the exit of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CommandOutput {
     /// On standard output, or in its terminal.
     Output(Vec<u8>),
     /// On standard error.
     Errors(Vec<u8>),
-    /// It ended, with this status. Nothing comes after that.
+    /// The command exited with this status. Nothing follows.
     Exited(i32),
 }
 
-/// A command that runs in an app. It is ended with this value.
+/// A command that runs in an app. Dropping this value ends the command.
 pub struct Command {
     receives: SplitStream<WebSocketStream<Upgraded>>,
     server: String,
 }
 
-/// The way to a command.
+/// The sending half of the connection to a command.
 pub struct CommandInput {
     sends: SplitSink<WebSocketStream<Upgraded>, Message>,
 }
 
 impl Client {
-    /// Starts a command in an app: its program with what it is given, in a terminal if that has a size. Nothing is tried again
-    /// once it may have begun.
+    /// Starts a command in an app: a program with its arguments, in a terminal if a size is given. Nothing is retried
+    /// once the command may have started.
     pub async fn app_exec(
         &self,
         app: &str,
@@ -105,7 +105,7 @@ impl CommandInput {
 
     async fn send(&mut self, message: Message) -> Result<(), Error> {
         match self.sends.send(message).await {
-            // How it ended is for the other half to say.
+            // The receiving half reports how the command ended.
             Err(tungstenite::Error::ConnectionClosed | tungstenite::Error::AlreadyClosed) | Ok(()) => Ok(()),
             Err(error) => Err(Error::Unreachable(error.to_string())),
         }
@@ -128,7 +128,7 @@ impl CommandInput {
 }
 
 impl Command {
-    /// What the command says next.
+    /// The command's next output, or its exit.
     pub async fn next(&mut self) -> Result<CommandOutput, Error> {
         let unreadable = |reason: String| Error::Unreadable {
             server: self.server.clone(),

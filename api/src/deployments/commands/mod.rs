@@ -26,7 +26,7 @@ query! {
     Where {
         /// beside this instance; the newest that serves if not said
         instance: Option<u64>,
-        /// in the place of a new instance, which nobody else sees
+        /// as a new instance, which is hidden from others
         new: Option<bool>,
         /// of this release, with `new`; the one that serves if not said
         release: Option<u64>,
@@ -47,7 +47,7 @@ endpoints! {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ExecTarget {
     within: Within,
-    /// Any will do without it.
+    /// `None` for any node.
     node: Option<NodeId>,
 }
 
@@ -134,7 +134,7 @@ fn find(view: &dyn View, app: &Name, which: &Where) -> Result<Option<ExecTarget>
     }))
 }
 
-/// Why there is no place for a command, and what to do.
+/// Explains why the command has nowhere to run, with the remedy.
 fn nothing(app: &Name, which: &Where) -> String {
     match which {
         Where {

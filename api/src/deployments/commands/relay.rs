@@ -1,4 +1,4 @@
-//! A command on another node: both connections become one, whose messages nobody here reads.
+//! Relays a command to another node: both connections are joined, and this node does not read the messages.
 
 use crate::server::answer::Answer;
 use crate::server::app::App;
@@ -12,7 +12,7 @@ use onward_node::Within;
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
 
-/// What makes a request one for a WebSocket.
+/// The headers of a WebSocket handshake.
 const ASKS: [HeaderName; 6] = [
     header::CONNECTION,
     header::UPGRADE,
@@ -22,7 +22,7 @@ const ASKS: [HeaderName; 6] = [
     header::SEC_WEBSOCKET_EXTENSIONS,
 ];
 
-/// Hands the request to the node that has what it is about.
+/// Forwards the request to the node that runs the command.
 pub(super) async fn to(
     app: &App,
     node: NodeId,
@@ -74,7 +74,7 @@ pub(super) async fn to(
             }
         };
         tokio::select! {
-            // Whoever broke off is gone.
+            // An error only means that one side disconnected.
             _ = both => {}
             () = revoked => {}
             () = app.dependencies.shutdown.cancelled() => {}

@@ -13,10 +13,11 @@ use std::time::Duration;
 pub(super) const MESSAGE_MAX: usize = 1 << 20;
 /// How long a client may take to say which command it wants.
 const START: Duration = Duration::from_secs(30);
-/// How often a connection without a word is used, so that nothing on the way closes it; and how soon a revoked token counts.
+/// The keep-alive interval of an idle connection, so that nothing on the way closes it; also how soon a token's
+/// revocation takes effect.
 pub(super) const ALIVE: Duration = Duration::from_secs(15);
 
-/// Runs one command for whoever is at the other end.
+/// Runs one command for the client of the socket.
 pub(super) async fn serve(app: &App, name: Name, within: Within, socket: WebSocket) {
     let (mut sends, mut receives) = socket.split();
     let begun = async {
@@ -34,7 +35,7 @@ pub(super) async fn serve(app: &App, name: Name, within: Within, socket: WebSock
             }
         }
     };
-    // Whoever is gone is not told.
+    // The client may be gone, so errors are ignored.
     let _ = sends.send(text(&end)).await;
     let _ = sends.close().await;
 }
@@ -72,7 +73,7 @@ async fn asked(
             "`words` begins with the name of a program, and has no zero bytes".to_owned(),
         ));
     }
-    // The words may hold secrets.
+    // The arguments may hold secrets.
     tracing::info!(app = %name, ?within, caller = ?app.session.caller(), program = words[0], "a command runs in an app");
     Ok(AppCommand {
         app: name,
@@ -82,7 +83,7 @@ async fn asked(
     })
 }
 
-/// Starts a command. Its release may have to be built here first, while the client is told that the connection lives.
+/// Starts a command. Its release may have to be built here first, while the client gets keep-alives.
 async fn start(
     app: &App,
     command: AppCommand,
@@ -102,7 +103,7 @@ async fn start(
     }
 }
 
-/// Hands what the client sends to the command, until the client is gone.
+/// Forwards the client's messages to the command, until the client is gone.
 async fn hand_on(receives: &mut SplitStream<WebSocket>, mut input: Box<dyn CommandInput>) {
     while let Some(Ok(message)) = receives.next().await {
         let part = match message {
@@ -119,7 +120,7 @@ async fn hand_on(receives: &mut SplitStream<WebSocket>, mut input: Box<dyn Comma
     }
 }
 
-/// Tells the client what the command says, until it ends.
+/// Forwards the command's output to the client, until the command ends.
 async fn tell(
     app: &App,
     output: &mut dyn CommandOutput,
@@ -137,7 +138,7 @@ async fn tell(
             Ok(Some(CommandEvent::Ended(status))) => return FromCommand::Exited { status },
             Ok(None) => return failed("the command is gone, and nobody saw how it ended".to_owned()),
         };
-        // One that is gone is noticed by what it sends, too.
+        // The receiving side also notices that the client is gone.
         if sends.send(message).await.is_err() {
             return failed(String::new());
         }

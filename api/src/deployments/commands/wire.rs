@@ -1,20 +1,20 @@
-//! What goes over the connection to a command beside its input and output, which are binary messages.
+//! The control messages of a command's connection; input and output are binary messages.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The first byte of a binary message with standard output.
 pub(crate) const OUTPUT: u8 = 1;
-/// That of one with standard error.
+/// The first byte of a binary message with standard error.
 pub(crate) const ERRORS: u8 = 2;
 
 /// The size of a terminal, in characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TerminalSize {
-    /// The characters of a line.
+    /// The width.
     pub columns: u16,
-    /// The lines.
+    /// The height.
     pub rows: u16,
 }
 
@@ -24,13 +24,13 @@ impl From<TerminalSize> for onward_node::Terminal {
     }
 }
 
-/// What a client says in a text message; what it sends as binary messages is the command's input.
+/// A text message from the client; its binary messages are the command's input.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ToCommand {
     /// Starts the command: the first message of all.
     Start {
-        /// The program, and what it is given.
+        /// The program and its arguments.
         words: Vec<String>,
         /// The size of the terminal that it runs in; without one it has none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -42,7 +42,7 @@ pub enum ToCommand {
     End {},
 }
 
-/// What a server says in a text message. What the command writes comes as binary messages, whose first byte is 1 for standard
+/// A text message from the server. The command's output comes as binary messages, whose first byte is 1 for standard
 /// output and 2 for standard error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -54,7 +54,7 @@ pub enum FromCommand {
     },
     /// The command could not be started.
     Failed {
-        /// Why.
+        /// The reason.
         reason: String,
     },
 }

@@ -9,14 +9,14 @@ use crate::client::{Answer, Client, List, Paging};
 
 /// Rollouts, and the instances that they run.
 impl Client {
-    /// Deploys what a ref means now; the app's own ref without one.
+    /// Deploys the current commit of a ref; by default of the app's own ref.
     pub async fn app_deploy(&self, app: &str, reference: Option<&str>) -> Answer<Queued> {
         let reference = reference.map(str::to_owned);
         let call = APP_DEPLOY.with(&[&app])?;
         self.call(call.json(&Deploy { reference })).await
     }
 
-    /// Brings an earlier release back; the last one that served before without a number.
+    /// Rolls back to an earlier release; by default to the last one that served before.
     pub async fn app_rollback(&self, app: &str, release: Option<u64>) -> Answer<Queued> {
         let call = APP_ROLLBACK.with(&[&app])?;
         self.call(call.json(&Rollback { release })).await
@@ -31,7 +31,7 @@ impl Client {
         .await
     }
 
-    /// Ends the rollout of an app that is under way; what serves goes on serving.
+    /// Cancels the running rollout of an app; its active instances go on serving.
     pub async fn app_cancel(&self, app: &str) -> Answer<Queued> {
         let call = APP_CANCEL.with(&[&app])?;
         self.call(call).await

@@ -47,13 +47,13 @@ codes!(instances::Refusal {
     NoPlace => 409 "rollout_no_place",
 });
 
-/// What a command told, as its own route would answer it.
+/// A command's reply, as its own route would return it.
 pub(crate) fn reply(instances::Reply::Rollout(number): &instances::Reply) -> Value {
     shown(&Queued { rollout: number.0 })
 }
 
-/// Names in each restart the instance that serves, so that one that is asked for twice is done once. Whether there is a
-/// restart in the batch.
+/// Names the serving instance in each restart, so that a restart requested twice is done once. Returns whether the
+/// batch has a restart.
 pub(crate) async fn name_replaced(app: &App, batch: &mut Command) -> Result<bool, Problem> {
     let Command::Batch(commands) = batch else {
         return Ok(false);

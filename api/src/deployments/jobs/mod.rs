@@ -1,4 +1,4 @@
-//! `/v1/apps/{app}/jobs` and `/v1/apps/{app}/runs`: what apps run at times.
+//! `/v1/apps/{app}/jobs` and `/v1/apps/{app}/runs`: the jobs of apps and their runs.
 
 mod client;
 pub mod wire;
@@ -63,7 +63,7 @@ endpoints! {
         Named(Read, App), query<Read>, answer<Run>;
 }
 
-/// What a command told, as its own route would answer it.
+/// A command's reply, as its own route would return it.
 pub(crate) fn reply(jobs::Reply::Number(number): &jobs::Reply) -> Value {
     shown(&Started { run: number.0 })
 }
@@ -101,7 +101,7 @@ impl From<jobs::Event> for Event {
     }
 }
 
-/// What an operator has to see to: jobs that nobody watches, and that failed.
+/// The alarms for scheduled jobs that failed, since no user watches them.
 pub(crate) fn alarms(app: &App) -> Vec<String> {
     let failing = app.dependencies.reader.read(jobs::failing);
     let more = failing.len().saturating_sub(ALARMS_MAX);

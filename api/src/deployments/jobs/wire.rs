@@ -10,20 +10,20 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use utoipa::ToSchema;
 
-/// What an app says of a job.
+/// The declaration of a job.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = JobSpec)]
 pub struct Spec {
-    /// When the job is due, as cron has it: `0 3 * * *`, `*/15 * * * *`, `@daily`. Without one it runs when somebody asks.
+    /// The cron schedule of the job: `0 3 * * *`, `*/15 * * * *`, `@daily`. Without one, the job runs only on request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
     /// The time zone of the schedule, such as `Asia/Tokyo`; UTC without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timezone: Option<String>,
-    /// Shell text that runs with all that an instance has.
+    /// Shell text that runs in the environment of an instance.
     pub run: String,
-    /// How long it may take, in s; then it is ended, and has failed. As long as it likes without one.
+    /// The time limit of a run, in s; after it, the run is ended and has failed. Unlimited by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_s: Option<u32>,
 }
@@ -126,7 +126,7 @@ pub struct Run {
     /// Why it failed, with its last output.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// When the run was due; missing of one that somebody asked for.
+    /// When the run was due; missing for a manual run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due_at: Option<Time>,
     /// When the run was begun.

@@ -1,17 +1,17 @@
-//! What apps write, as it comes. A stream that breaks off goes on at another server where it ended.
+//! Streams the output of apps. A stream that breaks off resumes at another server.
 
 use super::APP_LOGS;
 use super::wire::LogPart;
 use crate::client::{Call, Client, Error, Live};
 use std::time::Duration;
 
-/// A server that has nothing to tell says so every few seconds; one that is silent for so long is given up.
+/// An idle server sends a keep-alive every few seconds; a server that is silent for this long is given up.
 const SILENCE_MAX: Duration = Duration::from_secs(12);
 
-/// Which output of an app; what it runs now, where neither an instance nor a build nor the previous one is named.
+/// Selects the output of an app; that of its running instances unless an instance, a build or `previous` is named.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WhichLogs {
-    /// Whether to go on with what is written later, also by later instances.
+    /// Whether to follow new output, also of later instances.
     pub follow: bool,
     /// How many lines before the end of each output to begin: a number or `all`; the server's default without it.
     pub lines: Option<String>,
@@ -25,7 +25,7 @@ pub struct WhichLogs {
     pub run: Option<u64>,
 }
 
-/// What instances or a build write, part by part.
+/// The output of instances or a build, part by part.
 #[derive(Debug)]
 pub struct Logs {
     live: Live,
@@ -48,7 +48,7 @@ impl Logs {
         Ok(logs)
     }
 
-    /// The next part; `None` after the last one. An error where no server goes on with it within the client's deadline.
+    /// The next part; `None` after the last one. Fails if no server resumes the stream within the client's deadline.
     pub async fn next(&mut self) -> Result<Option<LogPart>, Error> {
         while !self.ended {
             if let Some(end) = self.live.buffer.iter().position(|byte| *byte == b'\n') {
@@ -84,7 +84,7 @@ impl Logs {
 }
 
 impl Client {
-    /// Begins to read what instances or a build of an app write.
+    /// Opens the output of an app's instances or build.
     pub async fn app_logs(&self, app: &str, which: WhichLogs) -> Result<Logs, Error> {
         Logs::open(self, APP_LOGS.path_with(&[&app])?, which).await
     }

@@ -1,4 +1,4 @@
-//! Reading several outputs as one stream, as far as they go or for as long as somebody listens.
+//! Reads several outputs as one stream, to their end or for as long as the client listens.
 
 use super::select::{self, LogSelector, Source, Speaker};
 use super::wire::LogPart;
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 /// How long to wait at the end of all outputs before looking again.
 const LOOK: Duration = Duration::from_millis(250);
-/// How long a member that did not answer is left alone.
+/// How long a member that did not answer is skipped.
 const LEAVE_ALONE: Duration = Duration::from_secs(3);
 
 /// One output, and how far it was read.
@@ -26,9 +26,9 @@ const LEAVE_ALONE: Duration = Duration::from_secs(3);
 struct Reading {
     source: Source,
     start: Start,
-    /// Nothing more is wanted or comes.
+    /// Whether this output is finished.
     over: bool,
-    /// Its node did not answer: not asked again before.
+    /// The earliest retry, after the output's node did not answer.
     not_before: Option<Instant>,
 }
 
@@ -43,7 +43,7 @@ pub(super) struct Following {
     last: Ordinal,
     /// The reading whose turn it is.
     turn: usize,
-    /// Whether the last part was the last one.
+    /// Whether the final part was sent.
     ended: bool,
     _permit: OwnedSemaphorePermit,
 }
@@ -76,12 +76,12 @@ impl Following {
         })
     }
 
-    /// Begins so many lines before the end of each.
+    /// Starts `lines` lines before the end of each output.
     pub(super) fn begin(&mut self, sources: Vec<Source>, lines: u64) {
         for source in sources {
             self.add(source, Start::Last(lines));
         }
-        // Instances that ended before are not what is written from now on.
+        // Instances that have already ended do not count as new ones to follow.
         let serving = self
             .app
             .dependencies
@@ -163,7 +163,7 @@ impl Following {
                 });
             }
             tokio::select! {
-                // Another node goes on with it.
+                // The client resumes at another node.
                 () = self.app.dependencies.shutdown.cancelled() => return None,
                 () = tokio::time::sleep(LOOK) => {}
             }
@@ -173,7 +173,7 @@ impl Following {
         }
     }
 
-    /// Asks each output for more, one after the other, until one has something to tell.
+    /// Polls each output in turn, until one yields a part.
     async fn round(&mut self) -> Option<LogPart> {
         let mut quiet = 0;
         while quiet < self.readings.len() {
@@ -203,7 +203,7 @@ impl Following {
             match read {
                 Ok(piece) => {
                     reading.not_before = None;
-                    // Nothing was written yet, or nothing is kept: what comes is new from its beginning on.
+                    // No output was written yet, or none is kept: later output is read from its beginning.
                     let nothing = || Piece {
                         next: match reading.start {
                             Start::At(place) => place,
@@ -214,9 +214,9 @@ impl Following {
                     };
                     let Piece { bytes, next, end } = piece.unwrap_or_else(nothing);
                     reading.start = Start::At(next);
-                    // What was written before its end was there when that was known.
+                    // Once the end of an instance is known, all of its output is already there.
                     reading.over = if follow { ended && bytes.is_empty() } else { end };
-                    // One that goes on writing must not hide the others.
+                    // An output that keeps growing must not starve the others.
                     if follow && end && !ended {
                         self.turn = which + 1;
                     }
@@ -251,7 +251,7 @@ impl Following {
         part
     }
 
-    /// Looks at what became of the outputs, and for new ones.
+    /// Refreshes the state of the outputs, and looks for new ones.
     fn look(&mut self) {
         let (name, later) = (&self.name, self.wanted.later());
         let (known, new) = self.app.dependencies.reader.read(|view| {
@@ -280,7 +280,7 @@ impl Following {
         }
     }
 
-    /// Reads an output here, or has the member read it that has it.
+    /// Reads an output locally, or from the member that has it.
     async fn read(&self, source: &Source, from: Start) -> Result<Option<Piece>, String> {
         let services = &self.app.dependencies;
         if source.node == services.cluster.status().node {
@@ -315,7 +315,7 @@ impl Following {
                     "node {} runs a release that does not tell what its apps write: upgrade it",
                     source.node
                 )),
-                // It has nothing of it.
+                // The member has none of this output.
                 Ok(problem) if problem.code == NOT_FOUND.code => Ok(None),
                 Ok(problem) => Err(problem.detail),
                 Err(_) => Err(format!(
@@ -334,7 +334,7 @@ fn ordinal(source: &Source) -> Ordinal {
     }
 }
 
-/// A part that says whose it is.
+/// An empty part that names its source.
 fn about(source: &Source) -> LogPart {
     let mut part = LogPart {
         node: Some(source.node.0),

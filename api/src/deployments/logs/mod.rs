@@ -1,4 +1,4 @@
-//! `/v1/apps/{app}/logs`: what instances and builds write, from whichever node they are on.
+//! `/v1/apps/{app}/logs`: the output of instances and builds, from whichever node they are on.
 //!
 //! Output stays on the node that made it. The node that is asked reads its own, and asks the other members for theirs
 //! ([`crate::server::members`]), piece by piece.
@@ -30,15 +30,15 @@ use wire::LogPart;
 
 /// The lines that are answered unless the request says otherwise.
 const LINES_DEFAULT: u64 = 100;
-/// The header that says where a piece goes on.
+/// The header with the position of the next piece.
 const NEXT: HeaderName = HeaderName::from_static("onward-next");
-/// The header that says that nothing more was written yet.
+/// The header that marks the current end of the output.
 const END: HeaderName = HeaderName::from_static("onward-end");
 
 query! {
     /// Which output, and how much of it.
     Which {
-        /// go on with what is written, also by instances that come later
+        /// follow new output, also of later instances
         follow: Option<bool>,
         /// begin so many lines before the end of each output, 100 if not said; `all` is everything that is kept
         lines: Option<String>,
@@ -113,7 +113,7 @@ async fn logs(
         return Err(QUERY_INVALID
             .because("query parameters `instance`, `build`, `run` and `previous` exclude each other"));
     }
-    // Logs are wanted most when something is wrong, so a replica that nobody confirms will do.
+    // Logs are needed most when something is wrong, so an unconfirmed replica will do.
     let found = |view: &AuthorizedView<'_>| {
         let known = apps::get(view, &name)?.is_some();
         Ok((known, select::select(view, &name, wanted)?))
@@ -167,7 +167,7 @@ async fn logs(
     Ok(response)
 }
 
-/// Why there is nothing to read, and what to do.
+/// Explains why there is no output to read, with the remedy.
 fn nothing(app: &Name, wanted: LogSelector) -> String {
     match wanted {
         LogSelector {
@@ -203,7 +203,7 @@ fn as_text(part: &LogPart) -> Vec<u8> {
     }
 }
 
-/// Where an output goes on, as headers, parameters and cursors have it: `12.345`, or `last100`.
+/// A position in an output, as written in headers, parameters and cursors: `12.345`, or `last100`.
 fn written(start: Start) -> String {
     match start {
         Start::Last(lines) => format!("last{lines}"),
@@ -232,7 +232,7 @@ async fn output(app: App, Path(name): Path<String>, Params(which): Params<WhichP
             ))
         })?,
     };
-    // Who has an output has applied what led to it.
+    // A node that has an output has applied the entries that led to it.
     let source = app
         .dependencies
         .reader

@@ -1,4 +1,4 @@
-//! Whose output is read: which instances or builds a request means.
+//! Selects the instances or builds whose output a request means.
 
 use onward_node::Output;
 use onward_statemachine::deployments::apps::Name;
@@ -6,7 +6,7 @@ use onward_statemachine::deployments::instances::{self, Ordinal};
 use onward_statemachine::deployments::{builds, jobs, releases};
 use onward_statemachine::{Fault, NodeId, View};
 
-/// What a request asks for; what the app runs without any.
+/// The outputs that a request asks for; by default those of the running instances.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct LogSelector {
     pub(super) instance: Option<u64>,
@@ -40,7 +40,7 @@ pub(super) struct Source {
     pub(super) ended: Option<String>,
 }
 
-/// How something ended, without the output that the reason quotes.
+/// The reason of an ending, without the output that it quotes.
 fn in_short(reason: &str) -> String {
     let short = reason.split("; its last output:").next();
     short.unwrap_or_default().to_owned()
@@ -134,7 +134,7 @@ pub(super) fn since(view: &dyn View, app: &Name, last: Ordinal) -> Result<Vec<So
     Ok(found)
 }
 
-/// What is wanted; nothing where there is none.
+/// The selected outputs; empty if there are none.
 pub(super) fn select(view: &dyn View, app: &Name, wanted: LogSelector) -> Result<Vec<Source>, Fault> {
     if let Some(number) = wanted.build {
         return Ok(of_build(view, app, builds::Number(number))?.into_iter().collect());
@@ -157,7 +157,7 @@ pub(super) fn select(view: &dyn View, app: &Name, wanted: LogSelector) -> Result
         return Ok(last_ended.into_iter().collect());
     }
     let mut found = Vec::new();
-    // While a rollout is tried again and again, what its last attempt wrote is what people look for.
+    // While a rollout keeps retrying, users want the output of its last attempt.
     if serving.rollout.is_some() || serving.active.is_empty() {
         let of_active = serving.active.last().map(|active| active.ordinal);
         found.extend(last_ended.filter(

@@ -1,10 +1,10 @@
-//! What instances and builds write.
+//! The output of instances and builds.
 
 use crate::wire::{Invalid, from_base64, split_bytes};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Some of what an instance or a build wrote, or what became of it. One without any field says that the stream is alive.
+/// A piece of the output of an instance or a build, or its status. A part without any field is a keep-alive.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct LogPart {
@@ -23,16 +23,16 @@ pub struct LogPart {
     /// The node that it runs or ran on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<u64>,
-    /// What was written, whole lines mostly.
+    /// The output, mostly whole lines.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
-    /// The same as base64, where it is not UTF-8.
+    /// The output as base64, where it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text_base64: Option<String>,
     /// How the instance or the build ended, after all that it wrote.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended: Option<String>,
-    /// Why what it wrote cannot be read now.
+    /// Why the output cannot be read now.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// The `cursor` that goes on after this part.
@@ -44,12 +44,12 @@ pub struct LogPart {
 }
 
 impl LogPart {
-    /// Sets what was written.
+    /// Sets the output.
     pub fn write(&mut self, bytes: Vec<u8>) {
         (self.text, self.text_base64) = split_bytes(bytes);
     }
 
-    /// What was written, as it was.
+    /// The output as raw bytes.
     ///
     /// # Errors
     /// Where the base64 is none.

@@ -26,12 +26,12 @@ codes!(releases::Refusal {
     Kept => 409 "release_kept",
 });
 
-/// What a command told.
+/// A command's reply as JSON.
 pub(crate) fn reply(releases::Reply::Number(number): &releases::Reply) -> Value {
     json!({"release": number.0})
 }
 
-/// One of an app, by its number.
+/// A release of an app, by its number.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ReleaseId(Name, u64);
 
@@ -48,7 +48,7 @@ impl HistoryObject for ReleaseId {
     }
 }
 
-/// Finds those of an app.
+/// Finds the releases of an app.
 pub(crate) fn find(view: &dyn View, app: &Name, found: &mut BTreeSet<Subject>) -> Result<(), Fault> {
     let listing = releases::list(view, app, None, PARTS_MAX)?;
     let numbers = listing.items.into_iter().map(|(number, _)| number.0);

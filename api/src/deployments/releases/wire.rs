@@ -17,10 +17,10 @@ pub struct Release {
     pub build: u64,
     /// The commit that was built.
     pub commit: String,
-    /// The ref that was asked for, and meant that commit then.
+    /// The requested ref, which resolved to that commit.
     #[serde(rename = "ref")]
     pub reference: String,
-    /// What was declared of the app when the rollout was asked for.
+    /// The app's declaration when the rollout was requested.
     #[serde(deserialize_with = "known::fields")]
     pub spec: Spec,
     /// The generation of the app that declared it.
@@ -50,7 +50,7 @@ impl Release {
     }
 }
 
-/// What happened to a release.
+/// An event of a release.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum ReleaseEvent {

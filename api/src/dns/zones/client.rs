@@ -12,7 +12,7 @@ use super::wire::{
 };
 use crate::client::{Answer, Client, Done, List, Paging};
 
-/// A master file that takes longer than other requests.
+/// The size from which a master file takes longer than other requests.
 const LARGE_BYTES: usize = 1 << 20;
 
 /// Zones of DNS.
@@ -65,13 +65,13 @@ impl Client {
         self.call(call.json(sign).if_match(expect)).await
     }
 
-    /// Has a zone not signed.
+    /// Unsigns a zone.
     pub async fn zone_unsign(&self, zone: &str, expect: Option<u64>) -> Done {
         let call = ZONE_UNSIGN.with(&[&zone])?;
         self.call(call.if_match(expect)).await
     }
 
-    /// Begins to replace the key of a zone, or ends it.
+    /// Begins or finishes a key rollover of a zone.
     pub async fn zone_roll_key(&self, zone: &str, expect: Option<u64>) -> Done {
         let call = ZONE_ROLL_KEY.with(&[&zone])?;
         self.call(call.if_match(expect)).await
@@ -88,17 +88,17 @@ impl Client {
         self.call(call.json(origin)).await
     }
 
-    /// Has a copied zone be one of its own.
+    /// Makes a secondary zone a primary one.
     pub async fn zone_unfollow(&self, zone: &str) -> Done {
         self.call(ZONE_UNFOLLOW.with(&[&zone])?).await
     }
 
-    /// Tells what a node answers to a question of DNS, and why.
+    /// Explains a node's answer to a DNS query.
     pub async fn dns_query(&self, question: &Question) -> Answer<Explained> {
         self.read(DNS_QUERY.call().read_only().json(question)).await
     }
 
-    /// Lists some of the last questions of DNS that a node was asked.
+    /// Lists a sample of a node's recent DNS queries.
     pub async fn dns_recent(&self) -> Answer<Recent> {
         self.read(DNS_RECENT.call()).await
     }

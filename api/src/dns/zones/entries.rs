@@ -3,14 +3,14 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// An entry: what stands between two ends of lines outside of parentheses.
+/// An entry: the text between two line ends outside of parentheses.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Entry {
-    /// Where it begins, from 1.
+    /// The entry's first line, from 1.
     pub(super) line: usize,
-    /// Whether it begins with a space, and so is about the name before it.
+    /// Whether the entry begins with a space, and so inherits the previous owner name.
     pub(super) is_indented: bool,
-    /// As they are written, with quotation marks and backslashes.
+    /// The words as written, with quotation marks and backslashes.
     pub(super) words: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Takes over master files, however large they are.
+//! Imports master files of any size.
 
 use super::master;
 use crate::server::answer::{Answer, Done};
@@ -9,7 +9,7 @@ use crate::wire::Invalid;
 use onward_statemachine::dns::zones::{self, Command, Data, Name, Refusal, RrsetKey, Set, Zone};
 use onward_statemachine::{Command as AnyCommand, Revision};
 
-/// What goes into one command, in bytes of data.
+/// The most data in one command, in bytes.
 const COMMAND_BYTES: usize = 3 << 20;
 /// How often an import is tried while others change the zone.
 const TRIES_MAX: usize = 5;
@@ -20,7 +20,7 @@ struct ParsedZone {
     sets: Vec<(RrsetKey, Set)>,
 }
 
-/// Has a zone with the records of a text and no others.
+/// Replaces all records of a zone with those of a master file.
 pub(super) async fn import(
     app: &App,
     call: Call,
@@ -50,7 +50,7 @@ fn size(sets: &[(RrsetKey, Set)]) -> usize {
     sets.iter().map(|(_, set)| set.data.bytes() + 40).sum()
 }
 
-/// Changes what differs, if that fits into one command; and else has the whole zone come in parts.
+/// Applies the difference if it fits into one command; otherwise loads the whole zone in parts.
 async fn large(
     app: &App,
     call: Call,

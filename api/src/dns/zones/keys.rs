@@ -64,7 +64,7 @@ endpoints! {
         All(Write, Zone), answer<KeySecret>;
 }
 
-/// What private keys are made of; the first key of a cluster makes it.
+/// The seed from which private keys are derived; it is created with the cluster's first key.
 async fn seed(app: &App) -> Result<DnsSeed, Problem> {
     let read = || {
         with_vault(app, |vault, view| {
@@ -75,7 +75,7 @@ async fn seed(app: &App) -> Result<DnsSeed, Problem> {
     if let Some(secret) = read().await? {
         return Ok(DnsSeed::new(secret));
     }
-    // Somebody else may be quicker, whose one then counts.
+    // A concurrent request may be quicker; its seed then wins.
     let made = keep(app, SEED, DnsSeed::random()).await;
     match (read().await?, made) {
         (Some(secret), _) => Ok(DnsSeed::new(secret)),
@@ -89,7 +89,7 @@ async fn zone_of(app: &App, zone: &Name) -> Result<Zone, Problem> {
     found.value.ok_or_else(|| missing(zone))
 }
 
-/// A key with a number that no other one of the zone has.
+/// A new key whose tag is unique in the zone.
 fn new_key(
     seed: &DnsSeed,
     zone: &Name,
@@ -162,7 +162,7 @@ async fn unsign(app: App, Path(zone): Path<String>, Conditional { call, expect }
     let is_old = |key: &SigningKey| key.stage == Stage::Old;
     let keys = match signing.keys.iter().all(is_old) {
         true => Vec::new(),
-        // Whoever checks goes by the zone above, which has to let go first.
+        // Validators follow the parent zone, which has to remove its `DS` records first.
         false => {
             let old = |key: SigningKey| SigningKey {
                 stage: Stage::Old,
@@ -189,7 +189,7 @@ async fn roll(app: App, Path(zone): Path<String>, Conditional { call, expect }: 
             let algorithm = keys.last().map_or(0, |key| key.algorithm);
             keys.extend(new_key(&seed(&app).await?, &zone, &keys, algorithm, Stage::New));
         }
-        // The one before is still on its way.
+        // The previous rollover is still in progress.
         false => {}
     }
     propose(&app, call, (zone, found), signing.denial, keys, expect).await
@@ -241,7 +241,7 @@ async fn list_keys(app: App, Params(List { fresh, page: which }): Params<List>) 
 }
 
 async fn set_key(app: App, Path(key): Path<String>, call: Call, Json(set): Json<SetKey>) -> Answer {
-    // Whoever signs with a secret can be asked for it.
+    // A key's secret can be read through the API, so the caller must be allowed to read it.
     if let Some(secret) = &set.secret {
         let name = secret.as_bytes();
         let may_read = app.read(Fresh::default(), |view| Ok(view.may_read(Kind::Secret, name)));
@@ -250,7 +250,7 @@ async fn set_key(app: App, Path(key): Path<String>, call: Call, Json(set): Json<
         }
     }
     let command = set.command(named("key", &key)?)?;
-    // Without what it is made of, nobody could sign with it.
+    // Without the seed, the key could not sign.
     seed(&app).await?;
     app.propose(call, AnyCommand::Zones(command)).await?.answer()
 }

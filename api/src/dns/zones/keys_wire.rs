@@ -1,4 +1,4 @@
-//! Keys of DNS as JSON: those that sign zones, and those of other servers and programs.
+//! DNS keys as JSON: DNSSEC keys of zones, and TSIG keys of other servers and programs.
 
 use super::master;
 use super::wire::name;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, SocketAddr};
 use utoipa::ToSchema;
 
-/// How signatures are made.
+/// A DNSSEC signing algorithm.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schema(as = ZoneAlgorithm)]
@@ -37,10 +37,10 @@ impl Algorithm {
 #[serde(rename_all = "lowercase")]
 #[schema(as = ZoneDenial)]
 pub enum Denial {
-    /// By the names around it.
+    /// NSEC: by the neighbouring names.
     #[default]
     Nsec,
-    /// By their hashes, so that the zone is harder to list.
+    /// NSEC3: by the hashes of the neighbouring names, so that the zone is harder to list.
     Nsec3,
 }
 
@@ -49,22 +49,22 @@ pub enum Denial {
 #[serde(deny_unknown_fields, default)]
 #[schema(as = SignZone)]
 pub struct Sign {
-    /// How signatures are made; another one than before begins with a new key.
+    /// The signing algorithm; changing it starts a new key.
     pub algorithm: Algorithm,
     /// How the zone proves that a name does not exist.
     pub denial: Denial,
 }
 
-/// How far a key is. All of them sign.
+/// The rollover stage of a key. Keys sign in every stage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 #[schema(as = ZoneKeyStage)]
 pub enum Stage {
-    /// Resolvers get to know it.
+    /// The key is published, so that resolvers learn it.
     New,
-    /// The zone above is to have its `DS`.
+    /// The parent zone should have the key's `DS`.
     Present,
-    /// The key goes once the zone above has the `DS` of the one after it.
+    /// The key is removed once the parent zone has the `DS` of its successor.
     Old,
 }
 
@@ -76,9 +76,9 @@ pub struct SigningKey {
     pub tag: u16,
     /// The key's algorithm, by the number in the registry of DNSSEC.
     pub algorithm: u8,
-    /// How far it is.
+    /// The key's rollover stage.
     pub stage: Stage,
-    /// What the zone above has of it: the data of a `DS` record.
+    /// The data of the key's `DS` record, for the parent zone.
     pub ds: String,
 }
 
@@ -117,17 +117,17 @@ impl Signing {
     }
 }
 
-/// Where a zone is copied from.
+/// The primary servers of a secondary zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = ZoneOrigin)]
 pub struct Origin {
     /// Addresses, with a port if it is not 53; asked in this order.
     pub servers: Vec<String>,
-    /// The key that signs what they are asked.
+    /// The TSIG key that signs requests to them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// When one of them last said what there is, as far as the log knows.
+    /// When a primary last answered a check, as far as the log knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checked: Option<Time>,
 }
@@ -162,7 +162,7 @@ impl Origin {
     }
 }
 
-/// How other servers and programs sign what they ask (TSIG).
+/// The TSIG algorithm with which other servers and programs sign their requests.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schema(as = DnsKeyAlgorithm)]
@@ -196,7 +196,7 @@ impl From<Hmac> for zones::Hmac {
     }
 }
 
-/// What a key may do with a zone.
+/// The permissions of a key on a zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = DnsKeyGrant)]
@@ -209,10 +209,10 @@ pub struct Grant {
     /// Whether the key may change records (RFC 2136).
     #[serde(default)]
     pub update: bool,
-    /// At these names alone, relative to the zone; `*.apps` stands for all below `apps`. All names, without any.
+    /// Only these names, relative to the zone; `*.apps` stands for all below `apps`. All names if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<String>,
-    /// Of these types alone; all, without any.
+    /// Only these types; all if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub types: Vec<String>,
 }
@@ -260,10 +260,11 @@ pub struct SetKey {
     /// The key's HMAC algorithm.
     #[serde(default)]
     pub algorithm: Hmac,
-    /// The name of the secret that has its own secret, in Base64 or as a key file; without one, the cluster makes one.
+    /// The name of the secret that holds the key material, in Base64 or as a key file; without it, the cluster
+    /// generates the material.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-    /// What the key may do.
+    /// The key's permissions.
     pub grants: Vec<Grant>,
 }
 
@@ -287,7 +288,7 @@ impl SetKey {
     }
 }
 
-/// A key of other servers and programs, without its secret.
+/// A TSIG key, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = DnsKey)]
 pub struct Key {
@@ -295,12 +296,12 @@ pub struct Key {
     pub name: String,
     /// The key's HMAC algorithm.
     pub algorithm: Hmac,
-    /// The name of the secret that has its own, if the cluster did not make it.
+    /// The name of the secret that holds the key material, unless the cluster generated it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-    /// What the key may do.
+    /// The key's permissions.
     pub grants: Vec<Grant>,
-    /// The revision at which it came into being.
+    /// The revision at which the key was created.
     pub created: u64,
     /// The revision at which it last changed.
     pub modified: u64,
@@ -319,7 +320,7 @@ impl From<(Name, zones::Key)> for Key {
     }
 }
 
-/// What a program needs to sign with a key.
+/// The credentials that a program needs to sign with a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = DnsKeySecret)]
 pub struct KeySecret {

@@ -1,6 +1,7 @@
-//! Zones as text: master files in, with what servers have added to them, and out again.
+//! Parses and writes master files, including the extensions of common servers.
 //!
-//! `$GENERATE`, and times as `1h30m`, are those of BIND. `$INCLUDE` names a file on somebody's machine, which nobody here has.
+//! `$GENERATE`, and times as `1h30m`, follow BIND. `$INCLUDE` names a file on the client's machine, which the server
+//! does not have.
 
 use super::entries::{Entry, entries};
 use super::forms;
@@ -21,7 +22,7 @@ const GENERATED_MAX: u64 = 1_000_000;
 /// The TTL where a file says none before its start of authority, in seconds.
 const TTL: u32 = 3600;
 
-/// What a file says of a zone.
+/// The parsed content of a master file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Parsed {
     pub(super) soa: Option<Set>,
@@ -29,7 +30,7 @@ pub(super) struct Parsed {
     pub(super) sets: Vec<(RrsetKey, Set)>,
 }
 
-/// Something that is wrong in a line of a file.
+/// An error in a line of a file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {why}")]
 pub(crate) struct Wrong {
@@ -51,7 +52,7 @@ pub(super) fn parse(zone: &Name, text: &str) -> Result<Parsed, Wrong> {
             line,
             why: why.to_owned(),
         })?;
-        // An indented entry goes by the one before.
+        // An indented entry depends on the previous one.
         if reading.plain.records.len() >= RECORDS_AT_ONCE && !entry.is_indented {
             reading.scan()?;
         }
@@ -124,7 +125,7 @@ impl Reading<'_> {
     }
 }
 
-/// Records by name and type. Those of one have one TTL (RFC 2181, 5.2).
+/// Groups records into RRsets. The records of an RRset share one TTL (RFC 2181, 5.2).
 fn sets(mut records: Vec<Record>) -> Vec<(RrsetKey, Set)> {
     records.sort_by(|(one, ..), (other, ..)| one.cmp(other));
     let mut sets: Vec<(RrsetKey, Set)> = Vec::new();
@@ -150,7 +151,7 @@ pub(super) fn whole(zone: &Name, text: &str) -> Result<(Set, Vec<(RrsetKey, Set)
     Ok((soa, parsed.sets))
 }
 
-/// What is wrong, of `12:8: expected a number`.
+/// The reason in an error such as `12:8: expected a number`.
 fn reason(error: &str) -> String {
     let why = error.splitn(3, ':').nth(2).unwrap_or(error).trim();
     let why = match why {
@@ -184,7 +185,7 @@ struct Plain {
     text: String,
     /// The line of the file that each record comes from.
     records: Vec<usize>,
-    /// What relative names are below, at the beginning of the part and now.
+    /// The origin of relative names, at the beginning of the part and now.
     begun: String,
     origin: String,
     default_ttl: Option<u32>,
@@ -209,7 +210,7 @@ impl Plain {
         }
     }
 
-    /// Hands out what there is, and begins anew.
+    /// Returns the current part, and starts a new one.
     fn take(&mut self) -> ZonePart {
         ZonePart {
             origin: std::mem::replace(&mut self.begun, self.origin.clone()),
@@ -493,7 +494,7 @@ mod tests {
         ];
         let found = read(text).unwrap();
         assert_eq!(found.lines().collect::<Vec<_>>(), lines);
-        // What is written is read as the same.
+        // The written text parses to the same records.
         assert_eq!(read(&found).unwrap(), found);
     }
 

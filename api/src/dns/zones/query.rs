@@ -1,4 +1,4 @@
-//! `/v1/dns/query`: what this node answers to a question, and why.
+//! `/v1/dns/query`: explains this node's answer to a DNS query.
 
 use super::keys_wire::named;
 use super::master;
@@ -39,7 +39,7 @@ async fn recent(app: App) -> Answer {
     app.read(PRESENT, |_| Ok(Recent { queries })).await?.answer()
 }
 
-/// What this node knows now.
+/// This node's current local state.
 const PRESENT: Fresh = Fresh {
     local: true,
     at_least: None,

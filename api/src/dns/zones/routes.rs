@@ -97,7 +97,7 @@ async fn list_records(
     Params(List { fresh, page: which }): Params<List>,
 ) -> Answer {
     let zone = name(&zone)?;
-    // The last type and name that were told.
+    // The last type and name of the previous page.
     let after = RECORDS.text(which.cursor.as_deref())?;
     let after = after.and_then(|after| {
         let (kind, name) = after.split_once(' ')?;
@@ -122,7 +122,7 @@ async fn list_records(
         .answer()
 }
 
-/// The sets of a zone after one, at most `limit`.
+/// At most `limit` RRsets of a zone, after a given one.
 fn sets(
     view: &dyn View,
     content: &Content,
@@ -164,7 +164,7 @@ async fn replace(
     import(&app, call, zone, text, expect).await
 }
 
-/// The names of services and machines are nobody else's.
+/// Refuses a zone that is reserved for the names of services and machines.
 pub(super) fn check_free(app: &App, zone: &Name) -> Result<(), Problem> {
     match app.dependencies.names.as_ref().is_some_and(|names| names.own_zone() == *zone) {
         true => Err(ZONE_RESERVED.because(format!(

@@ -20,12 +20,12 @@ pub struct Zone {
     pub soa: String,
     /// The SOA record's TTL, in seconds.
     pub soa_ttl: u32,
-    /// How many records it has besides.
+    /// The number of records besides the SOA record.
     pub records: u64,
     /// How the zone is signed, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signing: Option<Signing>,
-    /// The revision at which it came into being.
+    /// The revision at which the zone was created.
     pub created: u64,
     /// The revision at which it last changed: what `If-Match` compares with.
     pub modified: u64,
@@ -67,13 +67,13 @@ pub struct Text {
     pub text: String,
 }
 
-/// What differs between a zone and a text.
+/// The difference between a zone and a master file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = ZoneDifference)]
 pub struct Difference {
     /// Lines of a master file that the text has and the zone does not.
     pub added: Vec<String>,
-    /// Those that the zone has and the text does not.
+    /// Lines that the zone has and the text does not.
     pub removed: Vec<String>,
 }
 
@@ -90,7 +90,7 @@ pub struct Records {
     /// In seconds.
     #[serde(default = "ttl")]
     pub ttl: u32,
-    /// The data of each, as a master file has it; without any, there are none any more.
+    /// The data of each record, as in a master file; empty to delete the RRset.
     #[serde(default)]
     pub data: Vec<String>,
 }
@@ -159,16 +159,16 @@ impl Records {
 pub struct Change {
     /// The name of the zone.
     pub zone: String,
-    /// All records of each name and type that there are to be.
+    /// The complete new RRset for each name and type.
     pub records: Vec<Records>,
 }
 
-/// The same for a zone that the path names.
+/// Changes records of the zone that the path names.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = ZoneChanges)]
 pub struct Changes {
-    /// All records of each name and type that there are to be.
+    /// The complete new RRset for each name and type.
     pub records: Vec<Records>,
 }
 
@@ -221,18 +221,18 @@ impl TryFrom<Replace> for zones::Command {
     }
 }
 
-/// What happened to a zone.
+/// An event of a zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = ZoneEvent)]
 pub enum Event {
-    /// A zone came into being or changed.
+    /// A zone was created or changed.
     Changed {
         /// The name of the zone.
         zone: String,
         /// The zone's serial since then.
         serial: u32,
-        /// The records that are new or others.
+        /// The RRsets that were added or changed.
         records: Vec<Records>,
         /// The names and types that have no records any more.
         removed: Vec<Gone>,
@@ -242,7 +242,7 @@ pub enum Event {
         /// The name of the zone.
         zone: String,
     },
-    /// A zone is signed in another way, anew, or no more.
+    /// A zone was signed differently, signed again, or unsigned.
     Signed {
         /// The name of the zone.
         zone: String,
@@ -252,48 +252,48 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         signing: Option<Signing>,
     },
-    /// A zone is copied from other servers, or no more.
+    /// A zone became a secondary of other servers, or ceased to be one.
     Followed {
         /// The name of the zone.
         zone: String,
-        /// These servers.
+        /// The primary servers.
         servers: Vec<String>,
     },
-    /// Other servers did not vouch for a copied zone for so long that nobody is to go by it.
+    /// A secondary zone expired: its primaries did not confirm it in time, so it must not be used.
     Expired {
         /// The name of the zone.
         zone: String,
     },
-    /// Other servers have nothing new of a zone.
+    /// The primaries have no newer version of a zone.
     Checked {
         /// The name of the zone.
         zone: String,
     },
-    /// There is a key for other servers and programs, or it may do something else.
+    /// A TSIG key was created or updated.
     KeySet {
         /// The name of the key.
         key: String,
     },
-    /// There is no such key any more.
+    /// A TSIG key was deleted.
     KeyRemoved {
         /// The name of the key.
         key: String,
     },
-    /// A part of a large zone came; it counts once all are there.
+    /// A part of a large zone arrived; it takes effect once all parts have.
     PartCame {
         /// The name of the zone.
         zone: String,
-        /// How many names and types it has records of.
+        /// The number of RRsets in the part.
         sets: usize,
     },
-    /// A zone is what came in parts.
+    /// A zone was replaced by the parts that arrived.
     Loaded {
         /// The name of the zone.
         zone: String,
         /// The zone's serial since then.
         serial: u32,
     },
-    /// Records that no zone has any more are gone.
+    /// Records that no longer belong to any zone were deleted.
     Swept {
         /// The name of the zone that had them.
         zone: String,
@@ -370,7 +370,7 @@ impl From<zones::Event> for Event {
     }
 }
 
-/// A question of DNS.
+/// A DNS query to explain.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = DnsQuestion)]
@@ -385,7 +385,7 @@ pub struct Question {
     pub client: Option<String>,
 }
 
-/// What a question of DNS came to, and why.
+/// The answer to a DNS query, with its explanation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = DnsExplained)]
 pub struct Explained {
@@ -393,15 +393,15 @@ pub struct Explained {
     pub code: String,
     /// Whether this node is the authority.
     pub authoritative: bool,
-    /// The records that answer.
+    /// The records of the answer section.
     pub answers: Vec<Records>,
-    /// Those that say who is the authority.
+    /// The records of the authority section.
     pub authorities: Vec<Records>,
-    /// What led to it, for people, in order.
+    /// The steps that led to the answer, for people, in order.
     pub steps: Vec<String>,
 }
 
-/// A question of DNS that somebody asked.
+/// A DNS query that the node received.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = DnsQuery)]
 pub struct Query {
@@ -412,7 +412,7 @@ pub struct Query {
     pub client: Option<String>,
     /// `udp`, `tcp`, `tls` or `https`.
     pub transport: String,
-    /// What was asked for.
+    /// The queried name.
     pub name: String,
     /// As `A`, `MX` or `TYPE1000`.
     #[serde(rename = "type")]
@@ -421,7 +421,7 @@ pub struct Query {
     pub code: String,
 }
 
-/// Some of the last questions of DNS.
+/// A sample of recent DNS queries.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = DnsQueries)]
 pub struct Recent {

@@ -16,7 +16,7 @@ impl Client {
         self.read(ASSET_LIST.call().page(page)).await
     }
 
-    /// Has a version out of files that are there.
+    /// Creates a version from uploaded files.
     pub async fn asset_put(&self, name: &str, version: &str, files: &Files) -> Done {
         let call = ASSET_PUT.with(&[&name, &version])?;
         self.call(call.json(files)).await
@@ -27,7 +27,7 @@ impl Client {
         self.call(ASSET_REMOVE.with(&[&name, &version])?).await
     }
 
-    /// Lets machines have a version.
+    /// Releases a version to machines.
     pub async fn asset_release(&self, name: &str, release: &Release) -> Done {
         let call = ASSET_RELEASE.with(&[&name])?;
         self.call(call.json(release)).await

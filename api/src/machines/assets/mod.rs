@@ -66,7 +66,7 @@ impl HistoryObject for Name {
     }
 }
 
-/// What the names of all files of an asset begin with.
+/// The common prefix of an asset's file names.
 fn files(name: &str) -> String {
     format!("boot/{name}/")
 }

@@ -64,7 +64,7 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
         .answer()
 }
 
-/// Assets are seen by those who may read their files.
+/// An asset is visible to callers who may read its files.
 impl CursorKey for Name {
     fn name(&self) -> Cow<'_, [u8]> {
         files_of(&self.0).into_bytes().into()
@@ -96,11 +96,11 @@ async fn put(
 }
 
 async fn remove(app: App, Path((name, version)): Path<(String, String)>, call: Call) -> Answer {
-    // What is in the folder of the version goes with it, whoever put it there.
+    // All files in the version's folder are removed with it, whoever put them there.
     let folder = assets::path(&name, &version, "");
     let names = app
         .read(Fresh::default(), |view| {
-            // Said here, it is not said of a command of a batch.
+            // Refuse here, so that the problem does not mention a command of a batch.
             match assets::get(view, &name)?.map(|asset| assets::check_remove(&name, &asset, &version)) {
                 Some(Err(Stop::Refuse(refusal))) => {
                     return Ok(Err(refusal.code().because(refusal.to_string())));

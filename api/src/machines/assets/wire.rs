@@ -6,7 +6,7 @@ use onward_statemachine::machines::registry::Selector;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What machines boot from, in versions.
+/// A versioned set of files that machines boot from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Asset {
     /// The name of the asset.
@@ -19,7 +19,7 @@ pub struct Asset {
     pub trial: Option<Trial>,
     /// Oldest first.
     pub versions: Vec<Version>,
-    /// The revision at which it came into being.
+    /// The revision at which the asset was created.
     pub created: u64,
     /// The revision at which it last changed.
     pub modified: u64,
@@ -33,7 +33,7 @@ pub struct Trial {
     pub version: String,
     /// For which machines, as `zone=a`; for all where it is empty.
     pub selector: String,
-    /// How many of these, in percent.
+    /// The share of the selected machines, in percent.
     pub percent: u8,
 }
 
@@ -100,7 +100,7 @@ impl From<(String, assets::Asset)> for Asset {
     }
 }
 
-/// The files of a version that is to be.
+/// The files of a new version.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = AssetFiles)]
@@ -119,7 +119,7 @@ pub struct Release {
     /// For which machines, as `zone=a`; for all where it is empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub selector: String,
-    /// How many of these, in percent; all without it.
+    /// The share of the selected machines, in percent; all by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub percent: Option<u8>,
 }
@@ -136,7 +136,7 @@ impl Release {
     }
 }
 
-/// Puts a version out of files that are there.
+/// Creates a version from uploaded files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = PutAsset)]
@@ -145,7 +145,7 @@ pub struct Put {
     pub name: String,
     /// The name of the version.
     pub version: String,
-    /// Their names in the version.
+    /// The names of the files in the version.
     pub files: Vec<String>,
 }
 
@@ -171,7 +171,7 @@ pub struct ReleaseOf {
     /// For which machines, as `zone=a`; for all where it is empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub selector: String,
-    /// How many of these, in percent; all without it.
+    /// The share of the selected machines, in percent; all by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub percent: Option<u8>,
 }
@@ -194,12 +194,12 @@ impl TryFrom<ReleaseOf> for assets::Command {
     }
 }
 
-/// What happened to an asset.
+/// An event of an asset.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = AssetEvent)]
 pub enum Event {
-    /// There is a further version; the first one is current at once.
+    /// A version was added; the first one is current at once.
     Put {
         /// The name of the asset.
         name: String,
@@ -215,7 +215,7 @@ pub enum Event {
         /// The version.
         version: String,
     },
-    /// Some machines get a version, or none does any more.
+    /// The trial of a version on some machines was set or ended.
     TrialSet {
         /// The name of the asset.
         name: String,

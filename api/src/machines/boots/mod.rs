@@ -23,7 +23,7 @@ codes!(boots::Refusal {
     NothingOnce => 409 "boot_nothing_once",
 });
 
-/// What a command told.
+/// A command's reply as JSON.
 pub(crate) fn reply(reply: &boots::Reply) -> Value {
     match reply {
         boots::Reply::Given => json!({"given": true}),
@@ -92,8 +92,8 @@ impl Client {
         self.call(BOOT_ANNOUNCE.with(&[&serial])?).await
     }
 
-    /// Has a machine get what `body` makes in the place of a document (`ipxe`, `ignition`, `user-data`, `meta-data` or
-    /// `network-config`), the next time that it asks for it; without one, what it always gets.
+    /// Overrides a boot document (`ipxe`, `ignition`, `user-data`, `meta-data` or `network-config`) with the template
+    /// `body` for the machine's next request; `None` removes the override.
     pub async fn boot_once(&self, serial: &str, document: &str, body: Option<String>) -> Done {
         let call = match body {
             Some(body) => BOOT_ONCE_SET.with(&[&serial, &document])?.json(&Once { body }),

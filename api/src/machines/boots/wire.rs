@@ -24,7 +24,7 @@ impl From<Announce> for boots::Command {
     }
 }
 
-/// What a machine gets instead, once.
+/// A one-time override of a boot document.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = BootOnce)]
@@ -33,7 +33,7 @@ pub struct Once {
     pub body: String,
 }
 
-/// The same in a batch.
+/// A one-time override of a boot document, in a batch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = BootOnceOf)]
@@ -42,7 +42,7 @@ pub struct OnceOf {
     pub serial: String,
     /// `ipxe`, `ignition`, `user-data`, `meta-data` or `network-config`.
     pub document: String,
-    /// The text of the template; without it, the machine gets what it always gets.
+    /// The text of the template; without it, the machine gets its usual document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<String>,
 }
@@ -59,12 +59,12 @@ impl TryFrom<OnceOf> for boots::Command {
     }
 }
 
-/// What happened to the boot of a machine.
+/// An event of a machine's boot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = BootEvent)]
 pub enum Event {
-    /// For an hour, it may fetch each document with secrets once.
+    /// For an hour, the machine may fetch each document with secrets once.
     Announced {
         /// The serial of the machine.
         serial: String,
@@ -91,13 +91,13 @@ pub enum Event {
         /// Why, for people.
         reason: String,
     },
-    /// The next time that it asks for a document, it gets what another template makes.
+    /// The machine's next request for a document is rendered from another template.
     OnceSet {
         /// The serial of the machine.
         serial: String,
         /// `ipxe`, `ignition`, `user-data`, `meta-data` or `network-config`.
         document: String,
-        /// The text of the template; without it, the machine gets what it always gets.
+        /// The text of the template; without it, the machine gets its usual document.
         body: Option<String>,
     },
     /// The machine fetched its one-time document.

@@ -32,7 +32,7 @@ impl AffectedObjects for ipam::Event {
     }
 }
 
-/// The only one.
+/// The only address plan.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ThePlan;
 

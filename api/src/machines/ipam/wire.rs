@@ -18,9 +18,9 @@ pub struct AddressPlan {
     pub machines_per_rack_max: u32,
     /// How many addresses a machine has: 1 to 8.
     pub addresses_per_machine: u32,
-    /// Where the machines' own addresses come from.
+    /// The pool of the machines' own addresses.
     pub machines: Pool,
-    /// Where the addresses of their BMCs come from; without it, only declared BMC addresses are known.
+    /// The pool of their BMCs' addresses; without it, only declared BMC addresses are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bmcs: Option<Pool>,
 }
@@ -36,9 +36,9 @@ pub struct Pool {
     pub offset: u32,
     /// The size of a block as a power of two.
     pub range_bits: u8,
-    /// The prefix length of the subnet that a machine is told it is in: 26 for a /26.
+    /// The prefix length of the subnet that machines are configured with: 26 for a /26.
     pub mask_bits: u8,
-    /// Where in its subnet the gateway is.
+    /// The offset of the gateway in its subnet.
     pub gateway_offset: u32,
 }
 
@@ -101,7 +101,7 @@ pub struct StoredPlan {
     /// The plan in force.
     #[serde(deserialize_with = "known::fields")]
     pub plan: AddressPlan,
-    /// The revision at which there first was one.
+    /// The revision at which a plan was first set.
     pub created: u64,
     /// The revision at which it was last set: what `If-Match` compares with.
     pub modified: u64,
@@ -117,7 +117,7 @@ impl From<ipam::StoredPlan> for StoredPlan {
     }
 }
 
-/// An address with what its machine must know to use it.
+/// An address with its subnet and gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Address {
     /// The IPv4 address.
@@ -125,7 +125,7 @@ pub struct Address {
     pub ip: Ipv4Addr,
     /// The prefix length of its subnet.
     pub mask_bits: u8,
-    /// The same as a mask.
+    /// The netmask of its subnet.
     #[schema(value_type = String)]
     pub netmask: Ipv4Addr,
     /// The gateway of its subnet.
@@ -144,7 +144,7 @@ impl From<ipam::Address> for Address {
     }
 }
 
-/// Makes this the plan.
+/// Sets the address plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = SetAddressPlan)]
@@ -173,18 +173,18 @@ impl From<Expect> for ipam::Command {
     }
 }
 
-/// What happened to the address plan.
+/// An event of the address plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = AddressPlanEvent)]
 pub enum Event {
-    /// There is a plan.
+    /// The plan was set.
     PlanSet {
         /// The whole plan.
         #[serde(deserialize_with = "known::fields")]
         plan: AddressPlan,
     },
-    /// There is no plan any more.
+    /// The plan was deleted.
     PlanCleared {},
 }
 

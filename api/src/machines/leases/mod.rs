@@ -1,4 +1,4 @@
-//! Leases that DHCP gives to machines nobody registered: `/v1/leases`.
+//! DHCP leases of unregistered machines: `/v1/leases`.
 
 pub mod wire;
 

@@ -6,19 +6,19 @@ use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use utoipa::ToSchema;
 
-/// An address that DHCP gave to a machine nobody registered.
+/// An address that DHCP gave to an unregistered machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Lease {
     /// The address.
     #[schema(value_type = String)]
     pub address: IpAddr,
-    /// The hardware address of the client; null where a client found the address in use by somebody without a lease.
+    /// The hardware address of the client; null if a client found the address in use by a host without a lease.
     pub mac: Option<String>,
-    /// What the client calls itself.
+    /// The host name that the client gave.
     pub host: Option<String>,
     /// Since when the client has the address.
     pub since: Time,
-    /// Until when the lease holds. One that has run out is kept until somebody else needs the address.
+    /// When the DHCP lease expires. An expired lease is kept until another client needs the address.
     pub until: Time,
     /// The revision at which it last changed.
     pub modified: u64,
@@ -37,24 +37,24 @@ impl From<(IpAddr, leases::Lease)> for Lease {
     }
 }
 
-/// What happened to a lease.
+/// An event of a DHCP lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = LeaseEvent)]
 pub enum Event {
-    /// A client has the address, for longer than before or anew.
+    /// A client got or renewed a lease of the address.
     Taken {
         /// The address.
         #[schema(value_type = String)]
         address: IpAddr,
         /// The hardware address of the client.
         mac: String,
-        /// What the client calls itself.
+        /// The host name that the client gave.
         host: Option<String>,
         /// Until when the lease holds.
         until: Time,
     },
-    /// The lease's client needs the address no more.
+    /// The client released the address.
     Released {
         /// The address.
         #[schema(value_type = String)]
@@ -65,7 +65,7 @@ pub enum Event {
         /// The address.
         #[schema(value_type = String)]
         address: IpAddr,
-        /// For how long.
+        /// The end of the quarantine.
         until: Time,
     },
 }

@@ -42,9 +42,9 @@ impl Client {
         self.call(call.if_match(expect)).await
     }
 
-    /// What a machine is told when it boots: its document of a kind (`ipxe`, `ignition`, `user-data`, `meta-data` or
-    /// `network-config`), as its firmware reads it. Firmware is answered from the replica of the node that it asks; this
-    /// is a read like any other, in the freshness of this client and as of its revision.
+    /// Renders a machine's boot document of a kind (`ipxe`, `ignition`, `user-data`, `meta-data` or `network-config`),
+    /// as its firmware reads it. Firmware is answered from the replica of the node that it asks; this is a read like
+    /// any other, with this client's consistency and as of its revision.
     pub async fn boot_template_render(&self, serial: &str, kind: &str) -> Result<Vec<u8>, Error> {
         let serial = segment("a serial", serial)?;
         let path = match kind {

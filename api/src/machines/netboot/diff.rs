@@ -1,4 +1,4 @@
-//! `/v1/boot-diff`: what a change would make of the documents that machines boot with.
+//! `/v1/boot-diff`: the effect of a change on the boot documents of machines.
 
 use super::wire::{Change, Changes, Difference};
 use crate::endpoint::endpoints;
@@ -67,7 +67,7 @@ async fn diff(app: App, Params(read): Params<Read>, LargeJson(change): LargeJson
     seen.map(|found| found.unwrap_or_default()).answer()
 }
 
-/// The documents that are others in the second state, for machines of the first.
+/// The documents that differ in the second state, for the machines of the first.
 fn compare(
     (before, after): (&dyn View, &dyn View),
     machines: &[Machine],
@@ -100,7 +100,7 @@ fn compare(
     Ok(found.into_values().collect())
 }
 
-/// What changes, without what is the machine's own, so that machines with the same change are found.
+/// A diff without the machine's own values, so that machines with the same change can be grouped.
 fn anybodys(diff: &str, machine: &Machine) -> String {
     // Lines around a change begin with a space.
     let changed = diff.lines().filter(|line| !line.starts_with([' ', '@']));

@@ -21,7 +21,7 @@ impl From<(Template, Option<String>)> for Spec {
 }
 
 impl Kind for Spec {
-    /// The declaration as the log spells it, and what was parsed of it.
+    /// The declaration as the log spells it, with its parsed kind and selector.
     type Desired = (Spec, (netboot::Kind, Selector));
     const OF: access::Kind = access::Kind::BootTemplate;
 

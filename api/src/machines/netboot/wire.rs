@@ -8,19 +8,20 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-/// What is declared of a boot template.
+/// The declaration of a boot template.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = BootTemplateSpec)]
 pub struct Spec {
     /// The template's name: a DNS label, at most 63 characters.
     pub name: String,
-    /// What the template makes: `ipxe`, `ignition`, `user-data`, `meta-data` or `network-config`.
+    /// The kind of document that the template renders: `ipxe`, `ignition`, `user-data`, `meta-data` or
+    /// `network-config`.
     pub makes: String,
     /// For which machines, as `role=worker,rack in (1, 2)`; all of them where it is empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub selector: String,
-    /// The highest wins where several choose a machine.
+    /// The highest priority wins where several templates select a machine.
     #[serde(default)]
     pub priority: i32,
     /// The text of the template, at most 256 KiB.
@@ -28,7 +29,7 @@ pub struct Spec {
 }
 
 impl Spec {
-    /// What it makes, and for which machines.
+    /// The parsed document kind and selector.
     pub(crate) fn parsed(&self) -> Result<(netboot::Kind, Selector), Invalid> {
         let kind = self.makes.parse();
         let kind = kind.map_err(|error: netboot::KindError| Invalid::new("makes", error.to_string()))?;
@@ -39,7 +40,7 @@ impl Spec {
         ))
     }
 
-    /// The command that sets the template, with what was parsed.
+    /// The command that sets the template, with the parsed kind and selector.
     pub(crate) fn set(
         self,
         (kind, selector): (netboot::Kind, Selector),
@@ -62,11 +63,12 @@ impl Spec {
 pub struct Template {
     /// The template's name.
     pub name: String,
-    /// What the template makes: `ipxe`, `ignition`, `user-data`, `meta-data` or `network-config`.
+    /// The kind of document that the template renders: `ipxe`, `ignition`, `user-data`, `meta-data` or
+    /// `network-config`.
     pub makes: String,
     /// For which machines, as `role=worker`; for all where it is empty.
     pub selector: String,
-    /// The highest wins where several choose a machine.
+    /// The highest priority wins where several templates select a machine.
     pub priority: i32,
     /// The size of the body, in bytes.
     pub body_bytes: u64,
@@ -75,7 +77,7 @@ pub struct Template {
     pub body: Option<String>,
     /// How often it was changed, from 1.
     pub generation: u64,
-    /// The revision at which it came into being.
+    /// The revision at which the template was created.
     pub created: u64,
     /// The revision at which it was last changed: what `If-Match` compares with.
     pub modified: u64,
@@ -97,7 +99,7 @@ impl From<(netboot::Template, Option<String>)> for Template {
     }
 }
 
-/// What a boot template was before.
+/// The earlier versions of a boot template.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = BootTemplateVersions)]
 pub struct Versions {
@@ -105,7 +107,7 @@ pub struct Versions {
     pub versions: Vec<Template>,
 }
 
-/// A change to look at before it is made.
+/// A change to preview.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = BootChange)]
@@ -118,15 +120,15 @@ pub struct Change {
     pub selector: String,
 }
 
-/// What would become of the documents of machines.
+/// The effect of a change on the documents of machines.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = BootChanges)]
 pub struct Changes {
-    /// The documents that would be others; machines for which they change in the same way are together.
+    /// The documents that would differ; machines with the same change are grouped.
     pub changes: Vec<Difference>,
     /// How many machines were looked at.
     pub machines: usize,
-    /// Whether there are more of them, which were not.
+    /// Whether there are more machines, which were not compared.
     pub more: bool,
 }
 
@@ -188,16 +190,16 @@ impl From<Delete> for netboot::Command {
     }
 }
 
-/// What happened to a boot template.
+/// An event of a boot template.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = BootTemplateEvent)]
 pub enum Event {
-    /// A template came into being or changed.
+    /// A template was created or changed.
     TemplateSet {
         /// The template's name.
         name: String,
-        /// What the template makes.
+        /// The kind of document that the template renders.
         makes: String,
         /// For which machines; for all where it is empty.
         selector: String,

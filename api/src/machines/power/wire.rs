@@ -6,14 +6,14 @@ use onward_statemachine::machines::registry::Serial;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What is to become of the power of a machine.
+/// A power order for a machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = OrderPower)]
 pub struct Order {
     /// `on`, `off`, `shutdown` (off once the operating system has ended), `cycle`, or `keep`.
     pub action: String,
-    /// What the machine boots from next, once: `pxe`, `http`, `disk`, `cd` or `setup`.
+    /// The device for the next boot only: `pxe`, `http`, `disk`, `cd` or `setup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot: Option<String>,
     /// Why, for the journal.
@@ -21,7 +21,7 @@ pub struct Order {
     pub reason: String,
 }
 
-/// The same in a batch.
+/// A power order in a batch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = MachinePowerOrder)]
@@ -30,7 +30,7 @@ pub struct OrderOf {
     pub serial: String,
     /// `on`, `off`, `shutdown` (off once the operating system has ended), `cycle`, or `keep`.
     pub action: String,
-    /// What the machine boots from next, once: `pxe`, `http`, `disk`, `cd` or `setup`.
+    /// The device for the next boot only: `pxe`, `http`, `disk`, `cd` or `setup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot: Option<String>,
     /// Why, for the journal.
@@ -58,11 +58,11 @@ impl TryFrom<OrderOf> for power::Command {
 pub struct Power {
     /// Whether the machine was on when its management controller was last asked.
     pub on: Option<bool>,
-    /// When that was.
+    /// When the controller was last asked.
     pub seen_at: Option<Time>,
-    /// What was last asked for.
+    /// The action of the last order.
     pub action: String,
-    /// What the machine was to boot from next.
+    /// The boot device of the last order.
     pub boot: Option<String>,
     /// `pending`, `done` or `failed`.
     pub state: String,
@@ -70,9 +70,9 @@ pub struct Power {
     pub failure: Option<String>,
     /// When the order is tried again, if it waits for that.
     pub next_attempt_at: Option<Time>,
-    /// Why it was asked for.
+    /// The reason for the order.
     pub reason: String,
-    /// Who asked for the order.
+    /// The actor who gave the order.
     pub by: String,
     /// When the order was asked for.
     pub at: Time,
@@ -108,22 +108,22 @@ impl From<power::Power> for Power {
     }
 }
 
-/// What a management controller says of its machine. Not each tells all of it.
+/// A management controller's report on its machine. Not every controller reports every field.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Hardware {
     /// Whether the machine is on.
     pub on: Option<bool>,
-    /// How well it is, in the words of the controller.
+    /// The machine's health, in the words of the controller.
     pub health: Option<String>,
-    /// What the machine is: manufacturer, model, serial and others.
+    /// The machine's identity: manufacturer, model, serial and others.
     pub identity: Vec<Fact>,
-    /// Versions, by what has them.
+    /// Firmware versions, by component.
     pub firmware: Vec<Fact>,
-    /// What is measured.
+    /// The sensor readings.
     pub sensors: Vec<Sensor>,
 }
 
-/// Something with a name.
+/// A named property.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = HardwareFact)]
 pub struct Fact {
@@ -133,15 +133,15 @@ pub struct Fact {
     pub value: String,
 }
 
-/// What is measured.
+/// A sensor with its reading.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = HardwareSensor)]
 pub struct Sensor {
-    /// What the sensor is called.
+    /// The name of the sensor.
     pub name: String,
-    /// With its unit.
+    /// The reading, with its unit.
     pub reading: String,
-    /// In the words of the controller.
+    /// The sensor's health, in the words of the controller.
     pub health: Option<String>,
 }
 
@@ -166,20 +166,20 @@ impl From<onward_node::Hardware> for Hardware {
     }
 }
 
-/// What happened to the power of a machine.
+/// An event of a machine's power.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = PowerEvent)]
 pub enum Event {
-    /// Something was asked for.
+    /// A power order was given.
     Ordered {
         /// The serial of the machine.
         serial: String,
         /// `on`, `off`, `shutdown`, `cycle` or `keep`.
         action: String,
-        /// What the machine boots from next.
+        /// The device for the next boot.
         boot: Option<String>,
-        /// Why.
+        /// The reason for the order.
         reason: String,
     },
     /// An attempt has ended.

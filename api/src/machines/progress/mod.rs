@@ -1,4 +1,5 @@
-//! Machines that are seen without being registered: `/v1/discovered-machines`. What registered ones did last stands with them.
+//! Machines that are seen without being registered: `/v1/discovered-machines`. The progress of a registered machine is
+//! shown with the machine.
 
 pub mod wire;
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use utoipa::ToSchema;
 
-/// What a machine did last, as this cluster saw it.
+/// The last boot step of a machine, as this cluster saw it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = MachineProgress)]
 pub struct Progress {
@@ -15,10 +15,10 @@ pub struct Progress {
     pub stage: String,
     /// The name of the file or document, or the words of the machine.
     pub text: String,
-    /// Where the machine was.
+    /// The machine's address at that step.
     #[schema(value_type = Option<String>)]
     pub address: Option<IpAddr>,
-    /// When.
+    /// The time of the step.
     pub at: Time,
 }
 
@@ -33,7 +33,7 @@ impl From<progress::Step> for Progress {
     }
 }
 
-/// A machine that nobody registered.
+/// An unregistered machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = DiscoveredMachine)]
 pub struct Discovered {
@@ -41,7 +41,7 @@ pub struct Discovered {
     pub mac: String,
     /// The serial that its firmware gave, if it did.
     pub serial: Option<String>,
-    /// What the machine did last.
+    /// The machine's last boot step.
     pub progress: Progress,
     /// When the machine was first seen.
     pub since: Time,
@@ -70,19 +70,19 @@ pub struct Forget {
     pub mac: String,
 }
 
-/// What machines did.
+/// An event of a machine's boot progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = ProgressEvent)]
 pub enum Event {
-    /// A machine came a step further.
+    /// A machine reached a further boot step.
     Progressed {
         /// The serial of the machine.
         serial: String,
         /// The step.
         progress: Progress,
     },
-    /// A machine that is not registered did.
+    /// An unregistered machine reached a boot step.
     Discovered {
         /// The machine's hardware address.
         mac: String,

@@ -31,7 +31,7 @@ codes!(reboots::Refusal {
     Stale => 409 "reboot_stale",
 });
 
-/// What a command told, as its own route would answer it.
+/// A command's reply, as its own route would return it.
 pub(crate) fn reply(reboots::Reply::Started(round): &reboots::Reply) -> Value {
     shown(&Started { round: *round })
 }
@@ -137,7 +137,7 @@ impl Client {
         self.read(REBOOT_LIST.call().page(page)).await
     }
 
-    /// Has a round of reboots `pause`, `resume` or `cancel`.
+    /// Applies `pause`, `resume` or `cancel` to a round of reboots.
     pub async fn reboot_control(&self, round: u64, what: &str) -> Done {
         let endpoint = match what {
             "pause" => REBOOT_PAUSE,

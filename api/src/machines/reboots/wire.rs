@@ -14,19 +14,20 @@ use utoipa::ToSchema;
 pub struct Start {
     /// The serials of the machines, 1 to 10000.
     pub serials: Vec<String>,
-    /// How many are under way at once.
+    /// The number of machines that reboot at once.
     #[serde(default = "one")]
     pub at_once: u32,
     /// After more failures than this the round is paused.
     #[serde(default)]
     pub failures_max: u32,
-    /// How long a machine may take to report that it is ready, in ms. Without it, one is done when its controller says that it is on.
+    /// How long a machine may take to report that it is ready, in ms. Without it, a machine is done when its controller
+    /// says that it is on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_ms: Option<u64>,
-    /// Machines with another value of this label, or of `rack`, begin when those of one are done.
+    /// Groups the machines by the value of this label, or by `rack`; a group begins when the previous one is done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
-    /// What they boot from then: `pxe`, `http`, `disk`, `cd` or `setup`.
+    /// The device to boot from: `pxe`, `http`, `disk`, `cd` or `setup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot: Option<String>,
     /// Whether the machines are installed anew: they are `updating` until they report.
@@ -88,11 +89,11 @@ pub struct Round {
     pub under_way: u32,
     /// How many are up again.
     pub done: u32,
-    /// How many are not.
+    /// How many machines failed.
     pub failed: u32,
-    /// Why it was asked for.
+    /// The reason for the round.
     pub reason: String,
-    /// Who asked for the round.
+    /// The actor who started the round.
     pub by: String,
     /// When the round was asked for.
     pub at: Time,
@@ -145,7 +146,7 @@ impl Round {
     }
 }
 
-/// What happened to a round of reboots.
+/// An event of a round of reboots.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = RebootEvent)]
@@ -156,14 +157,14 @@ pub enum Event {
         round: u64,
         /// How many machines.
         machines: u64,
-        /// Why.
+        /// The reason for the round.
         reason: String,
     },
     /// No further machine begins.
     Paused {
         /// The number of the round.
         round: u64,
-        /// Why.
+        /// The reason for the pause.
         reason: String,
     },
     /// The round was resumed.
@@ -189,7 +190,7 @@ pub enum Event {
         round: u64,
         /// The serial of the machine.
         serial: String,
-        /// Why it is not.
+        /// Why the reboot failed, if it did.
         failure: Option<String>,
     },
 }

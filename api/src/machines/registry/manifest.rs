@@ -8,7 +8,7 @@ use onward_statemachine::machines::registry::{self, Notes, REGISTER_MAX, Selecto
 use onward_statemachine::{Command, Fault, Revision, View};
 
 impl Kind for Spec {
-    /// Without notes, a machine keeps those that it has.
+    /// A declaration without notes leaves the machine's notes unchanged.
     type Desired = (registry::Spec, Option<Notes>);
     const OF: access::Kind = access::Kind::Machine;
 
@@ -39,7 +39,8 @@ impl Kind for Spec {
         }
         shown
     }
-    // New ones many at once, so that a whole site fits into one batch. A machine that came meanwhile is in the way.
+    // New machines are registered in bulk, so that a whole site fits into one batch. A machine registered meanwhile is
+    // a conflict.
     fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
         let (new, changed): (Vec<_>, Vec<_>) = changes
             .into_iter()

@@ -43,7 +43,7 @@ codes!(registry::Refusal {
     SerialAlike => 409 "machine_serial_alike",
 });
 
-/// What a command told, as its own route would answer it.
+/// A command's reply, as its own route would return it.
 pub(crate) fn reply(registry::Reply::Registered(placements): registry::Reply) -> Value {
     let placements: Vec<_> = placements.into_iter().map(Placement::from).collect();
     json!({"placements": placements})

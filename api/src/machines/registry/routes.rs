@@ -63,9 +63,9 @@ query! {
         selector: Option<String>,
         /// over `index`, `rack`, `role`, `serial` and `state` alone, as `state!=retired`
         fields: Option<String>,
-        /// the one with this hardware address
+        /// the machine with this hardware address
         mac: Option<String>,
-        /// the one with this address, its own or its BMC's
+        /// the machine with this address, its own or its BMC's
         address: Option<String>,
         fresh: Fresh,
         page: Page,

@@ -1,4 +1,4 @@
-//! Blobs of a storage: brought and taken one by one, beside a `Data.fs`.
+//! Blobs of a storage: uploaded and downloaded one by one, beside a `Data.fs`.
 
 use super::wire::{Blob, Kept};
 use super::{missing, named};

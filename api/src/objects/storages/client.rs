@@ -57,7 +57,7 @@ impl Client {
         self.call(call.json(pack)).await
     }
 
-    /// Has a storage take over a `Data.fs` of this machine. What breaks off is sent again, and goes on where it was.
+    /// Imports a local `Data.fs` into a storage. An interrupted import is sent again, and resumes where it stopped.
     pub async fn storage_import(
         &self,
         name: &str,
@@ -73,7 +73,7 @@ impl Client {
         self.read(STORAGE_BLOBS.with(&[&name])?.page(page)).await
     }
 
-    /// Gives the revision of an object, by its oid and tid, a file of this machine as its blob.
+    /// Uploads a local file as the blob of an object's revision, named by oid and tid.
     pub async fn storage_blob_put(
         &self,
         name: &str,
@@ -92,7 +92,7 @@ impl Client {
         self.download(path, call).await
     }
 
-    /// Sends a whole file, again and again until somebody has taken it.
+    /// Sends a whole file, retrying until a server accepts it.
     async fn send_file<T: DeserializeOwned>(
         &self,
         new_call: impl Fn() -> Result<Call, Error>,
@@ -106,7 +106,7 @@ impl Client {
         let mut tries = 0;
         loop {
             let call = new_call()?.header(header::CONTENT_LENGTH, size.to_string());
-            // Whoever answers takes the file.
+            // The first server that answers gets the file.
             let (server, _) = self.call_at::<serde_json::Value>(STORAGE_LIST.call()).await?;
             progress.sent.store(0, Relaxed);
             let body = body(source, 0, size, progress).await;
@@ -143,7 +143,7 @@ impl Client {
 pub struct Export(reqwest::Response);
 
 impl Export {
-    /// The next bytes; `None` at the end. What broke off is no whole file.
+    /// The next bytes; `None` at the end. An interrupted export is not a whole file.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         match tokio::time::timeout(SILENCE_MAX, self.0.chunk()).await {
             Ok(Ok(chunk)) => Ok(chunk),

@@ -17,7 +17,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 const HEADER_BYTES: u64 = 42;
 const POINTER_BYTES: u64 = 8;
 
-/// The file as it is written, in chunks for whoever takes them.
+/// The file being written, in chunks for the receiver.
 struct Chunks {
     chunk: Vec<u8>,
     to: mpsc::Sender<io::Result<Bytes>>,
@@ -59,7 +59,7 @@ pub(super) fn body(reader: Arc<dyn Reader>, storage: Storage) -> Body {
             },
         );
         if let Err(error) = written {
-            // The connection breaks, so that nobody takes it for the whole.
+            // The connection breaks, so that a part is not mistaken for the whole.
             let _ = to.blocking_send(Err(error));
         }
     });
@@ -103,7 +103,7 @@ fn write(reader: &dyn Reader, storage: Storage, to: Chunks) -> io::Result<()> {
     }
 }
 
-/// What a record has in the file.
+/// The form of a record in the file.
 enum Shape {
     Bytes(u64),
     Same(Tid),

@@ -1,4 +1,4 @@
-//! Takes over a `Data.fs` while it comes.
+//! Imports a `Data.fs` as it arrives.
 //!
 //! The file is read on a thread of its own, which hands on as much as fits into a command of the log at a time. The storage can be
 //! read meanwhile, and shows each transaction as a whole. An import that broke off goes on where it was if the same file is sent
@@ -28,20 +28,20 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 const COMMAND_BYTES: usize = 2 << 20;
 /// The largest part of data, in bytes.
 const PART_BYTES: usize = 1 << 20;
-/// What a record takes besides its data, at most, in bytes.
+/// The most bytes that a record takes besides its data.
 const RECORD_BYTES: usize = 40;
 /// The most objects of a transaction: as many as fit into a command without their data.
 const RECORDS_MAX: usize = 200_000;
 
-/// What the thread that reads hands on.
+/// An item that the reading thread passes on.
 enum ImportItem {
-    /// Whole transactions with their data; with those that came ahead, if there were any.
+    /// Whole transactions with their data, including data that were sent ahead, if any.
     Transactions(Vec<Original>, Vec<Piece>),
     /// Data of a transaction that is too large for one command.
     Data(Vec<Piece>),
-    /// The end of what is sound, with what is wrong there.
+    /// The end of the intact part of the file, with the damage there, if any.
     End(Option<String>),
-    /// Nothing can be done with it.
+    /// The file cannot be imported.
     Refused(String),
 }
 
@@ -188,7 +188,7 @@ impl Import {
     }
 }
 
-/// A transaction that is not newer than the last must be one of the storage: else the file is another's.
+/// A transaction that is not newer than the last must be in the storage; otherwise the file belongs to another storage.
 fn is_there(app: &App, storage: Storage, tid: Tid) -> Result<(), Problem> {
     let found = app.dependencies.reader.read(|view| {
         Ok((
@@ -213,7 +213,7 @@ fn read(file: Chunks, found: &mpsc::Sender<ImportItem>) {
         Err(Stop::Damaged(why)) => ImportItem::End(Some(why)),
         Err(Stop::Refused(why)) => ImportItem::Refused(why),
     };
-    // Whoever does not wait any more needs no answer.
+    // The receiver may be gone, and then needs no answer.
     let _ = found.blocking_send(end);
 }
 
@@ -223,7 +223,7 @@ enum Stop {
     Refused(String),
 }
 
-/// What goes into the next command.
+/// The content of the next command.
 #[derive(Default)]
 struct Part {
     transactions: Vec<Original>,
@@ -265,7 +265,7 @@ fn hand(found: &mpsc::Sender<ImportItem>, what: ImportItem) -> Result<(), Stop> 
     found.blocking_send(what).map_err(|_| Stop::Gone)
 }
 
-/// A transaction with those of its data that did not go ahead.
+/// A transaction with its data that were not sent ahead.
 struct Whole {
     original: Original,
     pieces: Vec<Piece>,
@@ -277,7 +277,7 @@ fn part_by_part(file: Chunks, found: &mpsc::Sender<ImportItem>) -> Result<(), St
     let mut part = Part::default();
     let read = all(file, found, &mut part);
     match read {
-        // What is sound before the damage is kept.
+        // The intact part before the damage is kept.
         Ok(()) | Err(Stop::Damaged(_)) => part.hand_on(found)?,
         Err(_) => {}
     }

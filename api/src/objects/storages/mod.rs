@@ -131,7 +131,7 @@ async fn named(app: &App, name: &str) -> Result<objects::Storage, Problem> {
     Ok(found.or_else(missing)?.value)
 }
 
-/// The same, which is made if there is none.
+/// The storage of this name, created if it does not exist.
 async fn open(app: &App, call: &Call, name: String) -> Result<objects::Storage, Problem> {
     let again = Call {
         command_id: None,

@@ -1,20 +1,20 @@
-//! Storages as the API tells them.
+//! Storages as JSON.
 
 use crate::wire::{Time, time};
 use onward_statemachine::objects::{self, About, Head};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// How a storage is kept.
+/// The settings of a storage.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schema(as = StorageSettings)]
 pub struct Settings {
     /// The most that all revisions may have together, in MiB; without it, the disks are the limit.
     pub quota_mib: Option<u64>,
-    /// How long what was replaced is kept, in seconds; without it, until somebody packs.
+    /// How long replaced revisions are kept, in seconds; without it, until a manual pack.
     pub history_s: Option<u64>,
-    /// Whether objects stay that nothing refers to.
+    /// Whether unreferenced objects are kept.
     pub keep_unreferenced: bool,
 }
 
@@ -46,17 +46,17 @@ pub struct Storage {
     pub objects: u64,
     /// How many revisions of objects are kept.
     pub revisions: u64,
-    /// How many bytes these have.
+    /// The size of these revisions, in bytes.
     pub bytes: u64,
     /// The last transaction.
     pub tid: String,
     /// When the last transaction was committed; null where there is none.
     pub last_commit: Option<Time>,
-    /// What was replaced up to this transaction is gone, and none up to it can be undone.
+    /// Revisions replaced up to this transaction are gone, and no transaction up to it can be undone.
     pub packed: String,
     /// Whether a pack is under way.
     pub packing: bool,
-    /// Whether transactions are being imported; only reading goes meanwhile.
+    /// Whether transactions are being imported; the storage is read-only meanwhile.
     pub importing: bool,
     pub settings: Settings,
     /// The revision that made it.
@@ -87,15 +87,15 @@ impl From<(About, Head)> for Storage {
 #[serde(deny_unknown_fields, default)]
 #[schema(as = PackStorage)]
 pub struct Pack {
-    /// How long ago what goes was replaced, in seconds; 0 has only what is current now stay.
+    /// Removes revisions that were replaced at least this long ago, in seconds; 0 keeps only the current ones.
     pub older_than_s: u64,
 }
 
-/// What an import took over.
+/// The result of an import.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = StorageImported)]
 pub struct Imported {
-    /// How many transactions were taken over.
+    /// How many transactions were imported.
     pub transactions: u64,
     /// How many were there already, from an earlier import.
     pub skipped: u64,
@@ -103,7 +103,7 @@ pub struct Imported {
     pub records: u64,
     /// The last transaction.
     pub tid: String,
-    /// What is wrong with the end of the file, where something is. What is before it was taken over.
+    /// The damage at the end of the file, if any. The part before it was imported.
     pub damage: Option<String>,
 }
 
@@ -157,7 +157,7 @@ pub struct Program {
     pub storage: String,
     /// From where it is connected.
     pub address: String,
-    /// What the program calls itself; empty if it does not.
+    /// The label that the program gave itself; empty if none.
     pub label: String,
     /// Whether the program may only read.
     pub read_only: bool,

@@ -30,7 +30,7 @@ impl Client {
         self.read(SERVICE_GET.with(&[&service, &instance])?).await
     }
 
-    /// Registers an instance of a service, or registers it as something else than before.
+    /// Registers or updates an instance of a service.
     pub async fn service_register(
         &self,
         service: &str,

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use utoipa::ToSchema;
 
-/// What is declared of a service instance, but its name.
+/// The declaration of a service instance, without its name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = ServiceInstanceSpec)]
 pub struct Spec {
-    /// Where it is: the address of one host.
+    /// The instance's address: that of one host.
     #[schema(value_type = String)]
     pub address: IpAddr,
     /// The port of the instance: 1 to 65535.
@@ -37,7 +37,8 @@ pub struct Spec {
         deserialize_with = "crate::wire::text::map"
     )]
     pub metadata: BTreeMap<String, String>,
-    /// The instance becomes critical when it is not renewed for so long, in ms; without it, it passes until it is told otherwise.
+    /// The instance becomes critical when it is not renewed for this long, in ms; without it, it passes until its
+    /// health is set otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
     /// The instance is deregistered when it was critical for so long, in ms.
@@ -93,7 +94,7 @@ impl From<catalog::Spec> for Spec {
     }
 }
 
-/// Registers one instance, or registers it as something else than before.
+/// Registers or updates one instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Registration {
@@ -155,7 +156,7 @@ impl From<Id> for catalog::Id {
     }
 }
 
-/// Whether an instance is well.
+/// The health of an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[schema(as = ServiceHealth)]
@@ -283,7 +284,7 @@ pub struct Instance {
     pub service: String,
     /// The instance's name in the service.
     pub instance: String,
-    /// What was last registered.
+    /// The latest registration.
     #[serde(deserialize_with = "known::fields")]
     pub spec: Spec,
     /// Whether the instance can serve.
@@ -344,7 +345,7 @@ impl From<catalog::Cause> for Cause {
     }
 }
 
-/// What happened to an instance of a service.
+/// An event of a service instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = ServiceEvent)]
@@ -355,7 +356,7 @@ pub enum Event {
         service: String,
         /// The instance's name in the service.
         instance: String,
-        /// What is registered from now on.
+        /// The registration from now on.
         #[serde(deserialize_with = "known::fields")]
         spec: Spec,
     },

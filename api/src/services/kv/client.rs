@@ -9,7 +9,7 @@ use crate::client::{Answer, Client, Done, Error, List, Paging, Stream};
 fn key(key: &[u8]) -> Result<String, Error> {
     let encoded = match key {
         b"" => return Err(Error::Usage("a key has at least one byte".to_owned())),
-        // The path of an operation, unless it is written otherwise.
+        // Unencoded, this key would be the path of an operation.
         b"watch" => "%77atch".to_owned(),
         // A URL would lose these, and no encoding helps: a transaction names its keys in the body.
         key => rest(key).ok_or_else(|| {

@@ -29,7 +29,7 @@ codes!(kv::Refusal {
     DeleteTooWide => 400 "kv_delete_too_wide",
 });
 
-/// What a command told, as its own route would answer it.
+/// A command's reply, as its own route would return it.
 pub(crate) fn reply(reply: kv::Reply) -> Value {
     match reply {
         kv::Reply::Deleted { count } => shown(&Deleted { deleted: count }),

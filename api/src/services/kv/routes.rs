@@ -77,7 +77,7 @@ endpoints! {
 
 query! {
     Prefix {
-        /// Keys that begin so; all without it.
+        /// Only keys with this prefix; all by default.
         prefix: Option<Vec<u8>>,
         fresh: Fresh,
         page: Page,
@@ -85,13 +85,13 @@ query! {
 }
 query! {
     Doomed {
-        /// Keys that begin so.
+        /// The prefix of the keys.
         prefix: Option<Vec<u8>>,
     }
 }
 query! {
     Watch {
-        /// Of keys that begin so; of all without it.
+        /// Only keys with this prefix; all by default.
         prefix: Option<Vec<u8>>,
         /// After this revision; from now on without it.
         after: Option<Revision>,
@@ -148,7 +148,7 @@ async fn txn(app: App, call: Call, LargeJson(txn): LargeJson<wire::Txn>) -> Answ
     run(&app, call, txn.try_into()?).await
 }
 
-/// Proposes a command that tells its caller something.
+/// Proposes a command that has a reply.
 async fn run(app: &App, call: Call, command: kv::Command) -> Answer {
     let done = app.propose(call, Command::Kv(command)).await?;
     match &done.reply {
@@ -195,7 +195,7 @@ async fn watch(
     follow(&app, &headers, watch.after, Prefixed { prefix })
 }
 
-/// Lets the events of keys with a prefix through.
+/// A filter for the events of keys with a prefix.
 struct Prefixed {
     prefix: Vec<u8>,
 }

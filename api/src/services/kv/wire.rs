@@ -22,11 +22,11 @@ pub struct Pair {
     /// The value as base64, where it is not text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
-    /// The revision at which the key came into being (again after each deletion).
+    /// The revision at which the key was created (anew after each deletion).
     pub created: u64,
     /// The revision of the last put: what `If-Match` compares with.
     pub modified: u64,
-    /// How often it was put since it came into being, from 1.
+    /// How often the key was put since its creation, from 1.
     pub version: u64,
 }
 
@@ -149,7 +149,7 @@ pub struct Delete {
     /// The key as base64, where it is not text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_base64: Option<String>,
-    /// Instead of a key: all keys that begin so.
+    /// Instead of a key: all keys with this prefix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
     /// Only if the key's `modified` is this.
@@ -226,7 +226,7 @@ pub struct Compare {
     /// The revision of the first put.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<u64>,
-    /// How often the key was put since it came into being.
+    /// How often the key was put since its creation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
     /// The value, where it is text; at most 1 MiB.
@@ -302,7 +302,7 @@ impl TryFrom<Compare> for kv::Compare {
 pub enum Op {
     /// Reads a key.
     Get(Key),
-    /// Puts a key. `expect_revision` is for `compare` to say.
+    /// Puts a key. Conditions belong in `compare`, not in `expect_revision`.
     Put(Put),
     /// Deletes a key, or all with a prefix.
     Delete(Delete),
@@ -371,7 +371,7 @@ impl TryFrom<Txn> for kv::Command {
     }
 }
 
-/// What a transaction did.
+/// The result of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = KvTxnResult)]
 pub struct TxnResult {
@@ -381,14 +381,14 @@ pub struct TxnResult {
     pub results: Vec<OpResult>,
 }
 
-/// What one operation of a transaction came to.
+/// The result of one operation of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[schema(as = KvOpResult)]
 pub enum OpResult {
     /// The value that was read, or null.
     Got(Option<Got>),
-    /// Put.
+    /// The key was put.
     Put,
     /// How many keys were deleted.
     Deleted(u64),
@@ -404,11 +404,11 @@ pub struct Got {
     /// The value as base64, where it is not text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
-    /// The revision at which the key came into being.
+    /// The revision at which the key was created.
     pub created: u64,
     /// The revision of the last put.
     pub modified: u64,
-    /// How often it was put since it came into being.
+    /// How often the key was put since its creation.
     pub version: u64,
 }
 
@@ -435,7 +435,7 @@ impl From<kv::OpResult> for OpResult {
     }
 }
 
-/// What happened to a pair.
+/// An event of a key-value pair.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = KvEvent)]
@@ -487,12 +487,12 @@ impl From<kv::Event> for Event {
     }
 }
 
-/// All that happened to the watched pairs in one revision.
+/// All events of the watched pairs in one revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = KvChange)]
 pub struct Change {
     /// The revision: the `after` to go on with.
     pub revision: u64,
-    /// What happened, in order.
+    /// The events, in order.
     pub events: Vec<Event>,
 }

@@ -63,7 +63,7 @@ fn every_route_takes_and_answers_what_it_did() {
     assert!(broken.is_empty(), "{}", broken.join("\n"));
 }
 
-/// What is missing of the parameters that there were, or is required that was not.
+/// The old parameters that are missing, and the parameters that became required.
 fn parameters(old: &Value, new: &Value, at: &str) -> Vec<String> {
     let list = |parameters: &Value| parameters.as_array().cloned().unwrap_or_default();
     let like = |parameters: &[Value], wanted: &Value| {
@@ -151,7 +151,7 @@ async fn the_first_client_can_read_every_answer() {
     assert!(read > 25, "{read} routes");
 }
 
-/// Puts a field that nobody knows into every object.
+/// Puts an unknown field into every object.
 fn grow(value: &mut Value) {
     match value {
         Value::Object(fields) => {

@@ -27,7 +27,7 @@ fn parts<'a>(document: &'a Value, schema: &'a Value) -> Vec<&'a Value> {
     }
 }
 
-/// What a field of these schemas lists, a single value included.
+/// The values that a field of these schemas lists, a single value included.
 fn listed<'a>(parts: &[&'a Value], field: &str) -> Vec<&'a Value> {
     let mut found = Vec::new();
     for part in parts {
@@ -47,10 +47,10 @@ fn properties<'a>(parts: &[&'a Value]) -> BTreeMap<&'a str, &'a Value> {
         .collect()
 }
 
-/// Whether those who knew the old schema get along with the new one; where not, why.
+/// Whether clients of the old schema work with the new one; if not, why.
 pub fn compare(both: &Schemas<'_>, direction: Direction, old: &Value, new: &Value) -> Result<(), String> {
     let (old, new) = (parts(both.old, old), parts(both.new, new));
-    // A request may be more than it was, and an answer less.
+    // A request schema may widen, and an answer schema may narrow.
     let (wider, narrower) = match direction {
         Direction::Request => (&new, &old),
         Direction::Answer => (&old, &new),
@@ -126,7 +126,7 @@ fn fits(document: &Value, schema: &Value, value: &Value) -> bool {
 /// The fields of `value`, at any depth, that a reader of this schema does not know.
 pub fn unknown(document: &Value, schema: &Value, value: &Value) -> Vec<String> {
     let mut known = parts(document, schema);
-    // Of several choices, that which the value is.
+    // Of several choices, take the one that the value matches.
     let mut place = 0;
     while let Some(part) = known.get(place).copied() {
         let choice = listed(&[part], "oneOf")
@@ -146,7 +146,7 @@ pub fn unknown(document: &Value, schema: &Value, value: &Value) -> Vec<String> {
                 .flat_map(|item| unknown(document, items, item))
                 .collect()
         }
-        // Anything may be in an object of which nothing is said.
+        // An object without a described shape may hold anything.
         Value::Object(found) if others.is_some() || !properties.is_empty() => {
             let mut unknowns = Vec::new();
             for (name, value) in found {

@@ -1,4 +1,4 @@
-//! What happens to rollouts and instances.
+//! The events of rollouts and instances.
 
 use super::Kind;
 use crate::wire::{Time, time};
@@ -6,7 +6,7 @@ use onward_statemachine::deployments::instances;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What happened to a rollout or an instance.
+/// An event of a rollout or an instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum RolloutEvent {
@@ -16,12 +16,12 @@ pub enum RolloutEvent {
         app: String,
         /// The number of the rollout among those of its app.
         rollout: u64,
-        /// What the rollout is for.
+        /// The kind of the rollout.
         what: Kind,
         /// The number of the release that the instance runs.
         release: Option<u64>,
     },
-    /// A node works on it.
+    /// The rollout was assigned to a node.
     Assigned {
         /// The app's name.
         app: String,
@@ -30,13 +30,13 @@ pub enum RolloutEvent {
         /// The id of the node.
         node: u64,
     },
-    /// The source is there.
+    /// The source was fetched.
     Fetched {
         /// The app's name.
         app: String,
         /// The number of the rollout among those of its app.
         rollout: u64,
-        /// The commit that the ref meant.
+        /// The commit that the ref resolved to.
         commit: String,
         /// The number of the build of that commit.
         build: u64,
@@ -88,7 +88,7 @@ pub enum RolloutEvent {
         /// The number of the rollout among those of its app.
         rollout: u64,
     },
-    /// The step that it is at failed.
+    /// The rollout's current step failed.
     Failed {
         /// The app's name.
         app: String,

@@ -18,7 +18,7 @@ pub struct Queued {
     pub rollout: u64,
 }
 
-/// What of an app is under way and what serves.
+/// The current rollout and the serving instances of an app.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Serving {
     /// The rollout that is not finished.
@@ -74,7 +74,7 @@ pub struct Active {
     pub address: String,
     /// The port of the instance.
     pub port: u16,
-    /// What the instance speaks on its port.
+    /// The protocol that the instance speaks on its port.
     pub protocol: Protocol,
     /// The routes of its release.
     #[serde(deserialize_with = "known::fields")]
@@ -98,22 +98,22 @@ impl From<instances::Active> for Active {
     }
 }
 
-/// What a rollout is for.
+/// The kind of a rollout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 #[schema(as = RolloutKind)]
 pub enum Kind {
-    /// Bring what a ref means now into service.
+    /// Deploy the current commit of a ref.
     Deploy {
         /// The branch, tag, full ref name or commit.
         #[serde(rename = "ref")]
         reference: String,
     },
-    /// Bring an earlier release back.
+    /// Roll back to an earlier release.
     Rollback {},
-    /// Run the present release anew.
+    /// Restart the current release.
     Restart {
-        /// Why, in the words of who asked.
+        /// The reason that the requester gave.
         reason: String,
     },
 }
@@ -137,12 +137,12 @@ pub struct Rollout {
     pub app: String,
     /// The number of the rollout among those of its app, from 1.
     pub rollout: u64,
-    /// What the rollout is for.
+    /// The kind of the rollout.
     pub what: Kind,
-    /// Where it is: `queued`, `fetching`, `building`, `starting`, `checking`, `switching`, `draining`, or at its end
+    /// The current step: `queued`, `fetching`, `building`, `starting`, `checking`, `switching`, `draining`, or finally
     /// `done`, `failed`, `superseded`.
     pub step: String,
-    /// Whether nothing comes after its step.
+    /// Whether the step is final.
     pub ended: bool,
     /// The generation of the app when it was asked for.
     pub generation: u64,
@@ -160,13 +160,13 @@ pub struct Rollout {
     pub failures: u32,
     /// The node that works on it.
     pub node: Option<u64>,
-    /// When the next attempt begins at the earliest; null where none is put off.
+    /// The earliest start of the next attempt; null if none is postponed.
     pub next_attempt_at: Option<Time>,
-    /// The steps that it came by, oldest first.
+    /// The steps that the rollout went through, oldest first.
     pub trail: Vec<Passage>,
     /// Why it failed, or what superseded it.
     pub reason: Option<String>,
-    /// Who asked for the rollout: `cli:ops@desk`, `http:10.0.0.9`.
+    /// The requester of the rollout: `cli:ops@desk`, `http:10.0.0.9`.
     pub requested_by: String,
     /// When the rollout was asked for.
     pub requested_at: Time,
@@ -176,7 +176,7 @@ pub struct Rollout {
     pub modified: u64,
 }
 
-/// A step that a rollout came to.
+/// A step that a rollout reached.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Passage {
     /// The step, as `step` of the rollout has it.
@@ -185,7 +185,7 @@ pub struct Passage {
     pub attempt: u32,
     /// The id of the node that worked on the step.
     pub node: Option<u64>,
-    /// When the rollout came to the step.
+    /// When the rollout reached the step.
     pub at: Time,
 }
 
@@ -240,15 +240,15 @@ pub struct Instance {
     pub state: String,
     /// The host name or address at which nodes reach it, once its process was started.
     pub address: Option<String>,
-    /// The port that the instance was told to listen on.
+    /// The port assigned to the instance.
     pub port: Option<u16>,
     /// The id of its process on the node.
     pub pid: Option<u32>,
-    /// When the node was told to start the instance.
+    /// When the instance was assigned to its node.
     pub placed_at: Time,
-    /// From when on it served, if it did.
+    /// When the instance began to serve, if it did.
     pub active_from: Option<Time>,
-    /// From when on it was to stop.
+    /// When the instance began to drain.
     pub draining_from: Option<Time>,
     /// When the instance ended; null while it has not.
     pub ended_at: Option<Time>,

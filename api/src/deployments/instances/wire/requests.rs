@@ -1,4 +1,4 @@
-//! Asking for rollouts.
+//! Requests for rollouts.
 
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::{instances, releases};
@@ -43,7 +43,7 @@ pub struct AppDeploy {
     pub reference: Option<String>,
 }
 
-/// Brings an earlier release of an app back.
+/// Rolls an app back to an earlier release.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AppRollback {
@@ -72,7 +72,7 @@ impl From<AppRollback> for instances::Command {
     }
 }
 
-/// Runs the present release of an app anew.
+/// Restarts the current release of an app.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AppRestart {
@@ -83,7 +83,7 @@ pub struct AppRestart {
     pub reason: String,
 }
 
-/// Ends the rollout of an app that is under way; what serves goes on serving.
+/// Cancels the running rollout of an app; its active instances go on serving.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AppCancel {

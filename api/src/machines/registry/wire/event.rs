@@ -1,4 +1,4 @@
-//! What happens to machines.
+//! The events of machines.
 
 use super::{Address, Bmc, texts};
 use onward_statemachine::machines::registry;
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
-/// What happened to a machine.
+/// An event of a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[schema(as = MachineEvent)]
@@ -19,7 +19,7 @@ pub enum Event {
         rack: u32,
         /// The machine's index in the rack.
         index: u32,
-        /// What the machine is for.
+        /// The machine's role.
         role: String,
         /// All labels of the machine from now on.
         labels: BTreeMap<String, String>,
@@ -30,11 +30,11 @@ pub enum Event {
         /// The machine's addresses by the address plan.
         addresses: Vec<Address>,
     },
-    /// Something else was declared of a machine.
+    /// The declaration of a machine changed.
     Redeclared {
         /// The machine's serial.
         serial: String,
-        /// What the machine is for.
+        /// The machine's role.
         role: String,
         /// All labels of the machine from now on.
         labels: BTreeMap<String, String>,
@@ -58,7 +58,7 @@ pub enum Event {
         from: String,
         /// The state that it is in.
         to: String,
-        /// Why, in the words of who did it.
+        /// The reason that the actor gave.
         reason: String,
     },
     /// A machine was deleted.

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use utoipa::ToSchema;
 
-/// All that can be declared of a machine. It grows: begin with the default.
+/// The full declaration of a machine. It gains fields over time: start from the default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = MachineSpec)]
@@ -27,9 +27,9 @@ pub struct Spec {
     /// The machine's index in the rack; given out where it is missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<u32>,
-    /// What the machine is for, in the syntax of a label's name: `worker`, `boot`.
+    /// The machine's role, in the syntax of a label's name: `worker`, `boot`.
     pub role: String,
-    /// Anything else worth selecting by.
+    /// Labels to select the machine by.
     #[serde(
         default,
         skip_serializing_if = "BTreeMap::is_empty",
@@ -42,16 +42,16 @@ pub struct Spec {
     /// The machine's management controller, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bmc: Option<BmcSpec>,
-    /// Texts by their titles, in anybody's words: all that it is to have. Where this is missing, it keeps those that it has.
+    /// All notes of the machine: free text, by title. If missing, the machine keeps its current notes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<BTreeMap<String, String>>,
 }
 
-/// What is declared of a management controller.
+/// The declaration of a management controller.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BmcSpec {
-    /// What the controller speaks, as `redfish` or `iDRAC-9`.
+    /// The controller's protocol, as `redfish` or `iDRAC-9`.
     pub kind: String,
     /// The controller's address; computed from the address plan where it is missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -70,7 +70,7 @@ impl Spec {
         }
     }
 
-    /// What is declared, and apart from it the notes.
+    /// Splits into the declaration and the notes.
     pub(crate) fn parts(mut self) -> Result<(registry::Spec, Option<registry::Notes>), Invalid> {
         let notes = self.notes.take();
         if let Some(notes) = &notes {
@@ -137,7 +137,7 @@ pub struct Machine {
     pub rack: u32,
     /// The machine's index in the rack.
     pub index: u32,
-    /// What the machine is for: `worker`.
+    /// The machine's role: `worker`.
     pub role: String,
     /// Names and values to select the machine by.
     pub labels: BTreeMap<String, String>,
@@ -153,10 +153,10 @@ pub struct Machine {
     pub status: Status,
     /// When the machine was registered.
     pub registered_at: Time,
-    /// Texts by their titles, in anybody's words.
+    /// The machine's notes: free text, by title.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub notes: BTreeMap<String, String>,
-    /// What the machine did last when it booted, if it did since it was registered.
+    /// The machine's last boot step, if it booted since it was registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
     /// How often the declaration changed, from 1.
@@ -170,7 +170,7 @@ pub struct Machine {
 /// The management controller of a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Bmc {
-    /// What the controller speaks: `redfish`, `iDRAC-9`.
+    /// The controller's protocol: `redfish`, `iDRAC-9`.
     pub kind: String,
     /// The controller's address, unless none was declared and the plan has none.
     #[schema(value_type = Option<String>)]
@@ -187,9 +187,9 @@ pub struct Status {
     pub since: Time,
     /// The state before, if there was one.
     pub from: Option<String>,
-    /// Why, in the words of who set the state.
+    /// The reason that the actor gave.
     pub reason: String,
-    /// Who set the state: `cli:ops@desk`, `http:10.0.0.9`.
+    /// The actor who set the state: `cli:ops@desk`, `http:10.0.0.9`.
     pub by: String,
 }
 
@@ -246,7 +246,7 @@ impl Machine {
 #[serde(deny_unknown_fields)]
 #[schema(as = RegisterMachines)]
 pub struct Register {
-    /// 1 to 4096 of them.
+    /// 1 to 4096 machines.
     pub machines: Vec<Spec>,
 }
 
@@ -264,7 +264,7 @@ impl TryFrom<Register> for registry::Command {
     }
 }
 
-/// Registers these machines. Members of earlier releases know the command for those without notes.
+/// Registers these machines. Members of earlier releases know the command for machines without notes.
 pub(crate) fn register(machines: Vec<(registry::Spec, Option<registry::Notes>)>) -> registry::Command {
     let noted = |notes: &Option<registry::Notes>| notes.as_ref().is_some_and(|notes| !notes.is_empty());
     if !machines.iter().any(|(_, notes)| noted(notes)) {
@@ -280,7 +280,7 @@ pub(crate) fn register(machines: Vec<(registry::Spec, Option<registry::Notes>)>)
     }
 }
 
-/// Has this machine, and has it so. Without notes, it keeps those that it has.
+/// Creates or updates this machine. Without notes, it keeps its current ones.
 pub(crate) fn declare(
     (spec, notes): (registry::Spec, Option<registry::Notes>),
     expect: Option<Revision>,
@@ -443,7 +443,7 @@ impl TryFrom<SetState> for registry::Command {
     }
 }
 
-/// Why something is done.
+/// The reason for a change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reason {
