@@ -1,4 +1,4 @@
-//! Keeps what this node knows of access in step with the log: whether every request needs a token.
+//! Keeps this node's access mode in step with the log: whether every request needs a token.
 //!
 //! A cluster that `onward init` made requires it from its first moment, before it has a log; its leader then writes that
 //! down. Any other cluster requires it once an operator said so.
@@ -13,7 +13,7 @@ use std::time::Duration;
 /// The time between two passes once nothing is left to do: access is never turned off.
 const SETTLED: Duration = Duration::from_secs(24 * 3600);
 
-/// Follows the log until access is required there and here.
+/// Follows the log until both the log and this node require access.
 pub struct Enforcement {
     pub required: Required,
     pub data_dir: PathBuf,

@@ -26,7 +26,7 @@ pub struct Arguments {
     days: u16,
 }
 
-/// What was issued, for programs.
+/// The issued certificate, as machine-readable output.
 #[derive(Serialize)]
 struct Issued {
     token: String,

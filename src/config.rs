@@ -85,11 +85,11 @@ impl Flags {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Member {
-    /// Its id.
+    /// The node id of the member.
     pub id: u64,
-    /// Where peers reach it, `host:port`.
+    /// The address at which peers reach the member, as `host:port`.
     pub peer: String,
-    /// Where its HTTP API is.
+    /// The URL of the member's HTTP API.
     pub http: String,
 }
 
@@ -117,46 +117,46 @@ impl std::str::FromStr for Member {
 pub struct Config {
     /// The name of the cluster.
     pub cluster: String,
-    /// This node's id; not with `join`.
+    /// The id of this node; not allowed with `join`.
     pub node_id: Option<u64>,
-    /// Where everything is kept.
+    /// The directory in which this node keeps its log, state and snapshots.
     pub data_dir: PathBuf,
-    /// Join through this peer address instead of being an initial member.
+    /// The peer address of a member through which this node joins, instead of being an initial member.
     pub join: Option<String>,
-    /// The member that a joining node replaces.
+    /// The id of the member that this node replaces when it joins.
     pub replaces: Option<u64>,
-    /// The HTTP API.
+    /// The settings of the HTTP API.
     pub http: Http,
-    /// The peer transport.
+    /// The settings of the connections between members.
     pub peer: Peer,
-    /// What machines are told when they boot.
+    /// The settings for booting machines.
     #[serde(skip_serializing_if = "Boot::is_default")]
     pub boot: Boot,
-    /// Addresses for machines.
+    /// The settings of the DHCP server, which gives machines their addresses.
     pub dhcp: dhcp::Config,
-    /// Management controllers of machines.
+    /// The settings for the management controllers (BMCs) of machines.
     pub bmc: power::Config,
-    /// Files for firmware that loads by TFTP.
+    /// The settings of the TFTP server, from which firmware loads files.
     pub tftp: tftp::Config,
-    /// The DNS server.
+    /// The settings of the DNS server.
     pub dns: dns::Config,
-    /// Storages for ZODB's programs.
+    /// The settings of the ZEO server, which serves storages to ZODB clients.
     pub zeo: zeo::Config,
-    /// The ingress.
+    /// The settings of the ingress.
     pub ingress: Ingress,
-    /// The repositories that apps come from.
+    /// The settings for the git repositories that apps come from.
     pub git: Git,
-    /// Apps on this node.
+    /// The settings for apps on this node.
     #[serde(skip_serializing_if = "Apps::is_default")]
     pub apps: Apps,
-    /// The disk below `data_dir`.
+    /// The settings for the disk that holds `data_dir`.
     pub disk: Disk,
-    /// Files.
+    /// The settings for the files that the cluster stores.
     #[serde(skip_serializing_if = "files::Config::is_default")]
     pub files: files::Config,
-    /// Scheduled backups.
+    /// The settings of scheduled backups.
     pub backup: Backup,
-    /// The initial members, the same on each.
+    /// The initial members of the cluster; the list is the same on each of them.
     pub members: Vec<Member>,
 }
 
@@ -164,27 +164,28 @@ pub struct Config {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Http {
-    /// Where it listens.
+    /// The address and port on which the HTTP API listens.
     pub listen: SocketAddr,
-    /// The URL under which others reach it; `http://LISTEN` by default, and `https://LISTEN` on a node with keys.
+    /// The URL at which others reach the HTTP API; `http://LISTEN` by default, and `https://LISTEN` on a node with
+    /// keys.
     pub advertise: Option<String>,
-    /// Further DNS names and addresses of this node, for the certificate that it issues itself.
+    /// Further DNS names and IP addresses of this node, for the certificate that it issues itself.
     pub names: Vec<String>,
-    /// A certificate of another authority in place of that one: a PEM file with its chain.
+    /// A PEM file with a certificate of another authority and its chain, used instead of the node's own certificate.
     pub certificate: Option<PathBuf>,
-    /// The private key of `certificate`, a PEM file.
+    /// A PEM file with the private key of `certificate`.
     pub key: Option<PathBuf>,
 }
 
-/// What machines are told when they boot.
+/// The settings for booting machines.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Boot {
-    /// Who is told: addresses or networks; everybody by default.
+    /// The addresses or networks of the clients that get boot documents and boot files; all clients by default.
     pub networks: Networks,
-    /// What DHCP has firmware load first.
+    /// The boot loaders that DHCP tells firmware to load first.
     pub loaders: dhcp::Loaders,
-    /// How long a machine that reported may be silent until it is unreachable, in seconds; 0 for ever.
+    /// The time after a machine's last report until it is marked unreachable, in seconds; 0 means never.
     pub silent_after_s: u64,
 }
 
@@ -198,22 +199,24 @@ impl Boot {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Peer {
-    /// Where it listens.
+    /// The address and port on which this node listens for its peers.
     pub listen: SocketAddr,
-    /// The address under which peers reach it; the listening one by default.
+    /// The address at which peers reach this node; `listen` by default.
     pub advertise: Option<String>,
-    /// How often the leader is heard of, in ms.
+    /// The interval between the leader's heartbeats, in milliseconds.
     pub heartbeat_ms: u64,
-    /// How long a follower waits for the leader before it may ask for votes, in ms (up to twice that, at random).
+    /// The time that a follower waits for the leader before it may ask for votes, in milliseconds (up to twice that, at
+    /// random).
     pub election_ms: u64,
-    /// How many log entries lie between two snapshots.
+    /// The number of log entries between two snapshots.
     pub snapshot_entries: u64,
-    /// How many log entries stay behind a snapshot, for members that lag; one that lacks more is sent the snapshot.
+    /// The number of log entries kept behind a snapshot, for members that lag; a member that lacks more gets the
+    /// snapshot.
     pub snapshot_keep_entries: u64,
-    /// How fast a snapshot is sent to a member, in MiB a second, so that writes are served meanwhile; 0 is as fast as it
-    /// goes.
+    /// The rate at which a snapshot is sent to a member, in MiB per second, so that writes are served meanwhile; 0
+    /// means no limit.
     pub snapshot_mib_per_second: u64,
-    /// How many proposals may be under way at once.
+    /// The maximum number of proposals under way at once.
     pub proposals_max: usize,
 }
 
@@ -221,8 +224,8 @@ pub struct Peer {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Disk {
-    /// How much of it is kept free, in MiB: with less, writes that add are refused. A twentieth of the disk by default, at
-    /// least 1280, at most 2048 and a quarter of the disk; 0 refuses nothing.
+    /// The disk space that is kept free, in MiB: with less, writes that add data are refused. A twentieth of the disk
+    /// by default, at least 1280, at most 2048 and a quarter of the disk; 0 refuses nothing.
     pub reserve_mib: Option<u64>,
 }
 
@@ -327,7 +330,7 @@ impl Config {
         })
     }
 
-    /// The rules between settings.
+    /// Checks that the settings are consistent.
     fn check(&mut self) -> anyhow::Result<()> {
         ensure!(
             !self.cluster.is_empty() && self.cluster.len() <= 63,
@@ -343,7 +346,7 @@ impl Config {
                 "node_id: a node that joins is given its id; leave it out"
             );
         } else {
-            // A directory that belongs to a node says which; a fresh one is the first of its cluster.
+            // A data directory in use records its node id; a fresh one is the first of its cluster.
             let id = match self.node_id {
                 Some(id) => id,
                 None => onward_raft::node_of(&self.data_dir)?.map_or(1, |id| id.0),
@@ -435,7 +438,7 @@ impl Config {
             .unwrap_or_else(|| self.peer.listen.to_string())
     }
 
-    /// What is set about deployments.
+    /// The settings of deployments.
     pub fn deployments(&self) -> deployments::Config {
         deployments::Config {
             ingress: self.ingress.clone(),
@@ -444,7 +447,7 @@ impl Config {
             data_dir: self.data_dir.clone(),
             address: self.peer.listen.ip(),
             zone: self.dns.zone.clone(),
-            // What runs now, also once an upgrade has replaced the file.
+            // The running binary, even after an upgrade has replaced the file.
             guard: Some(PathBuf::from("/proc/self/exe")),
         }
     }

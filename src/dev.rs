@@ -52,7 +52,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long apps may take to stop.
 const APP_GRACE: Duration = Duration::from_secs(5);
 const BASE_PORT: u16 = 7400;
-/// Where `--base-port 0` looks.
+/// The ports from which `--base-port 0` picks.
 const FREE_PORTS: std::ops::Range<u16> = 20_000..32_000;
 /// How many ports a cluster reserves: those of seven nodes, the one that it holds, and some that other programs may use.
 const PORTS_EACH: u16 = 60;
@@ -60,7 +60,7 @@ const PORTS_EACH: u16 = 60;
 #[derive(Debug, Serialize)]
 struct Announcement<'a> {
     nodes: Vec<NodeOutput<'a>>,
-    /// With `--secure`: what clients need.
+    /// With `--secure`: the files that clients need.
     #[serde(flatten)]
     access: Option<Access>,
 }
@@ -158,7 +158,7 @@ async fn run_in(dir: &Path, flags: &Flags, signals: &mut crate::Signals) -> anyh
     outcome
 }
 
-/// Waits for a signal, and says of each node that ends before it how that was and how it comes back.
+/// Waits for a signal; for each node that exits before it, prints how it ended and how to restart it.
 async fn watch(nodes: &[Node], children: &mut [Child], signals: &mut crate::Signals) {
     let ends = nodes.iter().zip(children);
     let mut ends: FuturesUnordered<_> = ends
@@ -281,7 +281,7 @@ fn resume(dir: &Path) -> anyhow::Result<Vec<Node>> {
     Ok(nodes)
 }
 
-/// Writes the configuration of each node of a new cluster; with where their ports are from, if they are drawn.
+/// Writes the configuration of each node of a new cluster; also returns the port range, if ports were picked at random.
 fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, Option<PortRange>)> {
     let count = flags.nodes.unwrap_or(1);
     let base = flags.base_port.unwrap_or(BASE_PORT);
@@ -356,10 +356,11 @@ impl PortRange {
         bail!("--base-port 0: every run of {PORTS_EACH} ports from {FREE_PORTS:?} is in use")
     }
 
-    /// The run that a cluster was given when it was laid out; `None` where its ports were chosen, or others have them now.
+    /// The range that a cluster got when it was laid out; `None` if its ports were set explicitly, or others have them
+    /// now.
     fn claim_again(port: u16) -> Option<Self> {
         let drawn = FREE_PORTS.contains(&port).then(|| port - FREE_PORTS.start)?;
-        // The first of a run is never a node's: one that has it was told to.
+        // The first port of a range is never given to a node: a node that has it was configured explicitly.
         (drawn % PORTS_EACH != 0).then(|| PortRange::claim_run(drawn / PORTS_EACH))?
     }
 
@@ -372,7 +373,7 @@ impl PortRange {
         })
     }
 
-    /// The next one that is free for TCP and UDP.
+    /// The next port that is free for TCP and UDP.
     fn next(&mut self) -> anyhow::Result<SocketAddr> {
         let mut addresses = self
             .rest

@@ -1,7 +1,7 @@
-//! Whether a server may found a cluster: only where somebody asks for one.
+//! Whether a server may found a cluster: only on request.
 //!
-//! A data directory that is empty says nothing: its disk may be new, or not mounted. A server that took that for a beginning
-//! would serve a second cluster of the same name beside the real one, open to everybody.
+//! An empty data directory proves nothing: its disk may be new, or not mounted. A server that founded a cluster there
+//! would serve a second one of the same name beside the real one, open to everybody.
 
 use crate::config::{self, Config, Flags, template};
 use crate::ports::PORTS;
@@ -14,8 +14,8 @@ use std::time::Duration;
 
 /// Refuses a start that would found a cluster which nobody asked for.
 ///
-/// It is asked for by `--found`, by a list of several `members` (who find out together whether they are new), by the keys that
-/// `onward init` made for it, and on a server that only its own machine reaches.
+/// Founding is requested by `--found`, by a list of several `members` (who find out together whether they are new), by
+/// the keys that `onward init` made for it, and on a server that only its own machine reaches.
 pub fn permit(flags: &Flags, config: &Config) -> anyhow::Result<()> {
     let dir = &config.data_dir;
     if config.members.len() > 1 || onward_raft::node_of(dir)?.is_some() {
@@ -51,7 +51,7 @@ pub fn permit(flags: &Flags, config: &Config) -> anyhow::Result<()> {
     )
 }
 
-/// Whether nobody but this machine reaches the server.
+/// Whether only this machine can reach the server.
 fn is_alone(config: &Config) -> bool {
     let mut listens = config.clone();
     let advertised = [&config.peer.advertise, &config.http.advertise];
@@ -98,7 +98,8 @@ mod tests {
     use super::*;
     use std::path::{Path, PathBuf};
 
-    /// What a start with this configuration is told, with `DIR` in the place of its data directory; `None` if it goes on.
+    /// The refusal of a start with this configuration, with `DIR` for its data directory; `None` if the start is
+    /// permitted.
     fn told(dir: &Path, text: &str, found: bool) -> Option<String> {
         let file = dir.join("onward.toml");
         let data_dir = dir.join("data");

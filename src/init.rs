@@ -1,4 +1,4 @@
-//! `onward init`: the first server of a cluster that knows its clients, and its members each other.
+//! `onward init`: the first server of a cluster that authenticates its clients and its members.
 
 use crate::config::{self, Config, template};
 use crate::manager::InheritedSockets;
@@ -25,7 +25,7 @@ pub struct Arguments {
     place: ServerPaths,
 }
 
-/// Where a server keeps its data unless it is told otherwise.
+/// The default data directory of a server.
 pub const DATA_DIR: &str = "/var/lib/onward";
 
 /// Where a new server has its files.
@@ -53,7 +53,7 @@ pub struct ServerPaths {
     pub serve: bool,
 }
 
-/// What was made, for programs.
+/// The result of `onward init`, as machine-readable output.
 #[derive(Debug, Serialize)]
 struct InitOutput {
     cluster: String,
@@ -63,7 +63,7 @@ struct InitOutput {
     server: String,
     /// The fingerprint of the authority.
     authority: String,
-    /// What opens the secrets in a backup.
+    /// The key that decrypts the secrets in a backup.
     recovery_key: String,
 }
 
@@ -81,7 +81,7 @@ pub async fn run(global: &Global, arguments: Arguments) -> anyhow::Result<()> {
         data_dir.display()
     );
     let mut settings = listen_on(address)?;
-    // There are some where this command was cut off.
+    // Keys exist already if this command was interrupted.
     let keys = match Keys::load(&data_dir)? {
         Some(keys) => keys,
         None => Keys::create(&data_dir)?,
@@ -104,7 +104,7 @@ pub async fn run(global: &Global, arguments: Arguments) -> anyhow::Result<()> {
     place.run().await
 }
 
-/// What has all ports of a server on one address.
+/// The settings that put all ports of a server on one address.
 pub fn listen_on(address: IpAddr) -> anyhow::Result<Vec<(&'static str, String)>> {
     ensure!(
         !address.is_unspecified(),
@@ -131,13 +131,13 @@ pub fn write(
     template::write(&place.config, &settings)
 }
 
-/// Has a server that has its keys and its configuration require access.
+/// Turns on required access for a server that has its keys and its configuration.
 pub fn require_access(data_dir: &Path) -> anyhow::Result<()> {
     Keys::require(data_dir)?;
     hand_over(data_dir).with_context(|| format!("cannot give {} to its owner", data_dir.display()))
 }
 
-/// Gives the keys to whoever has the data directory: a package has a user of its own for the server.
+/// Gives the keys to the owner of the data directory: a package has a user of its own for the server.
 pub fn hand_over(data_dir: &Path) -> std::io::Result<()> {
     let owner = std::fs::metadata(data_dir)?;
     let give = |path: &Path| match std::fs::metadata(path)?.uid() == owner.uid() {

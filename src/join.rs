@@ -38,7 +38,7 @@ pub struct Arguments {
     place: ServerPaths,
 }
 
-/// What was made, for programs.
+/// The result of `onward join`, as machine-readable output.
 #[derive(Debug, Serialize)]
 struct JoinOutput {
     cluster: String,
@@ -46,28 +46,28 @@ struct JoinOutput {
     data_dir: PathBuf,
     /// The member through which the server joins.
     join: String,
-    /// What the configuration, which was there before, says otherwise now.
+    /// The changes made to an existing configuration.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     changed: Vec<String>,
 }
 
-/// The file with the id under which a server uses its invitation: the same one may ask again, until it has started.
+/// The file with the id under which a server uses its invitation: the same server may ask again until it has started.
 const ID_FILE: &str = "invited";
 /// The file of an [`Admission`].
 const ADMISSION_FILE: &str = "keys/admission.json";
 
-/// How a server that was let in reaches its cluster: from the moment that it has the keys until it has started.
+/// How an admitted server reaches its cluster, from when it has the keys until it has started.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Admission {
     cluster: String,
     /// The peer address of a member.
     pub join: String,
-    /// The member whose place it takes.
+    /// The member that the server replaces.
     pub replaces: Option<u64>,
 }
 
 impl Admission {
-    /// That of a server which has not started in `data_dir` yet.
+    /// The admission of a server that has not started in `data_dir` yet.
     pub fn of_newcomer(data_dir: &Path) -> anyhow::Result<Option<Admission>> {
         let path = data_dir.join(ADMISSION_FILE);
         if !path.exists() || onward_raft::node_of(data_dir)?.is_some() {
@@ -88,7 +88,7 @@ impl Admission {
             .with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// Forgets it: the server in `data_dir` has started, and its directory knows the cluster.
+    /// Deletes the admission: the server in `data_dir` has started, and its directory records the cluster.
     pub fn is_used(data_dir: &Path) {
         for file in [ADMISSION_FILE, ID_FILE] {
             match std::fs::remove_file(data_dir.join(file)) {
@@ -101,7 +101,7 @@ impl Admission {
     }
 }
 
-/// Makes the server, and runs it if that is asked for. One that was made before is left as it is.
+/// Sets up the server, and runs it if asked to. A server that was set up before is left as it is.
 pub async fn run(global: &Global, mut arguments: Arguments) -> anyhow::Result<()> {
     let place = &mut arguments.place;
     let existing = template::existing(&place.config)?;
@@ -138,7 +138,7 @@ async fn take_keys(global: &Global, arguments: &Arguments, data_dir: &Path) -> a
     })?)
 }
 
-/// Has the data directory have the keys of the cluster, for the secret on standard input.
+/// Fetches the cluster's keys into the data directory, with the secret on standard input.
 async fn fetch_keys(global: &Global, arguments: &Arguments, data_dir: &Path) -> anyhow::Result<Joined> {
     let Arguments {
         member, authority, ..
@@ -159,7 +159,7 @@ async fn fetch_keys(global: &Global, arguments: &Arguments, data_dir: &Path) -> 
     Ok(joined)
 }
 
-/// Makes a server that has no place in a cluster yet. What an earlier try has done stays, and is not asked for again.
+/// Sets up a server that is not a member yet. Steps that an earlier attempt completed are not repeated.
 async fn join(
     global: &Global,
     arguments: &Arguments,
@@ -221,8 +221,8 @@ async fn join(
     })
 }
 
-/// Goes by a configuration that is there. Addresses that this machine does not have are those of another machine, in whose
-/// place it stands; it returns what it changed.
+/// Adopts an existing configuration, and returns the changes made. Addresses that this machine lacks are those of the
+/// machine that it replaces.
 fn take_over(
     path: &Path,
     config: &Config,
@@ -261,7 +261,7 @@ fn take_over(
     Ok(changed)
 }
 
-/// Whether this machine has an address, or it stands for all of them.
+/// Whether an address belongs to this machine, or is the wildcard address.
 fn is_own(address: IpAddr) -> bool {
     UdpSocket::bind((address, 0)).is_ok()
 }

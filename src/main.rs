@@ -32,7 +32,7 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 
-// Most of what a write allocates is freed by another thread, which glibc's allocator handles slowly.
+// A write's allocations are mostly freed by another thread, which glibc's allocator handles slowly.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -79,7 +79,7 @@ enum Command {
     Client(onward_cli::Command),
 }
 
-/// The client options that the commands heed which are no clients.
+/// The client options that each non-client command honours.
 const HEEDING: [(&str, &[&str]); 9] = [
     ("serve", &[]),
     ("init", &["output"]),
@@ -224,8 +224,8 @@ fn guard(folder: &Path) -> ExitCode {
     }
 }
 
-/// Logs to stderr: `ONWARD_LOG` takes the usual filter, `ONWARD_LOG_FORMAT=json` one JSON object a line. A filter that cannot
-/// be read says so, and the default is followed.
+/// Logs to stderr: `ONWARD_LOG` takes the usual filter, `ONWARD_LOG_FORMAT=json` one JSON object a line. An invalid
+/// filter is reported, and the default is used.
 fn start_logging(default: &str) {
     let (filter, wrong) = match EnvFilter::try_from_env("ONWARD_LOG") {
         Ok(filter) => (filter, None),
@@ -291,7 +291,7 @@ impl Signals {
     }
 }
 
-/// Asks the process to stop. One that is gone already is no error.
+/// Asks the process to stop. A process that is already gone is not an error.
 pub fn terminate(pid: u32) {
     if let Ok(pid) = i32::try_from(pid) {
         let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid), nix::sys::signal::Signal::SIGTERM);

@@ -1,8 +1,8 @@
 //! The service manager that this node runs under, if it does (systemd, or one that speaks as it does).
 //!
-//! It keeps the listening sockets while the node is started anew, so that connections wait in the kernel instead of being
-//! refused: those that it opened itself (a socket unit), and those that the node handed it (`FileDescriptorStoreMax=`). It
-//! gives them back by `sd_listen_fds(3)`, and hears by `sd_notify(3)` how the node is.
+//! It keeps the listening sockets while the node restarts, so that connections wait in the kernel instead of being
+//! refused: those that it opened itself (a socket unit), and those that the node handed it (`FileDescriptorStoreMax=`).
+//! It gives them back by `sd_listen_fds(3)`, and gets the node's state by `sd_notify(3)`.
 
 use anyhow::{Context, bail};
 use sd_notify::NotifyState;
@@ -19,15 +19,15 @@ const BACKLOG: u32 = 4096;
 pub struct InheritedSockets(Vec<Socket>);
 
 struct Socket {
-    /// What the manager calls it.
+    /// The manager's name for the socket.
     name: String,
     address: SocketAddr,
     listener: std::net::TcpListener,
 }
 
 impl InheritedSockets {
-    /// Takes over what the manager gives this process. Only for the first lines of `main`: it changes the environment,
-    /// which no other thread may read meanwhile.
+    /// Takes over the sockets that the manager passes to this process. Only for the first lines of `main`: it changes
+    /// the environment, which no other thread may read meanwhile.
     pub fn take() -> anyhow::Result<InheritedSockets> {
         let names = std::env::var("LISTEN_FDNAMES").unwrap_or_default();
         let mut names = names.split(':');
@@ -56,7 +56,7 @@ impl InheritedSockets {
             listener.set_nonblocking(true)?;
             return Ok(TcpListener::from_std(listener)?);
         }
-        // What was kept for this setting is for another address.
+        // Any socket kept for this setting has another address.
         self.0.retain(|socket| socket.name != setting);
         tell(&[NotifyState::FdStoreRemove, NotifyState::FdName(setting)]);
         let listener = listen(setting, address)?;
@@ -101,7 +101,7 @@ fn same(has: SocketAddr, wanted: SocketAddr) -> bool {
     has.port() == wanted.port() && (has.ip() == wanted.ip() || all)
 }
 
-/// Tells the service manager how the node is.
+/// Reports the node's state to the service manager.
 pub fn tell(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
         tracing::warn!(%error, "the service manager cannot be told how this node is");

@@ -1,4 +1,4 @@
-//! The way to the other members, as appliers and the API use it.
+//! Connections to the other members, as appliers and the API use them.
 
 use onward_node::{BoxFuture, Members, Serve, Stream};
 use onward_raft::Streams;

@@ -5,7 +5,7 @@ use onward_statemachine::Millis;
 use onward_statemachine::mutant::{self, Mutant};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Plants it, if there is one.
+/// Plants the bug, if one is named.
 pub fn plant() -> anyhow::Result<()> {
     let Ok(name) = std::env::var("ONWARD_MUTANT") else {
         return Ok(());

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 /// Where a server listens.
 pub struct Port {
-    /// What `onward dev --json` calls it.
+    /// The port's name in `onward dev --json`.
     pub name: &'static str,
     /// Its distance from the first port of a node of `onward dev`.
     pub offset: u16,

@@ -1,4 +1,4 @@
-//! What a server writes is its own: no other account of its machine reads it, whatever umask it was started with.
+//! Keeps a server's files private: no other account of its machine reads them, whatever umask it was started with.
 
 use crate::config::Config;
 use nix::sys::stat::{Mode, umask};
@@ -10,7 +10,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// Has this process make files and folders for its own user alone.
+/// Makes this process create files and folders for its own user alone.
 pub fn begin() {
     umask(Mode::from_bits_truncate(0o077));
 }

@@ -51,7 +51,7 @@ pub struct Arguments {
     without_files: bool,
 }
 
-/// What was restored, for programs.
+/// The result of a restore, as machine-readable output.
 #[derive(Debug, Serialize)]
 struct Done {
     dir: String,
@@ -72,7 +72,7 @@ struct Done {
     /// The fingerprint of the authority of the new cluster, where it requires access.
     #[serde(skip_serializing_if = "Option::is_none")]
     authority: Option<String>,
-    /// What opens the secrets in its backups, where it is a new one.
+    /// The key that decrypts the secrets in the cluster's backups, if it is new.
     #[serde(skip_serializing_if = "Option::is_none")]
     recovery_key: Option<String>,
 }
@@ -118,7 +118,7 @@ pub fn run(global: &Global, arguments: Arguments) -> Result<()> {
     Ok(())
 }
 
-/// What the new cluster has of its own: keys, and perhaps a recovery key.
+/// The new cluster's own keys, and perhaps a recovery key.
 struct Own {
     keys: Keys,
     requires_access: bool,
@@ -136,7 +136,7 @@ impl Own {
         })
     }
 
-    /// Gives the data directory its keys, where the backup is of a cluster with such, and has them open its secrets.
+    /// Gives the data directory keys that open its secrets, if the backup is of a cluster with keys.
     fn fit(
         &mut self,
         view: &dyn View,
@@ -169,12 +169,12 @@ impl Own {
     }
 }
 
-/// How members are started after a restore: `serve` with what the restore was told.
+/// How members are started after a restore: `serve` with the arguments of the restore.
 struct Next {
     /// The configuration, which has the cluster's name unless that was given, too.
     config: Option<String>,
     cluster: Option<String>,
-    /// What else the first member has to be told.
+    /// Further arguments for the first member.
     first: String,
 }
 

@@ -1,5 +1,5 @@
-//! Tells the log which secrets the settings of this server name: a role that is kept from these does not reach them by an
-//! app either, whichever server runs it.
+//! Records in the log which secrets this server's settings name: a role without access to them cannot reach them
+//! through an app either, whichever server runs it.
 
 use crate::config::Config;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use toml::{Table, Value};
 
-/// The time between two passes once the log knows.
+/// The time between two passes once the log is up to date.
 const IDLE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The secrets that settings name: those that end with `_secret`, and the keys for ssh.
@@ -32,7 +32,7 @@ fn collect(settings: &Table, found: &mut BTreeSet<String>) {
     }
 }
 
-/// Keeps the log in step with the secrets that this server names; the leader has it forget those of servers that left.
+/// Keeps the log in step with the secrets that this server names; the leader removes the entries of servers that left.
 pub struct ServerSecrets(pub BTreeSet<String>);
 
 impl Applier for ServerSecrets {
@@ -63,7 +63,7 @@ impl Applier for ServerSecrets {
     }
 }
 
-/// What the log does not know yet: the names of this server, and that others of which it knows some are no members.
+/// The updates that the log lacks: this server's secret names, and the removal of those of former members.
 fn plan(
     mut known: BTreeMap<NodeId, BTreeSet<String>>,
     (node, names): (NodeId, &BTreeSet<String>),

@@ -29,13 +29,13 @@ pub struct Arguments {
     data_dir: PathBuf,
 }
 
-/// How far the cluster has come, for programs.
+/// The cluster's progress, as machine-readable output.
 #[derive(Debug, Serialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 enum Step {
     /// This server has the first keys, with which it has to start.
     KeysMade {
-        /// What opens the secrets in a backup.
+        /// The key that decrypts the secrets in a backup.
         recovery_key: String,
     },
     /// This server has keys, and runs without them.

@@ -75,7 +75,7 @@ pub async fn run(flags: Flags, inherited: InheritedSockets) -> anyhow::Result<()
             tracing::info!("asked to stop");
             server.stop().await;
         }
-        // The node has logged it.
+        // The node has logged its removal.
         _ = server.node.removed() => {
             server.stop().await;
             stop_apps(&data_dir).await;
@@ -150,7 +150,7 @@ impl Server {
         let ingress = match started {
             Ok(ingress) => ingress,
             Err(error) => {
-                // What runs already must not keep the directory locked.
+                // Parts that were already started must not keep the directory locked.
                 stop.cancel();
                 node.shutdown().await;
                 return Err(error);
@@ -178,7 +178,7 @@ impl Server {
     }
 }
 
-/// What reads secrets with the keys of this server.
+/// The reader of secrets, with the keys of this server.
 fn opener(keys: &KeyRing, node: &Node) -> Arc<dyn Secrets> {
     Arc::new(Opener::new(
         keys.vault(),
@@ -188,7 +188,7 @@ fn opener(keys: &KeyRing, node: &Node) -> Arc<dyn Secrets> {
     ))
 }
 
-/// TLS between members. Until access is required, it is not required either.
+/// TLS between members. It is optional until access is required.
 fn peer_tls(keys: &KeyRing, required: &Required) -> anyhow::Result<PeerTls> {
     let (tls, required, ended) = (keys.member_tls()?, required.clone(), keys.ended());
     Ok(PeerTls {

@@ -50,7 +50,7 @@ pub struct Node {
     pub stop: CancellationToken,
 }
 
-/// The servers of a node, which have their ports and answer nobody yet.
+/// The servers of a node, bound to their ports but not serving yet.
 pub struct Bound {
     http: TcpListener,
     https: Option<onward_access::ApiTls>,
@@ -279,7 +279,7 @@ impl Node {
     }
 }
 
-/// What the state machine cannot decide, because it takes more than state.
+/// The checks of a command that the state machine cannot make, because they need more than state.
 fn check_content(command: &Command) -> Result<(), String> {
     match command {
         Command::Netboot(netboot::Command::SetTemplate { name, kind, body, .. }) => {

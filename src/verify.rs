@@ -1,4 +1,4 @@
-//! `onward verify`: a look at every byte of a backup file or of a stopped node's directory.
+//! `onward verify`: checks every byte of a backup file or of a stopped node's directory.
 
 mod files;
 
@@ -19,7 +19,7 @@ pub struct Arguments {
     path: PathBuf,
 }
 
-/// What was found, for programs.
+/// The findings, as machine-readable output.
 #[derive(Debug, Serialize)]
 struct VerifyOutput<'a> {
     path: String,
@@ -30,7 +30,7 @@ struct VerifyOutput<'a> {
     revision: Option<u64>,
     state_hash: Option<String>,
     looked: Vec<Part<'a>>,
-    /// What could not be looked at, and why. `ok` says nothing of it.
+    /// The parts that could not be checked, and why. `ok` does not cover them.
     not_compared: Vec<Wrong<'a>>,
     findings: Vec<Wrong<'a>>,
 }

@@ -39,7 +39,7 @@ pub trait Backups: Send + Sync + 'static {
 /// A backup that was stored on schedule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScheduledBackup {
-    /// What it is called at the destination.
+    /// The backup's name at the destination.
     pub name: String,
     pub revision: Revision,
     /// The clock of the cluster when it was taken.
@@ -51,28 +51,28 @@ pub struct ScheduledBackup {
 /// The state of scheduled backups, as this node knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScheduleStatus {
-    /// Where they go, without any secret.
+    /// The destination, without any secret.
     pub destination: String,
-    /// How long after one the next is taken, in ms.
+    /// The interval between backups, in ms.
     pub interval_ms: u64,
     pub keep: usize,
-    /// How many were there when this node last looked.
+    /// The number of backups at the destination when this node last listed it.
     pub kept: usize,
-    /// The newest of them.
+    /// The newest backup.
     pub newest: Option<ScheduledBackup>,
-    /// Whether this node is taking one.
+    /// Whether this node is taking a backup.
     pub running: bool,
-    /// How many this node took since it started.
+    /// The number of backups that this node took since it started.
     pub taken: u64,
-    /// How many it could not take.
+    /// The number of backups that failed.
     pub failures: u64,
-    /// Why it could not, the last time, unless it could since.
+    /// The last error, unless a backup succeeded since.
     pub error: Option<String>,
-    /// The age of the newest, in ms; where there is none, how long this node has kept to the schedule.
+    /// The age of the newest backup, in ms; without any, how long this node has run the schedule.
     pub last_success_age_ms: u64,
 }
 
-/// Looks at the scheduled backups.
+/// Reports the state of scheduled backups.
 pub trait Schedule: Send + Sync + 'static {
     fn status(&self) -> ScheduleStatus;
 }

@@ -1,7 +1,7 @@
 use crate::{BoxFuture, Change, ChangeError, Changed, Metric, UnderWay};
 use onward_statemachine::{Millis, NodeId, Revision};
 
-/// How this node takes part.
+/// The Raft role of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// Orders the log.
@@ -30,7 +30,7 @@ pub struct Member {
     /// How long ago the member last answered the leader, in ms; of a member that has not answered this leader yet, how long
     /// the leader has waited. Only the leader knows it. `None` for a member that was added and never started.
     pub last_contact_ms: Option<u64>,
-    /// As the member last reported it.
+    /// The member's disk, as last reported.
     pub disk: Option<Disk>,
     /// The highest feature level that the member's release knows, as it last reported it.
     pub feature_level_max: Option<u32>,
@@ -54,7 +54,7 @@ pub struct ClusterStatus {
     /// The node that was asked.
     pub node: NodeId,
     pub role: Role,
-    /// As far as the node knows.
+    /// The leader, as far as the node knows.
     pub leader: Option<NodeId>,
     pub term: u64,
     /// The last entry of its log.
@@ -81,9 +81,9 @@ pub struct ClusterStatus {
     pub oldest: Revision,
     /// The size of the events that are kept; `None` below the feature level that counts it.
     pub journal_bytes: Option<u64>,
-    /// What is wrong and an operator has to see to, for people, the worst first.
+    /// Problems that an operator has to fix, as text, the worst first.
     pub alarms: Vec<String>,
-    /// What an operator may want to know, though nothing is wrong.
+    /// Information for an operator that is not a problem.
     pub notes: Vec<String>,
     /// The feature level that is in force, as of the last applied entry.
     pub feature_level: u32,
@@ -94,7 +94,7 @@ pub struct ClusterStatus {
 /// Shows the cluster as this node sees it, and changes its membership.
 pub trait Cluster: Send + Sync + 'static {
     fn status(&self) -> ClusterStatus;
-    /// Numbers of the engine.
+    /// The metrics of the engine.
     fn metrics(&self) -> Vec<Metric>;
     /// Asks the leader for a membership change, from any node.
     fn change(&self, change: Change, deadline_ms: u64) -> BoxFuture<'_, Result<Changed, ChangeError>>;

@@ -13,14 +13,14 @@ pub struct Terminal {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Within {
-    /// What this instance has: its folder, its environment, its container.
+    /// In the folder, environment and container of this instance.
     Instance {
         release: releases::Number,
         ordinal: instances::Ordinal,
         /// The revision that placed it.
         created: Revision,
     },
-    /// What a new instance of this release would have, and nobody else sees.
+    /// In a private copy of the environment that a new instance of this release would have.
     Release(releases::Number),
 }
 
@@ -28,23 +28,23 @@ pub enum Within {
 pub struct AppCommand {
     pub app: apps::Name,
     pub within: Within,
-    /// The program, and what it is given.
+    /// The program and its arguments.
     pub words: Vec<String>,
     /// Whether it runs in a terminal, which has one output.
     pub terminal: Option<Terminal>,
 }
 
-/// What goes to a command.
+/// Input to a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
     Bytes(Vec<u8>),
-    /// Its terminal has another size.
+    /// The terminal was resized.
     Resize(Terminal),
-    /// Its standard input is over.
+    /// The end of standard input.
     End,
 }
 
-/// What comes from a command.
+/// Output of a command, or its exit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CommandEvent {
     Output(Vec<u8>),
@@ -53,15 +53,15 @@ pub enum CommandEvent {
     Ended(i32),
 }
 
-/// The way to a command.
+/// The input side of a command.
 pub trait CommandInput: Send {
-    /// Hands on input, as soon as the command takes it. What comes after its end is lost.
+    /// Sends input as soon as the command accepts it. Input after the command's end is lost.
     fn send(&mut self, input: Input) -> BoxFuture<'_, ()>;
 }
 
-/// The way from a command, which is ended if this is dropped before.
+/// The output side of a command. Dropping it ends a command that still runs.
 pub trait CommandOutput: Send {
-    /// What comes next; `None` after the end.
+    /// The next event; `None` after the end.
     fn next(&mut self) -> BoxFuture<'_, Option<CommandEvent>>;
 }
 

@@ -54,7 +54,7 @@ pub struct NodeContext {
     pub proposer: Arc<dyn Proposer>,
     pub reader: Arc<dyn Reader>,
     pub cluster: Arc<dyn Cluster>,
-    /// Where each of them reports its state.
+    /// The registry to which servers and appliers report their state.
     pub tasks: Arc<Tasks>,
     /// `None` on a node without keys.
     pub secrets: Option<Arc<dyn Secrets>>,

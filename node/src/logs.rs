@@ -6,7 +6,7 @@ use onward_statemachine::deployments::{apps, builds, instances, jobs, releases};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// That of an instance.
+    /// The output of an instance.
     Instance {
         app: apps::Name,
         release: releases::Number,
@@ -14,9 +14,9 @@ pub enum Output {
         /// The revision that placed it.
         created: Revision,
     },
-    /// That of the last build of these inputs.
+    /// The output of the last build of these inputs.
     Build(builds::Inputs),
-    /// That of a run of a job.
+    /// The output of a run of a job.
     Run {
         app: apps::Name,
         number: jobs::Number,
@@ -28,9 +28,9 @@ pub enum Output {
 /// A place in an output. The output grows, and its file may be rotated meanwhile.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LogPosition {
-    /// Which rotated file was the older part.
+    /// The id of the rotated file that was the older part.
     pub aside: u64,
-    /// How far into the newer part, in bytes.
+    /// The offset in the newer part, in bytes.
     pub offset: u64,
 }
 
@@ -48,11 +48,11 @@ pub struct Piece {
     /// Whole lines, as far as there are any; none at the present end.
     pub bytes: Vec<u8>,
     pub next: LogPosition,
-    /// Whether nothing more was written yet.
+    /// Whether the piece reaches the current end of the output.
     pub end: bool,
 }
 
-/// Reads what was written on this node.
+/// Reads the outputs kept on this node.
 pub trait Logs: Send + Sync + 'static {
     /// The next bytes, of bounded length; `None` where this node has nothing of this output.
     fn read(&self, output: Output, start: Start) -> BoxFuture<'_, Option<Piece>>;

@@ -15,7 +15,7 @@ pub type Stream = Box<dyn Connection>;
 /// Serves the connections that other members make to a service.
 pub type Serve = Arc<dyn Fn(Stream) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// The way to the other members.
+/// Opens and serves connections to the other members.
 pub trait Members: Send + Sync {
     /// Connects to a service of another member.
     fn connect<'a>(&'a self, node: NodeId, service: &'a str) -> BoxFuture<'a, io::Result<Stream>>;

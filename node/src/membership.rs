@@ -1,12 +1,12 @@
 //! Changes of the members and of the leader.
 //!
-//! Nothing here enters the log: the engine has entries of its own for it. What is serialized travels between nodes only.
+//! Nothing here enters the log: the engine has entries of its own for it. Serialized values travel between nodes only.
 
 use onward_statemachine::NodeId;
 pub use onward_statemachine::membership::Change;
 use serde::{Deserialize, Serialize};
 
-/// What a change came to.
+/// The result of a membership change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Changed {
     /// A node may start at the address that was named.
@@ -30,10 +30,10 @@ pub enum ChangeRefusal {
     #[error("node {id} is not a member; the members are {}", listed(.members))]
     NotMember {
         id: NodeId,
-        /// All there are.
+        /// All members.
         members: Vec<NodeId>,
     },
-    /// A cluster without voters is none.
+    /// A cluster needs at least one voter.
     #[error("node {id} is the only voter, and nothing can be written without one: add another node first")]
     LastVoter { id: NodeId },
     /// No majority would be left.
@@ -47,7 +47,7 @@ pub enum ChangeRefusal {
         /// Voters that do not answer the leader.
         silent: Vec<NodeId>,
     },
-    /// A node is on its way to a vote.
+    /// A node is joining and does not vote yet.
     #[error(
         "node {id} is being added, and members change one at a time: wait until it votes (`onward cluster status` shows how \
          far it is), or give it up with `onward cluster remove {id}`"
@@ -65,9 +65,9 @@ pub enum ChangeRefusal {
     /// The node belongs to another cluster.
     #[error("this is cluster `{name}`, and the node was started for cluster `{wanted}`")]
     OtherCluster {
-        /// The name of this one.
+        /// The name of this cluster.
         name: String,
-        /// The name of the other.
+        /// The name of the other cluster.
         wanted: String,
     },
     /// A learner cannot lead.
@@ -118,27 +118,27 @@ pub enum ChangeError {
 /// A membership change that is not finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum UnderWay {
-    /// A node is on its way to a vote.
+    /// A node is joining and does not vote yet.
     Joining { id: NodeId, step: JoinStep },
     /// The voters change: a majority of either set is needed.
     Voting { from: Vec<NodeId>, to: Vec<NodeId> },
 }
 
-/// How far a node is on its way to a vote.
+/// The progress of a joining node towards becoming a voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JoinStep {
-    /// It was never started.
+    /// The node was never started.
     Awaited,
-    /// It receives a snapshot from the node that is asked.
+    /// The node receives a snapshot from the node that is asked.
     Snapshot {
-        /// So much of it was sent.
+        /// The bytes sent so far.
         sent_bytes: u64,
-        /// So much it is.
+        /// The size of the snapshot.
         total_bytes: u64,
     },
-    /// It follows the log, and lacks so many entries, where that is known.
+    /// The node follows the log, and lacks `lag` entries, if that is known.
     CatchingUp {
-        /// Entries.
+        /// The number of missing entries.
         lag: Option<u64>,
     },
 }

@@ -1,4 +1,4 @@
-//! What a running node counts, and what `/metrics` shows of it. Nothing here is replicated state, and nothing here reads a
+//! The metrics of a running node, as `/metrics` shows them. Nothing here is replicated state, and nothing here reads a
 //! clock: callers pass the times that they measured.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -9,16 +9,16 @@ use std::time::Duration;
 pub struct Metric {
     /// Prometheus name, `onward_` first and the unit last.
     pub name: &'static str,
-    /// One line for people.
+    /// One line of help text.
     pub help: &'static str,
     /// Label name and value pairs.
     pub labels: Vec<(&'static str, String)>,
-    /// How it moves, and where it stands: whole units, in the unit that the name ends in.
+    /// The type and value: whole units, in the unit that the name ends in.
     pub reading: Reading,
 }
 
 impl Metric {
-    /// A number without labels.
+    /// A metric without labels.
     pub fn new(name: &'static str, help: &'static str, reading: Reading) -> Self {
         Metric {
             name,
@@ -28,26 +28,26 @@ impl Metric {
         }
     }
 
-    /// The same number for one of several.
+    /// Adds a label.
     pub fn labelled(mut self, label: &'static str, value: &impl ToString) -> Self {
         self.labels.push((label, value.to_string()));
         self
     }
 }
 
-/// How a metric moves, and where it stands.
+/// The type and value of a metric.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reading {
-    /// Only up.
+    /// A value that only rises.
     Counter(u64),
-    /// Up and down.
+    /// A value that rises and falls.
     Gauge(u64),
-    /// How many took how long. The name ends in `_seconds`.
+    /// A histogram of durations. The name ends in `_seconds`.
     Times(Box<Times>),
 }
 
 impl Reading {
-    /// Where it stands; of times, how many.
+    /// The value; for a histogram, the number of samples.
     pub fn number(&self) -> u64 {
         match self {
             Reading::Counter(value) | Reading::Gauge(value) => *value,
@@ -56,7 +56,7 @@ impl Reading {
     }
 }
 
-/// Upper bounds of the buckets of a [`Histogram`], in µs. One more holds what took longer.
+/// Upper bounds of the buckets of a [`Histogram`], in µs. One more bucket holds longer durations.
 pub const BOUNDS_US: [u64; 16] = [
     10, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000,
     5_000_000, 10_000_000,
@@ -64,7 +64,7 @@ pub const BOUNDS_US: [u64; 16] = [
 
 const BUCKETS: usize = BOUNDS_US.len() + 1;
 
-/// How many took how long. Counting is two additions to atomics: no lock, no allocation.
+/// A histogram of durations. Counting is two additions to atomics: no lock, no allocation.
 #[derive(Debug, Default)]
 pub struct Histogram {
     buckets: [AtomicU64; BUCKETS],
@@ -72,19 +72,19 @@ pub struct Histogram {
 }
 
 impl Histogram {
-    /// Counts one that took so long.
+    /// Records one duration.
     pub fn count(&self, took: Duration) {
         self.count_many(took, 1);
     }
 
-    /// Counts `number` that took so long each.
+    /// Records the same duration `number` times.
     pub fn count_many(&self, took: Duration, number: u64) {
         let us = took.as_micros() as u64;
         self.buckets[BOUNDS_US.partition_point(|bound| *bound < us)].fetch_add(number, Relaxed);
         self.total_us.fetch_add(us.saturating_mul(number), Relaxed);
     }
 
-    /// What was counted so far.
+    /// A snapshot of the counts so far.
     pub fn times(&self) -> Times {
         Times {
             buckets: std::array::from_fn(|at| self.buckets[at].load(Relaxed)),
@@ -93,10 +93,10 @@ impl Histogram {
     }
 }
 
-/// What a [`Histogram`] counted.
+/// A snapshot of a [`Histogram`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Times {
-    /// One for each of [`BOUNDS_US`], and one for all that took longer.
+    /// A count for each of [`BOUNDS_US`], and one for all longer durations.
     pub buckets: [u64; BUCKETS],
     /// The sum of all times, in µs.
     pub total_us: u64,

@@ -1,10 +1,10 @@
-//! Looking at what this node answers to questions of DNS.
+//! Inspecting this node's answers to DNS queries.
 
 use crate::{BoxFuture, Metric};
 use onward_statemachine::dns::zones::{Name, Set};
 use std::net::IpAddr;
 
-/// What a question came to, and why.
+/// The answer to a query, and how it was reached.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct QueryTrace {
     /// The code of the answer, as `NOERROR`.
@@ -13,11 +13,11 @@ pub struct QueryTrace {
     /// Name, type and records.
     pub answers: Vec<(Name, u16, Set)>,
     pub authorities: Vec<(Name, u16, Set)>,
-    /// What led to it, for people, in order.
+    /// The steps that led to the answer, as text, in order.
     pub steps: Vec<String>,
 }
 
-/// A question that somebody asked.
+/// A query that a client sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecentQuery {
     /// When, in seconds since 1970.
@@ -31,15 +31,15 @@ pub struct RecentQuery {
     pub code: &'static str,
 }
 
-/// Answers questions of DNS.
+/// Answers DNS queries.
 pub trait Names: Send + Sync + 'static {
-    /// What a client with this address would be told, and why.
+    /// The answer that a client with this address would get, and why.
     fn explain(&self, name: Name, kind: u16, client: IpAddr) -> BoxFuture<'_, QueryTrace>;
 
-    /// The zone with the names of services and machines, which no other one can have.
+    /// The zone with the names of services and machines, which no other zone can have.
     fn own_zone(&self) -> Name;
 
-    /// Some of the last questions, the newest first.
+    /// Some of the latest queries, the newest first.
     fn seen(&self) -> Vec<RecentQuery>;
 
     fn metrics(&self) -> Vec<Metric>;

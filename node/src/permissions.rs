@@ -28,13 +28,13 @@ pub fn shut(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Does something with each entry of a folder, and then tells what first went wrong.
+/// Runs `work` on each entry of a folder, then returns the first error.
 pub fn each(folder: &Path, work: impl Fn(DirEntry) -> io::Result<()>) -> io::Result<()> {
     let results = fs::read_dir(folder)?.map(|entry| work(entry?));
     results.fold(Ok(()), Result::and)
 }
 
-/// Gives a file or folder the mode that `change` makes of its own.
+/// Applies `change` to the mode of a file or folder.
 pub fn change_mode(path: &Path, change: impl Fn(u32) -> u32) -> io::Result<()> {
     let mode = fs::metadata(path)?.mode() & 0o7777;
     match change(mode) {

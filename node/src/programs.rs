@@ -1,4 +1,4 @@
-//! Looking at the programs of ZODB that this node serves.
+//! Inspecting the ZODB clients that this node serves.
 
 use crate::Metric;
 use onward_statemachine::Millis;
@@ -9,7 +9,7 @@ use std::net::IpAddr;
 pub struct Program {
     pub address: IpAddr,
     pub port: u16,
-    /// What it calls itself; empty if it does not.
+    /// The client's own label; empty if it gave none.
     pub label: String,
     /// The storage that it uses.
     pub storage: String,
@@ -20,7 +20,7 @@ pub struct Program {
 
 /// Serves programs of ZODB.
 pub trait Programs: Send + Sync + 'static {
-    /// Those that are connected, the first one first.
+    /// The connected clients, the oldest first.
     fn list(&self) -> Vec<Program>;
 
     fn metrics(&self) -> Vec<Metric>;

@@ -43,9 +43,9 @@ pub enum ProposeError {
     )]
     DiskNearlyFull {
         node: NodeId,
-        /// What is free on it.
+        /// The free space on the disk.
         free_bytes: u64,
-        /// What is kept in reserve.
+        /// The reserved space.
         reserve_bytes: u64,
         retry_after_ms: u64,
     },
@@ -58,15 +58,15 @@ pub enum ProposeError {
          release that knows it"
     )]
     TooNew {
-        /// The level that it needs.
+        /// The level that the command needs.
         needed: u32,
-        /// In force.
+        /// The level in force.
         current: u32,
     },
     /// Nothing was done: the command would break every node.
     #[error("the command was rejected before it reached the log: {0}")]
     Rejected(String),
-    /// It may have been done, or may yet be. Only proposing again under the same id tells.
+    /// The command may have been applied, or may yet be. Only proposing again under the same id tells.
     #[error("the outcome of command {0} is unknown; propose it again under the same id to learn it")]
     Unknown(CommandId),
     /// This node is going down. Nothing was done.

@@ -23,7 +23,7 @@ pub enum ReadError {
     /// The revision did not arrive in time.
     #[error("revision {wanted} was not applied here in time; this node is at {applied}")]
     NotApplied { wanted: Revision, applied: Revision },
-    /// As many reads as a node takes wait to be fresh enough.
+    /// The limit on reads that wait for freshness is reached.
     #[error(
         "{waiting} reads wait on this node to be fresh enough, which is the limit; ask again in {retry_after_ms} ms, or \
          ask another node"

@@ -23,13 +23,14 @@ impl Unsealed {
 
 /// Reads secrets.
 pub trait Secrets: Send + Sync {
-    /// The values of secrets by their names, or why there are none. The log says first that `reader` is given them.
+    /// The values of secrets by their names, or why they cannot be read. The log first records that `reader` gets them.
     fn read(
         &self,
         names: Vec<String>,
         reader: String,
     ) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, String>>;
 
-    /// What the servers keep for themselves, as this one knows it now: without a word to the log, and so without a leader.
+    /// A secret that the servers keep for themselves, from this node's current state: writes nothing to the log, and so
+    /// needs no leader.
     fn own(&self, name: &str) -> Result<Unsealed, String>;
 }

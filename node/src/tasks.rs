@@ -1,4 +1,4 @@
-//! The servers and loops of a node: each says what it does or waits for, and an operator can ask.
+//! The servers and loops of a node: each reports its state, which an operator can query.
 
 use std::fmt::Display;
 use std::net::SocketAddr;
@@ -33,23 +33,23 @@ struct Now {
     state: String,
     since: Instant,
     error: Option<(String, Instant)>,
-    /// When an error last counted as news.
+    /// When an error last counted as new.
     news_at: Option<Instant>,
 }
 
-/// How a server or loop is.
+/// The status of a server or loop.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskStatus {
     pub name: &'static str,
     pub listens: Vec<SocketAddr>,
-    /// What it does or waits for.
+    /// Its current activity, or what it waits for.
     pub state: String,
-    /// For how long, in ms.
+    /// The time in this state, in ms.
     pub state_ms: u64,
     pub error: Option<TaskError>,
 }
 
-/// What last went wrong with a server or loop.
+/// The last error of a server or loop.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskError {
     pub text: String,
@@ -65,7 +65,7 @@ impl Tasks {
         })
     }
 
-    /// Adds one that is about to begin.
+    /// Adds a task that is about to begin.
     pub fn add(&self, name: &'static str, listens: Vec<SocketAddr>) -> Task {
         let now = Now {
             state: "starts".to_owned(),
@@ -83,7 +83,7 @@ impl Tasks {
         Task(task)
     }
 
-    /// How each of them is, in the order in which they were added.
+    /// The status of each task, in the order in which they were added.
     pub fn status(&self) -> Vec<TaskStatus> {
         self.all().iter().map(|task| task.status()).collect()
     }
@@ -94,17 +94,17 @@ impl Tasks {
 }
 
 impl Task {
-    /// Says what it does or waits for from now on.
+    /// Sets the task's state: its activity, or what it waits for.
     pub fn set(&self, state: impl AsRef<str>) {
         self.0.set(state.as_ref());
     }
 
-    /// Says what went wrong. Its state stays.
+    /// Records an error. The task's state stays.
     pub fn failed(&self, error: impl Display) {
         self.failed_anew(error);
     }
 
-    /// The same; answers whether the error is another one than the last, or has not been news for [`REPEAT_AFTER`].
+    /// Records an error; returns whether it differs from the last one, or has not counted as new for [`REPEAT_AFTER`].
     pub(crate) fn failed_anew(&self, error: impl Display) -> bool {
         let text: String = error.to_string().chars().take(ERROR_CHARS_MAX).collect();
         let (mut now, at) = (self.0.now(), (self.0.clock)());
@@ -158,7 +158,7 @@ impl Shared {
 mod tests {
     use super::*;
 
-    /// A clock that goes on by a second with each look.
+    /// A clock that advances by a second with each reading.
     fn clock() -> Instant {
         static NEXT: Mutex<Option<Instant>> = Mutex::new(None);
         let mut next = NEXT.lock().expect("nobody panics with it");

@@ -4,7 +4,7 @@ use super::Config;
 use super::template::PACKAGED;
 use serde_json::Value;
 
-/// The file with each setting that stands behind a `#` in force. Remarks have a space there.
+/// The file with every commented-out setting enabled. Remarks have a space after the `#`.
 fn uncommented() -> String {
     let setting = |line: &'static str| {
         let behind = line.strip_prefix('#')?;
@@ -17,7 +17,7 @@ fn uncommented() -> String {
     lines.join("\n")
 }
 
-/// Holds a section of the file, `shown`, against all settings that there are and their defaults.
+/// Compares a section of the file, `shown`, with all existing settings and their defaults.
 fn compare(section: &str, all: &Value, shown: &Value, defaults: &Value) {
     for (name, value) in all.as_object().expect("a section") {
         let (setting, default) = (format!("{section}{name}"), &defaults[name]);
@@ -42,7 +42,7 @@ fn the_packaged_configuration_shows_every_setting_and_its_default() {
     let all: Config = toml::from_str(&text).expect("every setting exists");
     let shown: Value = toml::from_str(&text).expect("TOML");
     compare("", &json(&all), &shown, &json(&Config::default()));
-    // What skips its own defaults when it is written.
+    // Settings whose defaults are skipped in serialization.
     let skipped = [
         (
             "apps",

@@ -1,4 +1,4 @@
-//! The configuration file of a new server: the one that packages install, with what is known of this server in force.
+//! The configuration file of a new server: the one that packages install, with this server's settings filled in.
 
 use super::Config;
 use crate::private;
@@ -48,7 +48,7 @@ pub fn is_of_init(text: &str) -> bool {
         })
 }
 
-/// The configuration in a file that somebody wrote; `None` where there is none, or it is still as a package installed it.
+/// The configuration in an edited file; `None` if the file is missing, or still as a package installed it.
 pub fn existing(path: &Path) -> anyhow::Result<Option<Config>> {
     match path
         .try_exists()
@@ -84,15 +84,15 @@ pub fn with_address(text: &str, from: IpAddr, to: IpAddr) -> String {
     changed
 }
 
-/// Writes the file of a new server, and returns what it says. A file that is there stays, unless it is still as a package
-/// installed it.
+/// Writes the file of a new server, and returns its configuration. An existing file stays, unless it is still as a
+/// package installed it.
 pub fn write(path: &Path, settings: &[(&str, String)]) -> anyhow::Result<Config> {
     let file = path.display();
     let text = with(settings);
     let mut config: Config = toml::from_str(&text).with_context(|| format!("for {file}"))?;
     config.check()?;
     match std::fs::read_to_string(path) {
-        // The second is what an earlier try wrote.
+        // The second case is the file of an earlier attempt.
         Ok(found) if found == PACKAGED || found == text => {}
         Ok(_) => bail!("{file} is there already: name another file with --config, or move that one away"),
         Err(error) if error.kind() == ErrorKind::NotFound => {}

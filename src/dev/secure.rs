@@ -13,7 +13,7 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// What a client of the cluster needs, in the directory of the cluster.
+/// The files that a client needs, in the directory of the cluster.
 #[derive(Debug, Serialize)]
 pub struct Access {
     /// The certificate of the authority.
@@ -44,7 +44,7 @@ pub fn give_keys<'a>(data_dirs: impl IntoIterator<Item = &'a Path>) -> anyhow::R
     Ok(())
 }
 
-/// Who runs apps where this user may not switch to another: themselves, on their own machine.
+/// The user of apps if the current user may not switch to another: the current user, on their own machine.
 pub fn apps_user() -> Option<String> {
     let own = Uid::effective();
     let entry = (!own.is_root()).then(|| User::from_uid(own).ok().flatten());
@@ -57,7 +57,7 @@ pub fn is_secure(nodes: &[Node]) -> anyhow::Result<bool> {
     Ok(Keys::are_required(&first.config.data_dir)?)
 }
 
-/// Makes the files, and the token by the socket of the first node. What an earlier run made stays.
+/// Creates the files, and the token through the socket of the first node. Those of an earlier run stay.
 pub async fn access(dir: &Path, nodes: &[Node]) -> anyhow::Result<Access> {
     let data_dir = &nodes[0].config.data_dir;
     let keys = Keys::load(data_dir)?.context("the first node has lost its keys")?;

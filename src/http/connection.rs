@@ -40,13 +40,13 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Started {
     }
 }
 
-/// One half of the task, the connection or its requests, and whether it has something to do.
+/// One half of the task, the connection or its requests, and whether it needs polling.
 struct Side {
     due: AtomicBool,
     task: Arc<Task>,
 }
 
-/// The task of both halves. It is woken only while it does not run: otherwise it looks at them by itself.
+/// The task of both halves. It is woken only while it does not run: otherwise it checks them by itself.
 #[derive(Default)]
 struct Task {
     runs: AtomicBool,
@@ -61,7 +61,7 @@ impl Side {
         })
     }
 
-    /// Whether it has something to do; from then on it has not.
+    /// Returns whether this half needs polling, and clears that flag.
     fn take_turn(&self) -> bool {
         self.due.swap(false, SeqCst)
     }
@@ -180,7 +180,7 @@ mod tests {
         serving.await.expect("does not panic").expect("ends in order");
     }
 
-    /// Polls the two sides by hand: what they tell each other wakes nobody, what comes from outside does.
+    /// Polls the two sides by hand: their wake-ups of each other do not wake the task, those from outside do.
     #[test]
     fn who_runs_already_is_not_woken() {
         let (told, mut hears) = futures::channel::oneshot::channel::<()>();
@@ -209,7 +209,7 @@ mod tests {
         assert_eq!(woken.0.load(SeqCst), 1);
     }
 
-    /// Others on the thread have their turns, too.
+    /// Other tasks on the thread get their turns, too.
     #[test]
     fn one_that_is_always_ready_gives_way() {
         let started = Started::default();

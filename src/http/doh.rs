@@ -35,7 +35,7 @@ async fn by_get(
     request: Request,
 ) -> Response {
     let client = client(&request);
-    // Padding is not sent (RFC 8484, 6), and some send it.
+    // Padding must not be sent (RFC 8484, 6), but some clients send it.
     let text = asked.dns.as_deref().map(|text| text.trim_end_matches('='));
     match text.map(|text| URL_SAFE_NO_PAD.decode(text)) {
         Some(Ok(query)) if query.len() <= BYTES_MAX => answer(&queries, &query, client).await,

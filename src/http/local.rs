@@ -18,7 +18,7 @@ use tokio::net::UnixListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Its name in the data directory.
+/// The socket's file name in the data directory.
 const NAME: &str = "onward.sock";
 
 /// The socket, whose file is deleted with it.
@@ -47,7 +47,7 @@ pub fn url(data_dir: &Path) -> anyhow::Result<Url> {
 }
 
 impl Socket {
-    /// Listens in a data directory that this process has locked: whatever socket is there is of a node that is gone.
+    /// Listens in a data directory that this process has locked, so any existing socket is stale.
     pub fn open(data_dir: &Path) -> io::Result<Socket> {
         let path = data_dir.join(NAME);
         match fs::remove_file(&path) {
@@ -96,7 +96,7 @@ impl Socket {
         }
         drop(self);
         connections.close();
-        // What is cut off is told to its client by the end of the connection.
+        // A client whose request is cut off sees the connection close.
         drop(tokio::time::timeout(DRAIN_TIMEOUT, connections.wait()).await);
     }
 }

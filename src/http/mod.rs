@@ -38,36 +38,37 @@ use tower::Layer;
 
 /// The most requests at once on one HTTP/2 connection; further ones wait on it.
 const REQUESTS_MAX: u32 = 1024;
-/// How often a client of HTTP/2 is asked whether it is still there, and how long it may take to say so.
+/// The interval between pings to an HTTP/2 client, and the timeout for its reply.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a client over another protocol may be silent until the kernel asks, and the time between two such questions, in seconds.
+/// The idle time before the kernel sends keepalive probes to a client of another protocol, and their interval, in
+/// seconds.
 const PROBE_AFTER_S: u32 = 60;
 const PROBE_EVERY_S: u32 = 15;
-/// How long a connection that was silent for too long may take to end in order.
+/// How long an idle connection that timed out may take to close gracefully.
 const END_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long requests under way may take to end once the node is asked to stop.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a client that has connected just then may take to send its request.
+/// How long a client that connected just as the node stops may take to send its request.
 const FIRST_TIMEOUT: Duration = Duration::from_millis(500);
 /// The first byte of a TLS connection; no request without TLS begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
 
-/// What the listener serves.
+/// The options of the listener.
 pub struct ServerOptions {
     pub router: Router,
     /// `None` on a node without keys, which speaks no TLS.
     pub https: Option<Https>,
-    /// By which names the node may be asked.
+    /// The host names that requests may use.
     pub hosts: Hosts,
     pub limits: Limits,
 }
 
-/// What a listener needs that speaks TLS. Until access is required, it serves requests without TLS alike.
+/// The TLS setup of a listener. Until access is required, it serves requests without TLS alike.
 pub struct Https {
     pub tls: ApiTls,
     pub required: Required,
-    /// What serves requests without TLS from then on.
+    /// The router for requests without TLS once access is required.
     pub open: Router,
 }
 
@@ -79,7 +80,7 @@ fn server(requests: connection::Started) -> auto::Builder<connection::Started> {
     server
         .http1()
         .timer(TokioTimer::new())
-        // That of the slot covers it.
+        // The slot's timeout covers this.
         .header_read_timeout(None)
         .pipeline_flush(true);
     server
@@ -91,7 +92,7 @@ fn server(requests: connection::Started) -> auto::Builder<connection::Started> {
     server
 }
 
-/// Waits for what a client does first, which must not take long, and less once the node stops.
+/// Waits for a client's first step, with a short timeout that is shorter still once the node stops.
 async fn in_time<T>(
     slot: &Slot,
     stop: &CancellationToken,
@@ -153,17 +154,17 @@ async fn serve_connection(
     let peer = peer.with_certificate(tls.name_of(chain));
     tokio::select! {
         ended = serve_requests(stream, slot, peer, encrypted, stop) => ended,
-        // The certificate was issued by keys that have been put away.
+        // The certificate was issued by keys that have been retired.
         Ok(()) = former_keys.changed() => Ok(()),
     }
 }
 
-/// What answers the requests of a connection.
+/// The routers for the requests of a connection.
 struct Routes {
     router: Router,
-    /// Once access is required, this one takes the place of `router`.
+    /// The router that replaces `router` once access is required.
     restricted: Option<(Required, Router)>,
-    /// What to look at before either, for connections from the network: whether the request came with TLS.
+    /// For connections from the network: the options to check before routing, and whether the request came with TLS.
     guard: Option<(Arc<ServerOptions>, bool)>,
 }
 
@@ -208,7 +209,7 @@ async fn serve_requests(
     let server = server(requests.clone());
     let connection = async {
         let mut connection = pin!(server.serve_connection_with_upgrades(TokioIo::new(stream), service));
-        // hyper would close a new connection without a look at the request that is on its way.
+        // hyper would close a new connection without reading the request that is on its way.
         let stopping = async {
             stop.cancelled().await;
             let first = async {
@@ -229,7 +230,7 @@ async fn serve_requests(
         }
         connection.as_mut().graceful_shutdown();
         match is_silent {
-            // What has begun to come may never be a request.
+            // The bytes received so far may never become a request.
             true => tokio::time::timeout(END_TIMEOUT, connection)
                 .await
                 .unwrap_or(Ok(())),
@@ -239,7 +240,7 @@ async fn serve_requests(
     connection::run(connection, requests).await
 }
 
-/// Has answers leave at once, and the kernel notice who is gone without a word.
+/// Sends answers without delay, and lets the kernel detect peers that vanished.
 fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     setsockopt(stream, sockopt::KeepAlive, &true)?;

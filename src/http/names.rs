@@ -1,15 +1,15 @@
-//! By which names this node may be asked where access is not required.
+//! The host names that this node answers to where access is not required.
 
 use super::tls;
 use crate::config::Config;
 use hyper::Uri;
 
-/// What a machine calls itself, and where its administrator gives it further names.
+/// The files with the machine's host name and with the further names that its administrator gave it.
 const HOSTNAME_FILE: &str = "/proc/sys/kernel/hostname";
 const HOSTS_FILE: &str = "/etc/hosts";
 
-/// Those of its certificate, those in the URLs of the initial members, which others reach this one by, and those that this machine
-/// has for itself.
+/// The names in this node's certificate, in the URLs of the initial members, by which others reach it, and this
+/// machine's own host names.
 pub fn names(config: &Config) -> Vec<String> {
     let mut names = tls::names(config);
     let urls = config
@@ -24,7 +24,7 @@ pub fn names(config: &Config) -> Vec<String> {
     names
 }
 
-/// The names that a machine has beside its own, such as the one with its domain.
+/// The aliases of a machine's host name, such as its fully qualified name.
 fn beside(hosts: &str, machine: &str) -> Vec<String> {
     let lines = hosts
         .lines()

@@ -1,7 +1,7 @@
-//! The connections that are open at a time: how long each may be silent, and whose end where there are too many.
+//! The open connections: their idle timeouts, and which are closed when there are too many.
 //!
-//! Strangers cannot take the places of others: who has signed in keeps his, and where none is free, connections of those who have not
-//! make room, first those without a request under way, and of these the one that was silent for the longest time.
+//! Anonymous clients cannot displace others: a client that has signed in keeps its slot. When no slot is free,
+//! anonymous connections are closed, first those without a request under way, and of these the longest idle.
 
 use axum::body::{Body, Bytes};
 use hyper::body::{Frame, SizeHint};
@@ -17,18 +17,18 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// Between two tries to find a slot.
+/// The pause between two tries to find a slot.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// How many connections there are, and how long they may be silent.
+/// The limits on the number of connections and on their idle time.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// The most at once; further ones wait in the kernel's queue.
     pub connections: usize,
-    /// Until the head of the first request has come.
+    /// The timeout for the head of the first request.
     pub first: Duration,
-    /// Between two requests. Clients keep idle connections for a shorter time, so none of them sends a request into a connection that
-    /// is being closed.
+    /// The idle timeout between two requests. Clients keep idle connections for a shorter time, so none of them sends a
+    /// request into a connection that is being closed.
     pub silent: Duration,
 }
 
@@ -50,14 +50,14 @@ pub struct Slot {
     has_asked: AtomicBool,
     /// The requests under way, and their answers.
     requests: AtomicUsize,
-    /// When that last changed, in ms after it was opened.
+    /// When `requests` last changed, in ms after the connection was opened.
     changed_ms: AtomicU64,
     /// Another connection needs the slot.
     is_wanted: CancellationToken,
 }
 
 impl Slot {
-    /// A slot that nobody needs.
+    /// A new slot, which no other connection needs yet.
     pub fn new(peer: Peer, limits: Limits) -> Self {
         Slot {
             peer,
@@ -70,7 +70,7 @@ impl Slot {
         }
     }
 
-    /// Who is at the other end.
+    /// The client of the connection.
     pub fn peer(&self) -> &Peer {
         &self.peer
     }
@@ -85,13 +85,13 @@ impl Slot {
             .store(u64::try_from(now).unwrap_or(u64::MAX), Relaxed);
     }
 
-    /// How long it has been as it is.
+    /// The time since `requests` last changed.
     fn unchanged(&self) -> Duration {
         let changed = Duration::from_millis(self.changed_ms.load(Relaxed));
         self.opened.elapsed().saturating_sub(changed)
     }
 
-    /// A request has come.
+    /// Records the start of a request.
     pub fn request(self: &Arc<Self>) -> UnderWay {
         self.requests.fetch_add(1, Relaxed);
         self.has_asked.store(true, Relaxed);
@@ -99,7 +99,7 @@ impl Slot {
         UnderWay(Arc::clone(self))
     }
 
-    /// Returns once it has been silent for longer than it may.
+    /// Returns once the connection's idle timeout has passed.
     pub async fn silence(&self) {
         loop {
             let limit = match self.has_asked() {
@@ -118,13 +118,13 @@ impl Slot {
         }
     }
 
-    /// Returns once it has to go at once.
+    /// Returns when another connection needs the slot, so that this one must close at once.
     pub async fn wanted(&self) {
         self.is_wanted.cancelled().await;
     }
 }
 
-/// A request, until its answer is through or given up.
+/// A request, until its answer is sent or abandoned.
 pub struct UnderWay(Arc<Slot>);
 
 impl UnderWay {
@@ -166,11 +166,11 @@ impl hyper::body::Body for Answer {
     }
 }
 
-/// All places of a listener.
+/// All slots of a listener.
 pub struct Slots {
     limits: Limits,
     free: Arc<Semaphore>,
-    /// In the order in which they came.
+    /// The slots in use, in order of arrival.
     taken: Mutex<BTreeMap<u64, Arc<Slot>>>,
 }
 
@@ -201,7 +201,7 @@ impl Slots {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for a slot for whoever has connected. Only those who signed in keep him waiting.
+    /// Waits for a slot for a new connection. Only clients that signed in can keep it waiting.
     pub async fn take(self: &Arc<Self>, peer: Peer) -> SlotGuard {
         let permit = loop {
             if self.free.available_permits() == 0 {
@@ -224,7 +224,7 @@ impl Slots {
         }
     }
 
-    /// Ends some connections of strangers: several at once, since it takes a look at all.
+    /// Closes some anonymous connections: several at once, since this scans all slots.
     fn make_room(&self) {
         let taken = self.lock();
         let mut strangers: Vec<_> = taken

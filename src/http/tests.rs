@@ -1,4 +1,4 @@
-//! Who gets a place, and for how long. Clients are sockets here, since some of them say nothing.
+//! Which clients get a slot, and for how long. Clients are sockets here, since some of them send nothing.
 
 use super::slots::Limits;
 use super::{Https, ServerOptions, serve};
@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 const LONG: Duration = Duration::from_secs(3600);
 const SHORT: Duration = Duration::from_millis(100);
 
-/// Asks, and keeps the connection; with `token`, as somebody who signs in.
+/// A request that keeps the connection open; with `token`, from a client that signs in.
 const ASK: &str = "GET /v1/whoami HTTP/1.1\r\nHost: localhost\r\n\r\n";
 const ASK_WITH_TOKEN: &str = "GET /v1/whoami HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer x\r\n\r\n";
 
@@ -82,7 +82,7 @@ async fn ask(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), request: &str) 
 /// Waits for the end of a connection, whatever comes before it.
 async fn ends(mut stream: impl AsyncRead + Unpin) {
     let mut rest = Vec::new();
-    // One that is reset has ended, too.
+    // A reset also counts as an end.
     let _ = stream.read_to_end(&mut rest).await;
 }
 
@@ -224,7 +224,7 @@ async fn a_browser_is_not_led_by_foreign_pages() {
             ("403".to_owned(), "origin_foreign".to_owned())
         );
     }
-    // The name of the page leads here by now.
+    // The page's host name now resolves to this server.
     for request in foreign("elsewhere.example:7400", "http://elsewhere.example:7400") {
         assert_eq!(
             status(request).await,

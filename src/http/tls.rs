@@ -1,4 +1,4 @@
-//! HTTPS: what the API shows its clients, from the settings of the node.
+//! HTTPS: the certificates that the API presents, from the settings of the node.
 
 use crate::config::Config;
 use anyhow::{Context, ensure};
@@ -9,7 +9,7 @@ use rustls::pki_types::ServerName;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// What a node with keys shows those who connect to it by TLS.
+/// The certificates that a node with keys presents to TLS clients.
 pub struct ServerCertificates {
     keys: KeyRing,
     /// The certificate of another authority, if the settings name one.
@@ -33,15 +33,15 @@ impl ServerCertificates {
         Ok(Some(ServerCertificates { keys, files }))
     }
 
-    /// What HTTPS takes.
+    /// The TLS configuration for HTTPS.
     pub fn https(&self, config: &Config) -> anyhow::Result<ApiTls> {
         let tls = self.keys.api_tls(names(config), self.files.clone());
         tls.context("http.names")
     }
 }
 
-/// What DNS over TLS takes. A node without keys shows a certificate that nobody can check: clients that insist on no name
-/// speak to it all the same (RFC 7858, 4.1), and nobody reads along.
+/// The configuration for DNS over TLS. A node without keys presents a certificate that cannot be verified: clients that
+/// require no name connect anyway (RFC 7858, 4.1), and nobody can eavesdrop.
 pub fn for_dns(config: &Config, shown: Option<&ServerCertificates>) -> anyhow::Result<Arc<ServerConfig>> {
     let tls = match shown {
         Some(shown) => shown.https(config)?,
@@ -52,7 +52,7 @@ pub fn for_dns(config: &Config, shown: Option<&ServerCertificates>) -> anyhow::R
     Ok(Arc::new(server))
 }
 
-/// What clients may call this node: its addresses and names, without those that a certificate cannot have.
+/// The addresses and names by which clients may reach this node, without those that a certificate cannot have.
 pub fn names(config: &Config) -> Vec<String> {
     let advertised: Option<Uri> = config.http_advertise().parse().ok();
     let advertised =

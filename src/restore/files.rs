@@ -26,7 +26,7 @@ fn cluster(backup: &Path) -> Result<Uuid> {
     Ok(reader.header().context("the backup has no header")?.cluster_id)
 }
 
-/// Gives the new data directory the content that the restored state refers to; how many there are.
+/// Copies the content that the restored state refers to into the new data directory; returns the number of files.
 pub(super) fn restore(view: &dyn View, options: &Restore) -> Result<usize> {
     let (mut count, mut after) = (0, None);
     loop {

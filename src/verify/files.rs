@@ -9,11 +9,11 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
-/// Adds what is found to a verdict on `path`.
+/// Adds the findings to a verdict on `path`.
 pub(super) fn verify(path: &Path, verdict: &mut Verdict, say: &mut dyn FnMut(&str)) -> Result<()> {
     let files = match path.is_dir() {
         true => of_node(path)?,
-        // What is wrong with a backup itself is said already.
+        // Errors in the backup itself were already reported.
         false => of_backup(path).unwrap_or_default(),
     };
     if files.is_empty() {
@@ -44,7 +44,7 @@ pub(super) fn verify(path: &Path, verdict: &mut Verdict, say: &mut dyn FnMut(&st
     Ok(())
 }
 
-/// What a node has; whether that is all, its cluster knows, from which it fetches the rest.
+/// The content that a node has. Only its cluster knows whether that is complete; the node fetches the rest from there.
 fn of_node(data_dir: &Path) -> Result<Vec<(Digest, PathBuf)>> {
     let folder = data_dir.join("files");
     let entries = match fs::read_dir(&folder) {
@@ -62,7 +62,7 @@ fn of_node(data_dir: &Path) -> Result<Vec<(Digest, PathBuf)>> {
     Ok(files)
 }
 
-/// What a backup refers to.
+/// The content that a backup refers to.
 fn of_backup(backup: &Path) -> Result<Vec<(Digest, PathBuf)>> {
     let (mut file, mut reader, mut piece) = (File::open(backup)?, Reader::new(), vec![0; 1 << 20]);
     let (mut folder, mut files) = (PathBuf::new(), Vec::new());

@@ -8,35 +8,35 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Backup {
-    /// How long after one backup the next is taken, in seconds; 0 for none at all.
+    /// The interval between backups, in seconds; 0 turns scheduled backups off.
     pub interval_s: u64,
-    /// How many are kept; older ones of this cluster are deleted once a newer one is whole.
+    /// The number of backups to keep; older backups of this cluster are deleted once a newer one is complete.
     pub keep: usize,
-    /// Where they go: a directory, best one that all members see.
+    /// The directory in which backups are stored, preferably one that all members see.
     pub directory: Option<PathBuf>,
-    /// Or a store that speaks the protocol of S3.
+    /// An S3-compatible store for the backups, instead of `directory`.
     pub s3: Option<S3>,
 }
 
-/// A store that speaks the protocol of S3.
+/// An S3-compatible store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct S3 {
-    /// Where it is: `https://s3.example`, or `http://...` on a network that is trusted.
+    /// The URL of the store: `https://s3.example`, or `http://...` on a trusted network.
     pub endpoint: String,
-    /// The bucket, which exists.
+    /// The name of the bucket, which must exist.
     pub bucket: String,
-    /// What the names of the objects begin with.
+    /// The prefix of the object names.
     #[serde(default)]
     pub prefix: String,
     /// The region that requests are signed for.
     #[serde(default = "region")]
     pub region: String,
-    /// A TOML file with `access_key_id`, `secret_access_key` and, for temporary ones, `session_token`, which nobody else
-    /// may read; without one they come from the environment, `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and
+    /// A TOML file with `access_key_id`, `secret_access_key` and, for temporary credentials, `session_token`, which no
+    /// other user may read. Without it they come from the environment: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and
     /// `AWS_SESSION_TOKEN`.
     pub credentials_file: Option<PathBuf>,
-    /// Or the secret of the cluster that has the same.
+    /// The name of a cluster secret that holds the credentials, in the format of `credentials_file` and instead of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials_secret: Option<String>,
 }
@@ -57,7 +57,7 @@ impl Default for Backup {
 }
 
 impl Backup {
-    /// The rules between the settings.
+    /// Checks that the settings are consistent.
     pub fn check(&self) -> Result<()> {
         ensure!(self.keep >= 1, "backup.keep: takes at least 1");
         let destinations = usize::from(self.directory.is_some()) + usize::from(self.s3.is_some());

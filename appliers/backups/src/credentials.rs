@@ -1,4 +1,4 @@
-//! What requests to a store are signed with.
+//! The credentials that sign requests to a store.
 
 use anyhow::{Context, Result, anyhow, ensure};
 use onward_node::{Secrets, Unsealed};
@@ -19,36 +19,36 @@ pub struct Keys {
     pub access_key_id: String,
     /// The secret.
     pub secret_access_key: String,
-    /// What goes with temporary keys.
+    /// The session token of temporary keys.
     pub session_token: Option<String>,
 }
 
 /// Where the keys come from.
 pub struct Credentials {
     source: Source,
-    /// What was ever read lately, so that it can be hidden.
+    /// Recently read secrets, kept so that they can be redacted.
     hidden: Mutex<Vec<String>>,
 }
 
 enum Source {
     /// Read for each request: temporary keys are renewed by writing it anew.
     File(PathBuf),
-    /// A secret of the cluster, which has what the file would have.
+    /// A secret of the cluster, in the format of the file.
     Secret {
         name: String,
         secrets: Arc<dyn Secrets>,
-        /// What it had, and when: a backup is many requests.
+        /// The keys last read, and when: a backup takes many requests.
         last: Mutex<Option<(Instant, Keys)>>,
     },
-    /// What the environment had when the node started.
+    /// The keys from the environment at the node's start.
     Environment(Keys),
 }
 
-/// For how long the keys of a secret are taken without reading it again.
+/// How long the keys from a secret are cached.
 const SECRET_LIFE: Duration = Duration::from_secs(300);
 
 impl Credentials {
-    /// From the file, or without one from the environment. Says at once what is wrong with them.
+    /// Loads the keys from the file, or without one from the environment. Fails at once if they are invalid.
     pub fn load(file: Option<&Path>) -> Result<Credentials> {
         let (source, keys) = match file {
             Some(path) => (Source::File(path.to_owned()), Keys::read(path)?),
@@ -75,7 +75,7 @@ impl Credentials {
         }
     }
 
-    /// Those that are good now.
+    /// The current keys.
     pub async fn current(&self) -> Result<Keys> {
         let keys = match &self.source {
             Source::Environment(keys) => return Ok(keys.clone()),
@@ -105,7 +105,7 @@ impl Credentials {
 
     fn note(&self, keys: &Keys) {
         let mut hidden = self.hidden.lock().unwrap_or_else(PoisonError::into_inner);
-        // The longer ones first, should one be part of another.
+        // Longer secrets first, in case one contains another.
         let secrets = [
             keys.session_token.as_ref(),
             Some(&keys.secret_access_key),
@@ -120,7 +120,7 @@ impl Credentials {
         hidden.drain(..surplus);
     }
 
-    /// The text without any of them.
+    /// Redacts all remembered secrets from the text.
     pub fn hide(&self, mut text: String) -> String {
         for hidden in &*self.hidden.lock().unwrap_or_else(PoisonError::into_inner) {
             text = text.replace(hidden.as_str(), "(hidden)");
@@ -158,7 +158,7 @@ impl Keys {
     }
 
     fn parse(text: &str, named: &str) -> Result<Keys> {
-        // The words of the parser would quote the line, and so the secret.
+        // The parser's error would quote the line, and so the secret.
         let keys: Keys = toml::from_str(text).map_err(|_| {
             anyhow!(
                 "{named}: it takes `access_key_id = \"...\"`, `secret_access_key = \"...\"` and, with temporary ones, \
@@ -168,7 +168,7 @@ impl Keys {
         keys.checked(named)
     }
 
-    /// Without space around them; nothing else could go into a header.
+    /// Trims the keys, and checks that they can go into a header.
     fn checked(self, named: &str) -> Result<Keys> {
         let trimmed = |text: String| text.trim().to_owned();
         let keys = Keys {

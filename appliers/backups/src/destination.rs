@@ -1,6 +1,7 @@
-//! Where scheduled backups go, and what they are called there.
+//! The destination of scheduled backups, and their names there.
 //!
-//! A backup has its name once it is whole; what breaks off leaves nothing under a name that [`Name::parse`] knows.
+//! A backup gets its name once it is complete; an interrupted one leaves nothing under a name that [`Name::parse`]
+//! accepts.
 
 use crate::config;
 use crate::directory::{self, Directory};
@@ -10,7 +11,7 @@ use onward_node::Secrets;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The name of a backup: whose it is, when it was taken, and of which revision.
+/// The name of a backup: its cluster, time and revision.
 ///
 /// Revisions of one cluster only grow, and a cluster that was restored is another one; so of two backups of one cluster
 /// the revision tells which is the newer, whatever the clocks were.
@@ -23,12 +24,12 @@ pub struct Name {
 }
 
 impl Name {
-    /// What the names of the backups of `cluster` begin with.
+    /// The name prefix of the backups of `cluster`.
     pub fn begin(cluster: Uuid) -> String {
         format!("onward-{cluster}-")
     }
 
-    /// The name of this text, if it is one.
+    /// Parses the name of a backup.
     pub fn parse(text: &str) -> Option<Name> {
         let rest = text.strip_prefix("onward-")?.strip_suffix(".backup")?;
         let (rest, revision) = rest.rsplit_once("-r")?;
@@ -74,7 +75,7 @@ pub enum Destination {
     S3(Bucket),
 }
 
-/// A backup on its way there.
+/// A backup that is being uploaded.
 pub enum Upload {
     /// To a directory.
     File(directory::Upload),
@@ -83,7 +84,7 @@ pub enum Upload {
 }
 
 impl Destination {
-    /// The one that the configuration names; `None` where nothing is scheduled.
+    /// The configured destination; `None` if no backups are scheduled.
     pub fn of(config: &config::Backup, secrets: Option<Arc<dyn Secrets>>) -> Result<Option<Destination>> {
         if config.interval_s == 0 {
             return Ok(None);
@@ -95,8 +96,8 @@ impl Destination {
         })
     }
 
-    /// The whole backups of `cluster` there, and maybe of others, in no order. `needed` by a backup under way, it is tried
-    /// for longer.
+    /// The complete backups of `cluster`, and maybe of others, in no order. Retried for longer if `needed` by a backup
+    /// under way.
     pub async fn list(&self, cluster: Uuid, needed: bool) -> Result<Vec<Name>> {
         match self {
             Destination::Directory(directory) => directory.list().await,
@@ -104,16 +105,16 @@ impl Destination {
         }
     }
 
-    /// Has nobody but the user of the servers read what is there of `cluster`.
+    /// Makes the backups of `cluster` readable only by the servers' user.
     pub async fn close(&self, cluster: Uuid) -> Result<()> {
         match self {
             Destination::Directory(directory) => directory.close(cluster).await,
-            // Who reads a bucket is for its policy to say.
+            // Access to a bucket is up to its policy.
             Destination::S3(_) => Ok(()),
         }
     }
 
-    /// Begins to store one.
+    /// Begins to store a backup.
     pub async fn begin(&self, name: &Name, node: u64) -> Result<Upload> {
         if let Destination::Directory(directory) = self {
             directory.sweep(name, node).await?;
@@ -121,7 +122,7 @@ impl Destination {
         self.begin_at(&name.to_string(), node).await
     }
 
-    /// Begins to store something beside them; `path` is a name, or one in a folder.
+    /// Begins to store a file beside the backups; `path` is a name, optionally in a folder.
     pub async fn begin_at(&self, path: &str, node: u64) -> Result<Upload> {
         Ok(match self {
             Destination::Directory(directory) => Upload::File(directory.begin(path, node).await?),
@@ -129,7 +130,7 @@ impl Destination {
         })
     }
 
-    /// The names in a folder beside them; none where there is no such folder.
+    /// The names in a folder beside the backups; empty if there is no such folder.
     pub async fn names_in(&self, folder: &str) -> Result<Vec<String>> {
         match self {
             Destination::Directory(directory) => directory.names_in(folder).await,
@@ -137,7 +138,7 @@ impl Destination {
         }
     }
 
-    /// The content of something small beside them; `None` where there is none.
+    /// The content of a small file beside the backups; `None` if it is missing.
     pub async fn read(&self, path: &str) -> Result<Option<Vec<u8>>> {
         match self {
             Destination::Directory(directory) => directory.read(path).await,
@@ -145,7 +146,7 @@ impl Destination {
         }
     }
 
-    /// Deletes one of them, or something beside them.
+    /// Deletes a backup, or a file beside the backups.
     pub async fn delete(&self, path: &str) -> Result<()> {
         match self {
             Destination::Directory(directory) => directory.delete(path).await,
@@ -172,7 +173,7 @@ impl Upload {
         }
     }
 
-    /// Gives it its name, durably.
+    /// Gives the upload its final name, durably.
     pub async fn finish(self) -> Result<()> {
         match self {
             Upload::File(upload) => upload.finish().await,
@@ -180,7 +181,7 @@ impl Upload {
         }
     }
 
-    /// Leaves nothing of it.
+    /// Aborts the upload and removes its data.
     pub async fn abort(self) {
         match self {
             Upload::File(upload) => upload.abort().await,
@@ -219,7 +220,7 @@ mod tests {
         }
     }
 
-    /// Those of cluster 7 in order, as revision and time.
+    /// The backups of cluster 7 in order, as revision and time.
     fn ordered(names: &[Name], horizon_ms: u64) -> Vec<(u64, u64)> {
         let names = of_cluster(names.to_vec(), Uuid::from_u128(7), horizon_ms);
         names
@@ -258,7 +259,7 @@ mod tests {
         assert_eq!(gone(3, &own), []);
         assert_eq!(gone(2, &own), std::slice::from_ref(&future));
         assert_eq!(gone(1, &own), [future.clone(), older.clone()]);
-        // One that sorts as the oldest stays all the same, and nothing newer goes in its place.
+        // The backup just written stays even if it sorts as the oldest, and no newer one is deleted instead.
         assert_eq!(gone(2, &future), []);
         assert_eq!(gone(1, &future), [older]);
     }

@@ -18,7 +18,7 @@ const STALE: Duration = Duration::from_secs(24 * 60 * 60);
 /// A directory.
 pub struct Directory(PathBuf);
 
-/// A file on its way.
+/// A file that is being written.
 pub struct Upload {
     file: File,
     part: PathBuf,
@@ -35,7 +35,8 @@ impl Directory {
         Ok(names.iter().filter_map(|name| Name::parse(name)).collect())
     }
 
-    /// Closes what earlier releases let others read: the backups of a cluster, and the content of files beside them.
+    /// Removes the read access that earlier releases left to others: on the backups of a cluster, and the file content
+    /// beside them.
     pub async fn close(&self, cluster: Uuid) -> Result<()> {
         let (begin, directory) = (Name::begin(cluster), self.0.clone());
         let folder = files_folder(cluster);

@@ -1,8 +1,8 @@
-//! The content of files beside scheduled backups, in a folder for each cluster, by digest: what did not change is there once,
-//! however many backups have it.
+//! The content of files beside scheduled backups, in a folder for each cluster, by digest: unchanged content is stored
+//! once, however many backups have it.
 //!
-//! A list for each backup, `NAME.list` in the same folder, says what it has, so that content can be deleted with the last backup
-//! that has it.
+//! A list for each backup, `NAME.list` in the same folder, names its content, so that content can be deleted with the
+//! last backup that has it.
 
 use crate::Scheduled;
 use crate::destination::{Name, Upload};
@@ -15,14 +15,14 @@ use uuid::Uuid;
 
 const LIST: &str = ".list";
 
-/// Where the list of a backup is.
+/// The path of a backup's list.
 fn list(name: &Name) -> String {
     format!("{}/{name}{LIST}", files_folder(name.cluster))
 }
 
 impl Scheduled {
-    /// Stores the list of what the backup has, and the content that is not there yet. The list goes first, so that another
-    /// leader, which deletes old content meanwhile, keeps this.
+    /// Stores the backup's list, and the content that is not there yet. The list goes first, so that another leader,
+    /// which deletes old content meanwhile, keeps this content.
     pub(crate) async fn store_files(
         &self,
         name: &Name,
@@ -39,7 +39,7 @@ impl Scheduled {
         self.asked(upload.write(lines.into_bytes())).await?;
         self.asked(upload.finish()).await?;
         loop {
-            // Looked at once more after all is stored: what was there may have been deleted before the list was seen.
+            // Check again after all is stored: existing content may have been deleted before the list was seen.
             let there = self.asked(self.destination.names_in(&folder)).await?;
             let there: BTreeSet<Digest> = there.iter().filter_map(|name| name.parse().ok()).collect();
             let missing: Vec<_> = contents.keys().filter(|digest| !there.contains(digest)).collect();
@@ -101,10 +101,10 @@ impl Scheduled {
         }
         let is_unneeded = |file: &&String| match file.parse::<Digest>() {
             Ok(digest) => !needed.contains(&digest),
-            // What broke off.
+            // Leftovers of interrupted uploads.
             Err(_) => file.ends_with(".part"),
         };
-        // The lists last: what stays behind after a break is found again by them.
+        // Delete the lists last: after an interruption they lead to the remaining content.
         for file in there.iter().filter(is_unneeded).chain(lists) {
             self.asked(self.destination.delete(&format!("{folder}/{file}")))
                 .await?;

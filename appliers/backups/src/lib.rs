@@ -32,17 +32,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long after a failure it is tried again, at the most; never longer than the interval.
+/// The longest pause before a retry; never longer than the interval.
 const RETRY_MAX: Duration = Duration::from_secs(60);
-/// How long the destination may take for one piece: longer than a store is tried again, which checks it.
+/// How long the destination may take for one piece: longer than the retries of a store, which asserts this.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The schedule of one node.
 pub struct Scheduled {
     context: NodeContext,
-    /// Takes them.
+    /// Takes the backups.
     backups: Arc<dyn Backups>,
-    /// Has the content of the files in them.
+    /// The content of the files in the backups.
     files: Arc<dyn FileStore>,
     destination: Destination,
     interval: Duration,
@@ -87,7 +87,7 @@ impl Scheduled {
         self.interval.min(RETRY_MAX)
     }
 
-    /// Logs and counts a failure, and returns what is to be said of it.
+    /// Logs and counts a failure, and returns its message.
     fn failed(&self, pass: &Pass, error: &anyhow::Error, counts: bool) -> String {
         let text = format!("{error:#}");
         pass.failed(&text);
@@ -116,12 +116,12 @@ impl Scheduled {
         self.context.proposer.now()
     }
 
-    /// Whether one is to be taken now.
+    /// Whether a backup is due now.
     fn due(&self) -> bool {
         self.state().due(self.interval, self.now(), Instant::now())
     }
 
-    /// Takes one, stores it, and deletes what is more than is kept.
+    /// Takes a backup, stores it, and deletes those beyond the number to keep.
     async fn take(&self) -> Result<Summary> {
         let begun = Instant::now();
 
@@ -165,7 +165,7 @@ impl Scheduled {
                 }
                 self.asked(upload.write(piece)).await?;
             }
-            // A backup that has its name has its files.
+            // Store the files first, so that a named backup always has them.
             self.store_files(&name, backup.header.node, &contents).await
         };
         let sent = sent.await;

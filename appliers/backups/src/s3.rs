@@ -32,29 +32,29 @@ use uuid::Uuid;
 const PART_BYTES: usize = 8 << 20;
 /// The parts that are under way at once.
 const PARTS_MAX: usize = 2;
-/// How long it is tried to take an upload back that failed.
+/// How long to try to abort a failed upload.
 const ABORT_DEADLINE: Duration = Duration::from_secs(10);
 /// The most pages of a list: 1,000 names each.
 const PAGES_MAX: usize = 1000;
-/// What a store says of a bucket that is missing; only by its words, since an answer to a list has no kind of its own.
+/// The error text for a missing bucket; matched as text, since the error of a listing has no kind of its own.
 const MISSING: &str = "NoSuchBucket";
 /// The statuses of a store that does not take the credentials, or not for this.
 const REFUSED: [&str; 2] = ["403 Forbidden", "401 Unauthorized"];
-/// What a store says of temporary credentials that are no longer good.
+/// The error codes for expired temporary credentials.
 const EXPIRED: [&str; 2] = ["ExpiredToken", "TokenRefreshRequired"];
-/// The most that is shown of what a store answers to a request that it refuses.
+/// The most characters shown of a store's error response.
 const SHOWN_CHARS: usize = 600;
 
-/// How long a store is waited for.
+/// The timeouts for requests to a store.
 #[derive(Debug, Clone, Copy)]
 struct Timeouts {
     /// How long a request may stand still.
     silence: Duration,
     /// How long a request that a backup needs is tried again.
     retry: Duration,
-    /// How long one that only looks is: the next look comes soon, and what is wrong is to be said soon.
+    /// How long a routine listing is retried: the next one comes soon, and errors should be reported soon.
     retry_look: Duration,
-    /// How long it waits before it tries one again, at first and at the most.
+    /// The pause before a retry: initial and maximum.
     backoff: [Duration; 2],
 }
 
@@ -71,23 +71,23 @@ const _: () = assert!(
         < PIECE_TIMEOUT.as_secs()
 );
 
-/// A bucket, and what the names in it begin with.
+/// A bucket, and the prefix of the names in it.
 pub struct Bucket {
     store: AmazonS3,
-    /// The same for looks.
+    /// The client for routine listings.
     looks: AmazonS3,
     prefix: Path,
     place: Arc<BucketLabel>,
 }
 
-/// How a bucket is shown, and what never is.
+/// The name under which a bucket is shown, and the secrets to redact.
 struct BucketLabel {
     shown: String,
     bucket: String,
     credentials: Arc<Credentials>,
 }
 
-/// An object on its way.
+/// An object that is being uploaded.
 pub struct Upload {
     parts: WriteMultipart,
     looks: AmazonS3,
@@ -96,7 +96,7 @@ pub struct Upload {
 }
 
 impl Bucket {
-    /// `secrets` is needed where the credentials are in one.
+    /// `secrets` is needed if the credentials are in a secret.
     pub fn new(config: &config::S3, secrets: Option<Arc<dyn Secrets>>) -> Result<Bucket> {
         let credentials = match &config.credentials_secret {
             None => Credentials::load(config.credentials_file.as_deref())?,
@@ -128,7 +128,7 @@ impl Bucket {
                     max_backoff,
                     ..BackoffConfig::default()
                 },
-                // Never what ends it: the time does.
+                // Never reached: the timeout ends the retries.
                 max_retries: 100_000,
             };
             AmazonS3Builder::new()
@@ -238,7 +238,7 @@ impl fmt::Display for Bucket {
 }
 
 impl BucketLabel {
-    /// What went wrong, in one line: which bucket, what to do where that is known, and what the store said.
+    /// The error in one line: the bucket, the remedy if known, and the store's message.
     fn error(&self, error: &(dyn std::error::Error + 'static)) -> anyhow::Error {
         let text = causes(error);
         let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
@@ -309,12 +309,12 @@ impl Upload {
     }
 
     pub async fn abort(self) {
-        // Says itself what goes wrong.
+        // `abort` logs its own errors.
         let _ = self.parts.abort().await;
     }
 }
 
-/// An upload of which it is always told why it failed: taking it back is tried, and no failure of its own.
+/// An upload that always reports its original error: a failed abort does not replace it.
 #[derive(Debug)]
 struct Forgiving(Box<dyn MultipartUpload>);
 

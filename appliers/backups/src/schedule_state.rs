@@ -1,4 +1,4 @@
-//! What a node knows of scheduled backups, and when the next one is due.
+//! A node's state of scheduled backups, and when the next one is due.
 //!
 //! The times in the names of backups come from clocks that may have been wrong. A node times its own backups by its monotonic
 //! clock, and the next one is due only if both say so. So no name at the destination, whatever its time, makes a leader take
@@ -13,22 +13,22 @@ use tokio::time::Instant;
 pub struct ScheduleState {
     /// The newest backup of this cluster at the destination.
     newest: Option<ListedBackup>,
-    /// When this node began the last one that it took.
+    /// When this node began its last backup.
     own: Option<Instant>,
-    /// When it began to keep to the schedule.
+    /// When this node began to run the schedule.
     since: Instant,
-    /// How many are at the destination.
+    /// The number of backups at the destination.
     pub kept: usize,
-    /// Whether this node is taking one.
+    /// Whether this node is taking a backup.
     pub running: bool,
     pub taken: u64,
-    /// How often it failed while it led.
+    /// The number of failures while this node led.
     pub failures: u64,
-    /// Since when it waits for the destination.
+    /// Since when this node waits for the destination.
     pub asked: Option<Instant>,
-    /// Why the destination could not be looked at, the last time.
+    /// The error of the last listing of the destination.
     pub unseen: Option<String>,
-    /// Why none could be taken, the last time.
+    /// The error of the last attempt at a backup.
     pub untaken: Option<String>,
 }
 
@@ -39,7 +39,7 @@ struct ListedBackup {
 }
 
 impl ScheduleState {
-    /// Of a node that begins at `since`.
+    /// The state of a node that starts at `since`.
     pub fn new(since: Instant) -> ScheduleState {
         ScheduleState {
             newest: None,
@@ -55,7 +55,7 @@ impl ScheduleState {
         }
     }
 
-    /// Notes what is at the destination, the newest last.
+    /// Records the backups at the destination, the newest last.
     pub fn see(&mut self, names: &[Name], at: Instant) {
         self.kept = names.len();
         self.unseen = None;
@@ -76,7 +76,7 @@ impl ScheduleState {
         self.newest = Some(ListedBackup { name, at: begun });
     }
 
-    /// The newest.
+    /// The newest backup.
     pub fn newest(&self) -> Option<&Name> {
         self.newest.as_ref().map(|newest| &newest.name)
     }
@@ -94,8 +94,8 @@ impl ScheduleState {
         }
     }
 
-    /// Whether the newest is as old as `interval`, or from a future that a wrong clock wrote, and this node's own last one
-    /// as old.
+    /// Whether the newest backup is as old as `interval`, or dated in the future by a wrong clock, and this node's own
+    /// last backup is as old, too.
     pub fn due(&self, interval: Duration, now: Millis, at: Instant) -> bool {
         let since = |own| at.saturating_duration_since(own) >= interval;
         let horizon_ms = horizon_ms(now, interval);
@@ -118,7 +118,7 @@ impl ScheduleState {
     }
 }
 
-/// What bears a later time than this was written by a wrong clock.
+/// The latest plausible time: a later one was written by a wrong clock.
 pub fn horizon_ms(now: Millis, interval: Duration) -> u64 {
     now.0.saturating_add(interval.as_millis() as u64)
 }
@@ -195,7 +195,7 @@ mod tests {
         assert_eq!(state.age(NOW, start + HOUR), HOUR);
         state.see(&[name(5, NOW.0 - hours(3))], start + HOUR);
         assert_eq!(state.age(NOW, start + HOUR), 3 * HOUR);
-        // One from the future grows old from when it was seen, and does not begin anew at each look.
+        // A backup dated in the future ages from when it was first seen, not from each listing.
         let future = [name(6, NOW.0 + hours(1000))];
         state.see(&future, start + HOUR);
         state.see(&future, start + 2 * HOUR);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often the destination is looked at without a reason.
+/// The interval between routine listings of the destination.
 const LOOK: Duration = Duration::from_secs(60);
 
 /// Keeps to a schedule: lists its destination, and on the leader takes the backups that are due.

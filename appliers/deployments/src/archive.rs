@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, BufReader, Read, Seek};
 use std::path::{Component, Path};
 
-/// What gzip begins with (RFC 1952, section 2.3.1).
+/// The magic bytes of gzip (RFC 1952, section 2.3.1).
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 
 /// Writes out an archive into an empty folder. Nothing is written outside of it.
@@ -29,7 +29,7 @@ fn unpack_now(archive: &Path, folder: &Path) -> Result<(), BuildError> {
         false => Box::new(file),
     };
     let mut archive = tar::Archive::new(reader);
-    // As with git: what is new here was made now.
+    // As with git: files get the current time.
     archive.set_preserve_mtime(false);
     write_out(&mut archive, folder).map_err(|error| match cause(&error) {
         Some(system) => BuildError::io("writing out the archive")(system),
@@ -44,7 +44,7 @@ fn unpack_now(archive: &Path, folder: &Path) -> Result<(), BuildError> {
 
 /// As [`tar::Archive::unpack`], and folders that the archive has no entry for get the usual mode.
 fn write_out(archive: &mut tar::Archive<impl Read>, folder: &Path) -> io::Result<()> {
-    // Their modes may close them to what belongs into them: so they come last, and those within others first.
+    // A folder's mode may forbid writing its content: so folders come last, inner ones first.
     let mut folders = Vec::new();
     for entry in archive.entries()? {
         let mut entry = entry?;
@@ -61,7 +61,7 @@ fn write_out(archive: &mut tar::Archive<impl Read>, folder: &Path) -> io::Result
         .try_for_each(|entry| entry.unpack_in(folder).map(|_| ()))
 }
 
-/// Makes the folders above `path` that are not there. What is no folder, links among it, is left to the archive's own rules.
+/// Creates the missing folders above `path`. Non-folders, including links, are left to the archive's own rules.
 fn make_parents(folder: &Path, path: &Path) -> io::Result<()> {
     let mut parent = folder.to_owned();
     for part in path.parent().into_iter().flat_map(Path::components) {
@@ -79,7 +79,7 @@ fn make_parents(folder: &Path, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// What the system said, if the archive is not to blame.
+/// The system's error, if the archive is not to blame.
 fn cause(error: &io::Error) -> Option<io::Error> {
     let mut error: &(dyn std::error::Error + 'static) = error;
     loop {
@@ -131,7 +131,7 @@ mod tests {
         std::fs::write(&archive, tar(&[("static/css/site.css", "")])).unwrap();
         let tree = scratch.path().join("tree");
         std::fs::create_dir(&tree).unwrap();
-        // Of this test's process alone: each has its own with nextest.
+        // The umask affects only this test: with nextest, each has its own process.
         let own = nix::sys::stat::umask(nix::sys::stat::Mode::from_bits_truncate(0o077));
         let unpacked = unpack_now(&archive, &tree);
         nix::sys::stat::umask(own);

@@ -1,4 +1,4 @@
-//! Builds on this node: what an app's build command makes of a commit, in a folder named after all that it depends on.
+//! Builds on this node: the result of an app's build command for a commit, in a folder named after all its inputs.
 //!
 //! A build is made in the folder where it stays, since installed files may name their own path (the scripts of a Python
 //! environment do). A marker file lies beside the folder while the build is made: a folder without a marker is whole. The
@@ -40,10 +40,10 @@ const UNFINISHED: &str = "unfinished";
 /// The variable that marks the processes of a build: `CLUSTER/NODE/BUILD`.
 const MARK: &str = "ONWARD_BUILD";
 
-/// Why a build is not there.
+/// Why a build failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BuildError {
-    /// Its source could not be had.
+    /// The source could not be fetched.
     #[error(transparent)]
     Git(#[from] GitError),
     /// Its folder could not be written.
@@ -58,7 +58,7 @@ pub enum BuildError {
          node, or in a registry that all reach"
     )]
     Image { image: String, reason: String },
-    /// It is nothing that could be unpacked.
+    /// The archive cannot be unpacked.
     #[error("the source is no whole tar archive, plain or compressed by gzip: {0}")]
     Archive(String),
     /// The archive is not there.
@@ -70,13 +70,13 @@ pub enum BuildError {
     /// The content of the archive could not be had.
     #[error(transparent)]
     Files(#[from] FilesError),
-    /// The file that makes the image is not there.
+    /// The Dockerfile is missing.
     #[error("the source has no file `{0}`, which `dockerfile` names")]
     Dockerfile(String),
     /// The build command failed.
     #[error("the build command {how}")]
     Command {
-        /// How it ended, and what it wrote last.
+        /// How the command ended, and its last output.
         how: String,
     },
 }
@@ -103,7 +103,7 @@ impl BuildError {
     }
 }
 
-/// What of the builds of a node is needed, by name.
+/// The trees and logs of builds that a node needs, by name.
 #[derive(Debug, Clone, Default)]
 pub struct NeededBuilds {
     trees: BTreeSet<String>,
@@ -111,17 +111,17 @@ pub struct NeededBuilds {
 }
 
 impl NeededBuilds {
-    /// Something runs, or would run again, what these inputs make.
+    /// Marks the tree of these inputs as needed: something runs it, or would run it again.
     pub fn tree(&mut self, inputs: &Inputs) {
         self.trees.insert(Builds::name(inputs));
     }
 
-    /// Whether something runs what the build of this name makes.
+    /// Whether the result of the build of this name is needed.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.trees.contains(name)
     }
 
-    /// Somebody may ask what the build of these inputs wrote.
+    /// Marks the build log of these inputs as needed.
     pub fn log(&mut self, inputs: &Inputs) {
         self.logs.insert(Builds::name(inputs));
     }
@@ -164,7 +164,7 @@ impl Builds {
         Arc::clone(busy.entry(name.to_owned()).or_default())
     }
 
-    /// What the build of these inputs is known by.
+    /// The name of the build of these inputs.
     pub(crate) fn name(inputs: &Inputs) -> String {
         let text = serde_json::to_vec(inputs).expect("inputs have nothing that JSON refuses");
         let digest = Sha256::digest(&text);
@@ -178,7 +178,7 @@ impl Builds {
 
     /// The whole tree of this name, if it is here.
     pub(crate) fn named(&self, name: &str) -> Option<PathBuf> {
-        // A name is digits alone, and so leads nowhere else.
+        // A name is only hex digits, so it cannot lead out of the folder.
         let tree = self.folder.join(name);
         let known = name.bytes().all(|byte| byte.is_ascii_hexdigit());
         (known && !name.is_empty() && tree.is_dir() && !marker(&tree).exists()).then_some(tree)
@@ -199,7 +199,7 @@ impl Builds {
         self.folder.join(format!("{}.log", Self::name(inputs)))
     }
 
-    /// Removes what an earlier process of this node left half done.
+    /// Removes the unfinished builds of an earlier process of this node.
     pub fn clean(&self) {
         // Earlier releases marked all builds of a node alike.
         kill(&format!("{MARK}={}", self.scope), |rest| {
@@ -420,7 +420,7 @@ impl Drop for Processes {
     }
 }
 
-/// Kills the process groups that have a mark, and after it what is `meant`.
+/// Kills the process groups that have `mark`, followed by text that `meant` accepts.
 fn kill(mark: &str, meant: impl Fn(&str) -> bool) {
     for left in procfs::marked(mark).iter().filter(|left| meant(&left.value)) {
         let _ = killpg(Pid::from_raw(left.group.cast_signed()), Signal::SIGKILL);
@@ -530,7 +530,7 @@ mod tests {
         assert!(!half.exists() && !earlier.exists() && !builds.marker(&bad).exists());
         assert!(builds.has(&good));
 
-        // What a build leaves in the background neither holds it up nor lives on.
+        // A build's background processes neither hold it up nor survive it.
         let daemon = inputs("setsid sleep 600 & echo $! >daemon".to_owned());
         let tree = builds
             .make(
@@ -546,7 +546,7 @@ mod tests {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
 
-        // A tree goes unless it is needed, be it since a moment ago.
+        // A tree is removed unless it is needed, even if only since a moment ago.
         let needed = |inputs: &[&Inputs]| {
             let mut needed = NeededBuilds::default();
             inputs.iter().for_each(|inputs| needed.tree(inputs));

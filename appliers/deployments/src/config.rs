@@ -1,4 +1,4 @@
-//! The sections `[ingress]`, `[git]` and `[apps]` of a node's settings, and the flags above them.
+//! The sections `[ingress]`, `[git]` and `[apps]` of a node's settings, and the flags that override them.
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use onward_access::Networks;
@@ -12,27 +12,27 @@ use std::time::Duration;
 
 /// The most connections that clients of the ingress may have.
 const CONNECTIONS_MAX: usize = 65_536;
-/// What [`Apps::lost_after_s`] is where nothing is said.
+/// The default of [`Apps::lost_after_s`].
 pub(crate) const LOST_AFTER_S: u64 = 15;
-/// The least and the most of it: below, a machine that is busy for a moment would count as lost.
+/// The allowed range of that setting: below it, a machine that is busy for a moment would count as lost.
 const LOST_AFTER_S_RANGE: RangeInclusive<u64> = 3..=86_400;
 
 /// The ingress, and the processes that it leads to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Ingress {
-    /// Where it listens.
+    /// The address and port on which the ingress listens.
     pub listen: SocketAddr,
-    /// Every app is reachable as `NAME.DOMAIN`, whatever routes it has; `apps.ZONE` by default.
+    /// The domain under which every app is reachable as `NAME.DOMAIN`, whatever routes it has; `apps.ZONE` by default.
     pub domain: Option<String>,
-    /// The address that instances listen on and other nodes reach them at; the peer address by default.
+    /// The IP address that instances listen on and other nodes reach them at; the peer address by default.
     pub instance_address: Option<IpAddr>,
-    /// Where proxies are whose word about their clients is taken (`X-Forwarded-For` and its like): addresses or networks;
-    /// this machine by default.
+    /// The addresses or networks of the proxies whose headers about their clients (`X-Forwarded-For` and the like) are
+    /// trusted; this machine by default.
     pub trusted_proxies: Networks,
-    /// How long an instance may neither take nor send a byte before it answers, in seconds.
+    /// The time that an instance may neither receive nor send a byte before it answers, in seconds.
     pub timeout_s: u64,
-    /// The ports that apps may have beside the ingress, as `5432,7000-7999`; all from 1024 on by default.
+    /// The ports that apps may publish beside the ingress, as `5432,7000-7999`; all from 1024 on by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ports: Option<String>,
 }
@@ -41,16 +41,17 @@ pub struct Ingress {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Git {
-    /// Logins for private ones over https, a line `https://USER:TOKEN@HOST` each, as git keeps them itself
-    /// (git-credential-store(1)); mode 600.
+    /// A file with logins for private repositories over https, one line `https://USER:TOKEN@HOST` each, as in
+    /// git-credential-store(1); mode 600.
     pub credentials_file: Option<PathBuf>,
-    /// Or the secret of the cluster that has the same.
+    /// The name of a cluster secret that holds the logins, in the format of `credentials_file` and instead of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials_secret: Option<String>,
-    /// The secrets that have private keys for those over ssh, by `HOST[:PORT]` and what is below a path of it.
+    /// The names of the secrets that hold private keys for repositories over ssh, by `HOST[:PORT]`, optionally followed
+    /// by a path prefix.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ssh_keys: BTreeMap<String, String>,
-    /// Hosts that ssh trusts besides those that the user of the node knows, as ssh-keyscan(1) prints them.
+    /// The host keys that ssh trusts besides those that the node's user knows, as ssh-keyscan(1) prints them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub known_hosts: Option<String>,
 }
@@ -59,34 +60,35 @@ pub struct Git {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Apps {
-    /// Where each app has a folder that lasts; beside the `data_dir` of the node by default, as `DATA_DIR-apps`.
+    /// The directory that holds each app's persistent folder; by default `DATA_DIR-apps`, beside the node's `data_dir`.
     pub data_dir: Option<PathBuf>,
-    /// The user that builds and apps run as: the server's own by default, and another where access is required.
+    /// The user that builds and apps run as: by default the server's own, or a separate user where access is required.
     pub user: Option<String>,
-    /// What runs apps on this node: all that is there by default.
+    /// The driver that runs apps on this node; all available drivers by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub driver: Option<DriverKind>,
-    /// Where the container engine listens, `unix:///PATH` or `tcp://HOST:PORT`; wherever there is one by default.
+    /// The address of the container engine, `unix:///PATH` or `tcp://HOST:PORT`; detected by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub docker_host: Option<String>,
-    /// The secret of the cluster that has logins for registries of images, as `credentials_secret` of `[git]` has them.
+    /// The name of a cluster secret that holds logins for image registries, in the format of `credentials_secret` of
+    /// `[git]`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub registries_secret: Option<String>,
-    /// How long a node may be out of contact before others run what it ran, in seconds; the same on each node.
+    /// The time that a node may be out of contact before other nodes run its apps, in seconds; the same on each node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost_after_s: Option<u64>,
 }
 
-/// What runs apps on a node.
+/// The drivers that run apps on a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DriverKind {
     /// Plain processes, and containers where there is an engine.
     #[default]
     Auto,
-    /// Containers alone.
+    /// Containers only.
     Docker,
-    /// Plain processes alone: an engine on the machine is left in peace.
+    /// Plain processes only: a container engine on the machine is not used.
     Process,
 }
 
@@ -99,7 +101,7 @@ pub struct Flags {
     ingress_listen: Option<SocketAddr>,
 }
 
-/// All that is set about deployments, and what of the node's other settings they go by.
+/// The settings of deployments, and the node's other settings that they depend on.
 #[derive(Debug, Clone)]
 pub struct Config {
     pub ingress: Ingress,
@@ -107,7 +109,7 @@ pub struct Config {
     pub apps: Apps,
     /// The node's own directory.
     pub data_dir: PathBuf,
-    /// Where its peers reach the node.
+    /// The IP address at which peers reach the node.
     pub address: IpAddr,
     /// The DNS zone of the cluster.
     pub zone: String,
@@ -129,7 +131,7 @@ impl Default for Ingress {
 }
 
 impl Ingress {
-    /// Takes over what the flags say.
+    /// Applies the flags.
     pub fn set(&mut self, flags: &Flags) {
         self.listen = flags.ingress_listen.unwrap_or(self.listen);
     }
@@ -142,7 +144,7 @@ impl Apps {
 }
 
 impl Config {
-    /// The rule that a setting breaks, if one does.
+    /// Checks the settings; the error names the broken rule.
     pub fn check(&self) -> Result<(), String> {
         if self.instance_address().is_unspecified() {
             return Err(
@@ -187,8 +189,8 @@ impl Config {
         domain.unwrap_or_else(|| format!("apps.{}", self.zone))
     }
 
-    /// Where each app has a folder that lasts. It lies outside of the node's own directory, which has to be emptied when the
-    /// machine joins anew.
+    /// The directory of the apps' persistent folders. It lies outside of the node's own directory, which has to be
+    /// emptied when the machine joins anew.
     pub(crate) fn apps_data_dir(&self) -> PathBuf {
         let beside = || {
             let dir = std::path::absolute(&self.data_dir).unwrap_or_else(|_| self.data_dir.clone());
@@ -209,7 +211,7 @@ impl Config {
     }
 }
 
-/// `5432,7000-7999`; blank text is none.
+/// Parses `5432,7000-7999`; blank text means no ports.
 fn port_ranges(text: &str) -> Option<Vec<RangeInclusive<u16>>> {
     let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
     let range = |part: &str| {
@@ -227,8 +229,8 @@ pub(crate) fn folder(data_dir: &Path) -> PathBuf {
     data_dir.join(FOLDER)
 }
 
-/// How many connections the ingress may take of the files that this process may have open, which it may as many of as the
-/// system lets it: half of them with those to instances. Without the other half the node could not go on.
+/// The connection limit of the ingress, from the open-file limit, which is raised as far as the system allows: half of
+/// the files, including connections to instances. The node needs the other half to go on.
 fn connections_max() -> usize {
     let resource = Resource::RLIMIT_NOFILE;
     let (soft, hard) = getrlimit(resource).unwrap_or((1024, 1024));

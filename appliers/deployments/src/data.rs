@@ -12,17 +12,17 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use uuid::Uuid;
 
-/// The file with the id of the folder; no app is called so.
+/// The file with the id of the folder; not a valid app name.
 const ID: &str = ".id";
-/// How folders begin their names that are made for an app; no app is called so, either.
+/// The name prefix of scratch folders for an app; not a valid app name either.
 const SCRATCH: &str = ".new-";
 
-/// What this node has to report about an app's data.
+/// This node's report about an app's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum DataReport {
     /// The data are on this machine.
     Found,
-    /// The log has them on this machine, and they are gone.
+    /// The log places the data on this machine, but they are gone.
     Gone,
 }
 
@@ -42,8 +42,8 @@ impl Store {
         self.folder.join(&app.0)
     }
 
-    /// Makes the folder of an app, which only the user reads that it runs as. A container has it by a mount: nobody needs to
-    /// pass through the folder above, in which a program of its root could be run by others.
+    /// Creates the folder of an app, readable only by the user that it runs as. A container mounts it, so nobody needs
+    /// to traverse the parent folder, through which others could run a program of the container's root.
     pub(crate) fn make(&self, app: &Name, user: &User) -> io::Result<PathBuf> {
         let folder = self.of(app);
         DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
@@ -51,20 +51,20 @@ impl Store {
         Ok(folder)
     }
 
-    /// As [`Store::make`], for an app that gets there by the path.
+    /// As [`Store::make`], for an app that reaches the folder by its path.
     pub(crate) fn make_reachable(&self, app: &Name, user: &User) -> io::Result<PathBuf> {
         let folder = self.make(app, user)?;
         user.let_pass(&self.folder)?;
         Ok(folder)
     }
 
-    /// Where something is made that is to be `name` in the folder of an app. It lies beside that folder: what an app may write
-    /// to could have links in the way.
+    /// The scratch path for what will become `name` in the folder of an app. It lies beside that folder, where the app
+    /// cannot put links in the way.
     pub(crate) fn scratch(&self, app: &Name, name: &str) -> PathBuf {
         self.folder.join(format!("{SCRATCH}{app}-{name}"))
     }
 
-    /// The id that lies beside the data; there is one as soon as it is asked for.
+    /// The id stored beside the data; created on first use.
     pub(crate) fn id(&self) -> io::Result<Uuid> {
         let file = self.folder.join(ID);
         let read = || -> io::Result<Uuid> {
@@ -97,7 +97,7 @@ impl Store {
         }
     }
 
-    /// What differs between this machine and the log, whose apps and their data `known` has.
+    /// The differences between this machine and the log, whose apps and their data are in `known`.
     pub(crate) fn news<'a>(
         &self,
         node: onward_statemachine::NodeId,

@@ -1,9 +1,9 @@
-//! Noticing an app that listens elsewhere than it was told to: that is said in seconds, instead of "connection refused"
-//! at the end of its time.
+//! Detects an app that listens elsewhere than at its assigned address: that is reported in seconds, instead of
+//! "connection refused" at its deadline.
 //!
 //! An app may open a port for its own purposes first, and the one for its users minutes later. So it counts as settled
-//! only once its sockets stay the same and it does next to nothing; and it is told so once in a rollout, while the next
-//! attempt has all of its time.
+//! only once its sockets stay the same and it is nearly idle; and this is reported once in a rollout, while the next
+//! attempt gets its full time.
 
 use crate::driver::procfs::Activity;
 use onward_statemachine::deployments::instances::Process;
@@ -12,23 +12,23 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const LOOK: Duration = Duration::from_millis(500);
-/// How long an app that has the port that it was told, but at another address, has to stay so.
+/// The settling time of an app on its assigned port, but at another address.
 const SETTLED: Duration = Duration::from_secs(1);
-/// How long an app that has other ports has to stay so and be idle.
+/// The settling time of an idle app on other ports.
 const SETTLED_IDLE: Duration = Duration::from_secs(4);
 /// An idle app uses less CPU time between two looks, in clock ticks of 10 ms: a tenth of a core.
 const IDLE_TICKS: u64 = 5;
 
-/// An app that listens, but not where it was told to.
+/// An app that listens, but not at its assigned address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Elsewhere {
-    /// What is wrong, for people.
+    /// The problem, as text for people.
     pub(crate) reason: String,
-    /// Whether it has the port that it was told, at another address: nothing more is to be expected of it.
+    /// Whether the app has its assigned port, at another address: no further change is to be expected.
     pub(crate) right_port: bool,
 }
 
-/// Whether an app with these sockets listens, and elsewhere than it was told to.
+/// Whether an app with these sockets listens, but not at its assigned address.
 pub(crate) fn elsewhere(told: &Process, activity: &Activity) -> Option<Elsewhere> {
     let ip = told.address.parse().ok()?;
     let told = SocketAddr::new(ip, told.port);
@@ -52,7 +52,7 @@ pub(crate) fn elsewhere(told: &Process, activity: &Activity) -> Option<Elsewhere
     })
 }
 
-/// Waits until an app has settled elsewhere than it was told to.
+/// Waits until an app has settled elsewhere than at its assigned address.
 pub(crate) async fn settled(told: &Process, look: impl Fn() -> Activity) -> Elsewhere {
     let mut watch = Watch::new(Instant::now());
     loop {
@@ -65,7 +65,7 @@ pub(crate) async fn settled(told: &Process, look: impl Fn() -> Activity) -> Else
 
 struct Watch {
     before: Activity,
-    /// Since when nothing has moved.
+    /// The time of the last change.
     since: Instant,
 }
 

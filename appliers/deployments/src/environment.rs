@@ -1,7 +1,7 @@
-//! What builds and instances find in their environment alike.
+//! The environment that builds and instances share.
 //!
-//! The node itself lets nobody read what it writes. What it makes for apps has the usual modes instead, and so has what they
-//! make: an image that is built of such files may run as any user.
+//! The node's own files are private. Files that it makes for apps, and that apps make, have the usual modes instead: an
+//! image that is built of such files may run as any user.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, Permissions};
@@ -24,8 +24,7 @@ const SYSTEM: [&str; 6] = [
     "/bin",
 ];
 
-/// The `PATH` of build and run commands: this node's own, and after it the folders of the system that it lacks. What
-/// builds also runs.
+/// The `PATH` of build and run commands alike: this node's own, followed by the system folders that it lacks.
 pub(crate) fn path() -> OsString {
     with_system(&std::env::var_os("PATH").unwrap_or_default())
 }
@@ -37,7 +36,7 @@ pub(crate) fn program(name: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Whether there is a program of this name for who runs in `folder` with this `PATH`.
+/// Whether a program of this name is found from `folder` with this `PATH`.
 pub(crate) fn has_program(name: &str, path: &OsStr, folder: &Path) -> bool {
     let is_file = |file: &Path| folder.join(file).is_file();
     match name.contains('/') {
@@ -46,7 +45,7 @@ pub(crate) fn has_program(name: &str, path: &OsStr, folder: &Path) -> bool {
     }
 }
 
-/// Makes a folder in what apps get.
+/// Creates a folder for apps, with the usual mode.
 pub(crate) fn make_folder(folder: &Path) -> io::Result<()> {
     fs::create_dir(folder)?;
     fs::set_permissions(folder, Permissions::from_mode(0o755))

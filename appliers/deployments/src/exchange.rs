@@ -1,4 +1,5 @@
-//! What one node has built, others need not build again: they fetch it from there, by the connection between members.
+//! Fetches builds from the node that made them, over the connection between members, so that others need not build
+//! again.
 //!
 //! The node that asks sends one line, `tree NAME PATH` or `image NAME`. The other one answers with pieces, each after its length
 //! in four bytes, and ends with a length of 0 once all of it was there. Installed files may name the path of their tree (the
@@ -17,14 +18,14 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio_util::io::{StreamReader, SyncIoBridge};
 
-/// What the service between members is called.
+/// The name of the service between members.
 const SERVICE: &str = "builds";
 const LINE_BYTES_MAX: u64 = 8 << 10;
 const PIECE_BYTES: usize = 256 << 10;
 /// How long a node may take for the next piece. An engine packs an image before it sends the first.
 const SILENCE: Duration = Duration::from_secs(300);
 
-/// The way to what other nodes have built.
+/// Fetches builds from other nodes.
 #[derive(Clone)]
 pub(crate) struct Exchange {
     members: Arc<dyn Members>,
@@ -36,7 +37,7 @@ struct Shelf {
 }
 
 impl Exchange {
-    /// Lets the other nodes fetch, too, what this one has.
+    /// Also serves this node's builds to the other nodes.
     pub(crate) fn new(members: Arc<dyn Members>, builds: Builds, images: Images) -> Self {
         let shelf = Arc::new(Shelf { builds, images });
         members.serve(
@@ -117,7 +118,7 @@ fn pack(tree: &Path, to: impl io::Write) -> io::Result<()> {
     archive.into_inner()?.flush()
 }
 
-/// Sends all that comes; what breaks off is no whole.
+/// Sends the whole stream; an interrupted one is not marked as complete.
 async fn send(
     from: impl AsyncRead + Unpin,
     own: Option<&Path>,

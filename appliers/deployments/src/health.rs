@@ -1,4 +1,4 @@
-//! Asking an instance whether it is healthy.
+//! Health checks of instances.
 
 use bytes::Bytes;
 use http_body_util::Empty;
@@ -9,12 +9,12 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-/// Where an instance is asked, and under which name.
+/// The address and host name for an instance's health check.
 #[derive(Debug, Clone)]
 pub(crate) struct Target {
-    /// The address that it was told to listen on.
+    /// The instance's assigned address.
     pub(crate) address: String,
-    /// The port that it was told to listen on.
+    /// The instance's assigned port.
     pub(crate) port: u16,
     /// The host that requests are for. Many frameworks answer for the names that they know and no others.
     pub(crate) host: Option<String>,
@@ -43,7 +43,7 @@ impl Target {
     }
 }
 
-/// Asks until it answers or its deadline has passed; then with what was wrong at last.
+/// Probes until the instance answers or its deadline has passed; then returns the last error.
 pub(crate) async fn until_healthy(target: &Target, health: &Health) -> Result<(), String> {
     let give_up = Instant::now() + Duration::from_millis(health.deadline_ms);
     let timeout = Duration::from_millis(health.timeout_ms);
@@ -64,7 +64,7 @@ pub(crate) async fn until_healthy(target: &Target, health: &Health) -> Result<()
     }
 }
 
-/// What a probe asks, for people.
+/// Describes a probe for people.
 fn asked(target: &Target, probe: &Probe) -> String {
     let authority = target.authority();
     match (probe, &target.host) {
@@ -74,7 +74,7 @@ fn asked(target: &Target, probe: &Probe) -> String {
     }
 }
 
-/// Asks once.
+/// Probes once.
 async fn probe(target: &Target, probe: &Probe) -> Result<(), String> {
     let stream = TcpStream::connect((target.address.as_str(), target.port))
         .await
@@ -98,7 +98,7 @@ async fn probe(target: &Target, probe: &Probe) -> Result<(), String> {
         .header(http::header::CONNECTION, "close")
         .body(Empty::<Bytes>::new())
         .map_err(|error| failed(&error))?;
-    // It ends with the sender, which lives as long as this call.
+    // The connection ends with the sender, which lives as long as this call.
     tokio::spawn(connection);
     let response = sender
         .send_request(request)

@@ -1,7 +1,8 @@
 //! Leases of instances that must never run twice.
 //!
-//! This node renews them while it is in contact with the leader, in a file. A process of its own, the guard, reads that file and
-//! ends what has a lease that is over: so it ends before another node starts it, also when this node's process was killed.
+//! This node renews them in a file while it is in contact with the leader. A separate process, the guard, reads that
+//! file and ends instances whose leases have expired: so an instance ends before another node starts it, also when this
+//! node's process was killed.
 //!
 //! A lease holds for half of the time after which a silent node is given up, counted from before the leader confirmed that the
 //! instance is to run. From the moment on when the log has it stop, no lease of it is renewed; the leader waits for the whole of
@@ -31,7 +32,7 @@ pub const COMMAND: &str = "guard-apps";
 const FILE: &str = "leases.json";
 /// Held by the guard for as long as it runs.
 const LOCK: &str = "guard.lock";
-/// How often the guard looks.
+/// How often the guard checks the leases.
 const LOOK: Duration = Duration::from_millis(100);
 /// How long the guard stays when there is nothing to guard.
 const IDLE: Duration = Duration::from_secs(10);
@@ -47,10 +48,10 @@ pub(crate) enum LeaseError {
     Io(#[from] std::io::Error),
 }
 
-/// What the guard is told.
+/// The lease file that the guard reads.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct LeaseRecord {
-    /// What an instance may take to end, in ms.
+    /// The time that an instance may take to end, in ms.
     grace_ms: u64,
     /// When each instance ends, in ms since the machine was booted.
     until: BTreeMap<String, u64>,
@@ -59,15 +60,15 @@ struct LeaseRecord {
 /// The leases that this node holds.
 pub(crate) struct Leases {
     folder: PathBuf,
-    /// How long one holds.
+    /// The duration of a lease.
     term: Duration,
-    /// The program that has [`COMMAND`]; without one nobody guards.
+    /// The program that has [`COMMAND`]; without it there is no guard.
     program: Option<PathBuf>,
     /// Held while the file is written; the last change to deployments at which there was nothing to lease.
     idle: Mutex<Option<Revision>>,
 }
 
-/// How it stands with an instance of this node.
+/// The lease state of an instance of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Claim {
     /// It is to run.
@@ -171,7 +172,7 @@ impl Leases {
     }
 }
 
-/// How it stands with the instances of a node that must not run twice, and with those that have a lease.
+/// The lease states of a node's instances that must not run twice, and of those that have a lease.
 fn claims(
     view: &dyn View,
     node: NodeId,
@@ -222,7 +223,7 @@ fn read(folder: &Path) -> LeaseRecord {
     serde_json::from_slice(&text).unwrap_or_default()
 }
 
-/// The lock of the guard, if nobody has it.
+/// The lock of the guard, if it is free.
 fn lock(folder: &Path) -> std::io::Result<Option<File>> {
     let file = File::create(folder.join(LOCK))?;
     match file.try_lock() {

@@ -93,7 +93,7 @@ impl Handle {
         self.drain.clone()
     }
 
-    /// What the instances and builds of this node write.
+    /// The output of this node's instances and builds.
     pub fn logs(&self) -> Arc<dyn Logs> {
         Arc::clone(&self.logs)
     }

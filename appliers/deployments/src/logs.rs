@@ -19,9 +19,9 @@ use std::sync::{Arc, PoisonError, RwLock};
 const PIECE_BYTES: usize = 64 << 10;
 /// The most lines of an output that the reason of a failure quotes.
 const QUOTED_LINES: usize = 20;
-/// The most bytes of them: what is said of how it failed has to fit beside them into the reason.
+/// The most bytes quoted: the description of the failure has to fit beside them into the reason.
 const QUOTED_BYTES: usize = 1700;
-/// The most characters of one of them.
+/// The most characters of one quoted line.
 const QUOTED_LINE_CHARS: usize = 400;
 
 /// Held while an output is rotated, so that no reader sees the file and its copy at odds.
@@ -31,7 +31,7 @@ static EMPTYING: RwLock<()> = RwLock::new(());
 pub(crate) struct LocalLogs {
     pub(crate) driver: Arc<dyn Driver>,
     pub(crate) builds: Builds,
-    /// That of deployments.
+    /// The folder of deployments.
     pub(crate) folder: PathBuf,
 }
 
@@ -131,7 +131,7 @@ fn piece(file: &File, offset: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The place so many lines before the end.
+/// The position `lines` lines before the end.
 fn last(file: &File, older: Option<(u64, &File)>, lines: u64) -> io::Result<LogPosition> {
     let (offset, missing) = lines_before_end(file, lines)?;
     let Some((id, older)) = older else {
@@ -145,7 +145,7 @@ fn last(file: &File, older: Option<(u64, &File)>, lines: u64) -> io::Result<LogP
     Ok(LogPosition { aside: 0, offset })
 }
 
-/// Where the last `lines` lines of a file begin, and how many it has too few.
+/// The offset of the last `lines` lines of a file, and how many lines it lacks.
 fn lines_before_end(file: &File, lines: u64) -> io::Result<(u64, u64)> {
     let length = file.metadata()?.len();
     if lines == 0 {
@@ -163,7 +163,7 @@ fn lines_before_end(file: &File, lines: u64) -> io::Result<(u64, u64)> {
         file.read_exact_at(block, start)?;
         for place in (0..block.len()).rev().filter(|place| block[*place] == b'\n') {
             let after = start + place as u64 + 1;
-            // The end of the last line begins none.
+            // The final newline begins no line.
             found += u64::from(after != length);
             if found == lines {
                 return Ok((after, 0));
@@ -189,13 +189,13 @@ pub(crate) fn rotate(log: &Path, bytes_max: u64) -> io::Result<()> {
     let mut copy = File::create(&new)?;
     io::copy(&mut file, &mut copy)?;
     let _guard = EMPTYING.write().unwrap_or_else(PoisonError::into_inner);
-    // What was written meanwhile.
+    // Copy the bytes written meanwhile.
     io::copy(&mut file, &mut copy)?;
     std::fs::rename(&new, aside(log))?;
     file.set_len(0)
 }
 
-/// `how` something ended, and what it wrote last.
+/// Appends the last output in `log` to `how`, which says how a program ended.
 pub(crate) fn with_output(how: &str, log: &Path) -> String {
     match quoted(log) {
         None => how.to_owned(),
@@ -204,12 +204,12 @@ pub(crate) fn with_output(how: &str, log: &Path) -> String {
     }
 }
 
-/// What [`with_output`] was told.
+/// The text that was passed to [`with_output`].
 pub(crate) fn without_output(told: &str) -> &str {
     told.split("; its last output:").next().unwrap_or(told)
 }
 
-/// The last lines of an output that are not blank, as far as there is room for them, without what steers a terminal.
+/// The last non-blank lines of an output, as far as they fit, without terminal control codes.
 fn quoted(log: &Path) -> Option<String> {
     let file = File::open(log).ok()?;
     let length = file.metadata().ok()?.len();
@@ -249,7 +249,7 @@ fn plain(text: &str) -> String {
                     characters.next_if(|c| matches!(c, '@'..='~'));
                 }
             }
-            // What a progress bar drew over.
+            // Text that a progress bar overwrote.
             '\r' if characters.peek() != Some(&'\n') => plain.push('\n'),
             '\n' | '\t' => plain.push(character),
             _ if character.is_control() => {}

@@ -1,4 +1,5 @@
-//! Who may pass through the folders of a server: the user of apps alone, to builds, instances and what apps keep.
+//! Access through the folders of a server: only the user of apps may traverse them, to builds, instances and the apps'
+//! data.
 //!
 //! An access control list (acl(5)) names that user, and no group does: decision 0024. On a file system without such lists
 //! everybody passes, to folders that show nothing, and the log says so.
@@ -16,12 +17,12 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Once;
 
-/// The folders in that of deployments which its user reaches.
+/// The subfolders of the deployments folder that the user of apps can reach.
 const OPEN: [&str; 3] = ["builds", "instances", READERS_HOME];
 /// The home of programs that read for the server as the user of apps.
 pub(crate) const READERS_HOME: &str = "reader";
 
-/// The list of a file itself, and the one that new files in a folder begin with.
+/// The attributes for a file's own ACL, and for the default ACL of new files in a folder.
 const LIST: &str = "system.posix_acl_access";
 const INHERITED: &str = "system.posix_acl_default";
 /// The version of lists, and the tags of their entries (linux/posix_acl_xattr.h, linux/posix_acl.h).
@@ -34,7 +35,8 @@ const OTHERS: u16 = 0x20;
 /// The longest list that Linux stores (XATTR_SIZE_MAX), in bytes.
 const LIST_BYTES_MAX: usize = 64 << 10;
 
-/// Closes the folders of a server that is to start, and what its apps keep, to all but those as whom apps run there still.
+/// Closes the folders of a server that is to start, and its apps' data, to all but the users that apps still run as
+/// there.
 pub fn close(config: &Config) -> io::Result<()> {
     let folder = config::folder(&config.data_dir);
     let users = users_in(&folder.join("instances"));
@@ -68,14 +70,14 @@ pub(crate) fn open(folder: &Path, user: Uid) -> io::Result<()> {
         .map_or(Ok(()), |data_dir| let_pass(data_dir, user))
 }
 
-/// Lets a user pass through a folder, as those that may already.
+/// Lets a user traverse a folder, in addition to those who already may.
 pub(crate) fn let_pass(folder: &Path, user: Uid) -> io::Result<()> {
     let mut users = listed(folder)?;
     users.insert(user.as_raw());
     only(folder, &users)
 }
 
-/// Shuts all that is in a folder but those that are `open`, which whoever gets there may pass.
+/// Closes every entry of a folder but those in `open`, which anyone who reaches them may traverse.
 fn shut_but(folder: &Path, open: &[&str]) -> io::Result<()> {
     each(folder, |entry| {
         match open.iter().any(|name| entry.file_name() == *name) {
@@ -85,7 +87,7 @@ fn shut_but(folder: &Path, open: &[&str]) -> io::Result<()> {
     })
 }
 
-/// As whom instances were started that are kept.
+/// The users that the kept instances were started as.
 fn users_in(instances: &Path) -> BTreeSet<u32> {
     let homes = kept(instances)
         .into_iter()
@@ -97,7 +99,7 @@ fn users_in(instances: &Path) -> BTreeSet<u32> {
     users
 }
 
-/// Has nobody but these users pass through a folder, and nobody but its owner look into it.
+/// Lets only these users traverse a folder, and only its owner list it.
 fn only(folder: &Path, users: &BTreeSet<u32>) -> io::Result<()> {
     match removexattr(folder, INHERITED) {
         Ok(()) | Err(Errno::NODATA | Errno::OPNOTSUPP) => {}
@@ -130,7 +132,7 @@ fn only(folder: &Path, users: &BTreeSet<u32>) -> io::Result<()> {
     }
 }
 
-/// The list by which the owner does everything, and these users pass.
+/// The ACL that gives the owner all rights, and lets these users traverse.
 fn list(users: &BTreeSet<u32>) -> Vec<u8> {
     const NO_ID: u32 = u32::MAX;
     let mut entries = vec![(OWNER, 7, NO_ID)];

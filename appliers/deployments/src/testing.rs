@@ -1,4 +1,4 @@
-//! What the tests of this crate share.
+//! Shared helpers for the tests of this crate.
 
 use crate::driver::procfs;
 use crate::{Config, Handle, config};
@@ -388,7 +388,7 @@ impl Bed {
             .collect()
     }
 
-    /// What the environment of an instance's processes says on the node.
+    /// The mark in the environment of an instance's processes on the node.
     pub(crate) fn mark(&self, instance: &str) -> String {
         format!("{}/{}/{instance}", self.log.cluster_id, NodeId(1))
     }
@@ -447,7 +447,7 @@ impl Bed {
 }
 
 impl Drop for Bed {
-    /// Whatever a failed test leaves running.
+    /// Ends whatever a failed test leaves running.
     fn drop(&mut self) {
         for left in procfs::marked(&format!("ONWARD_INSTANCE={}/", self.log.cluster_id)) {
             let group = nix::unistd::Pid::from_raw(left.group.cast_signed());

@@ -254,7 +254,7 @@ async fn instances_outlive_the_node_and_are_found_again() {
     bed.until_get(&node, "web.test", (200, "one 1")).await;
     assert_eq!(bed.processes(), before);
 
-    // What crashes is replaced, under the same release.
+    // An instance that crashes is replaced, under the same release.
     let (_, instance) = bed.live("web").remove(0);
     let pid = instance.process.unwrap().pid;
     nix::sys::signal::killpg(

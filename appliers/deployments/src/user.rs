@@ -22,7 +22,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
-/// Who apps run as where access is required and no user is set: the first that there is. Packages make the first one.
+/// The users for apps where access is required and no user is set: the first that exists. Packages create the first
+/// one.
 const DEFAULTS: [&str; 2] = ["onward-apps", "nobody"];
 /// The capability to listen on ports below 1024, which apps keep where the server has it.
 const NET_BIND_SERVICE: u64 = 1 << 10;
@@ -52,7 +53,7 @@ pub(crate) struct User {
 }
 
 impl User {
-    /// The one that this process runs as.
+    /// The user that this process runs as.
     pub(crate) fn own() -> User {
         let uid = Uid::effective();
         let entry = Entry::from_uid(uid).ok().flatten();
@@ -63,7 +64,7 @@ impl User {
         }
     }
 
-    /// One that this machine may not have, as images do.
+    /// A user by ids, which this machine may not know, as with the users of images.
     pub(crate) fn of_ids(name: &str, uid: u32, gid: u32) -> User {
         User {
             name: name.to_owned(),
@@ -96,7 +97,7 @@ impl User {
         }
     }
 
-    /// The same, once it can reach `folder`, which is `apps` in the server's directory, and nothing else there.
+    /// The chosen user, once it can reach `folder`, which is `apps` in the server's directory, and nothing else there.
     pub(crate) fn ready(set: Option<&str>, apart: bool, folder: &Path) -> Result<User, UserError> {
         let user = User::choose(set, apart)?;
         if !user.is_own() {
@@ -122,7 +123,7 @@ impl User {
         between.try_for_each(|folder| change_mode(folder, |mode| mode | 0o011))
     }
 
-    /// Lets this user pass through a folder of the server's, and no other than may already.
+    /// Lets this user traverse a folder of the server's, in addition to those who already may.
     pub(crate) fn let_pass(&self, folder: &Path) -> io::Result<()> {
         match self.is_own() {
             true => Ok(()),
@@ -134,7 +135,7 @@ impl User {
         self.uid == Uid::effective()
     }
 
-    /// The words before a command that have it run as this user, without what this process may do beyond that.
+    /// The command prefix that runs a command as this user, without this process's further privileges.
     pub(crate) fn words(&self) -> Vec<String> {
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
         if !self.is_own() {
@@ -212,7 +213,7 @@ impl User {
         fchown(&folder, uid, gid)
     }
 
-    /// Lets this user open what is behind a descriptor anew, as programs do with `/dev/stderr`.
+    /// Lets this user reopen the file behind a descriptor, as programs do with `/dev/stderr`.
     pub(crate) fn give_file(&self, file: impl std::os::fd::AsFd) -> io::Result<()> {
         match self.is_own() {
             true => Ok(()),
@@ -221,12 +222,12 @@ impl User {
     }
 }
 
-/// Tells whom builds and apps belong to: where access is required, somebody who cannot read what the server has.
+/// Chooses the user of builds and apps: where access is required, one who cannot read the server's files.
 #[derive(Clone)]
 pub(crate) struct Users {
-    /// The one that is set.
+    /// The configured user.
     set: Option<String>,
-    /// What deployments have in the server's directory.
+    /// The folder of deployments in the server's directory.
     folder: PathBuf,
     reader: Arc<dyn Reader>,
 }
@@ -265,7 +266,7 @@ impl Users {
         let Some(own) = own else { return false };
         let suffixed = path.with_added_extension("git");
         let found = [path.to_owned(), path.join(".git"), suffixed].map(|path| path.canonicalize());
-        // Of what is not there, the path itself tells.
+        // For a path that does not exist, the path itself decides.
         path.starts_with(&own) || found.iter().flatten().any(|path| path.starts_with(&own))
     }
 }
@@ -276,7 +277,7 @@ const FOLDER: OFlag = OFlag::O_RDONLY
     .union(OFlag::O_NOFOLLOW)
     .union(OFlag::O_CLOEXEC);
 
-/// The capabilities that every program has which this process starts.
+/// The capabilities that every child of this process inherits.
 fn inherited_capabilities() -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("CapAmb:"));

@@ -1,5 +1,5 @@
-//! What zones need as time goes by: new signatures, new keys that take the place of old ones, and an end to records that no zone has.
-//! The leader sees to it.
+//! Periodic maintenance of zones, on the leader: renews signatures, rolls keys over, and removes records that belong to
+//! no zone.
 
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_servers_dns::{apex, one};
@@ -15,7 +15,7 @@ const AT_ONCE: usize = 100;
 /// How much longer than its TTL a set may be kept by others.
 const SLACK_MS: u64 = 60_000;
 
-/// Proposes what zones need as time goes by.
+/// Proposes the maintenance of zones that is due.
 pub struct Maintenance;
 
 impl Applier for Maintenance {
@@ -54,8 +54,8 @@ fn plan(view: &dyn View, now: Millis) -> Result<Vec<Command>, Fault> {
     Ok(found)
 }
 
-/// What the zone above has to do, if it is here, too: have the `DS` records of the keys that are present, and no others. Once no
-/// resolver has those of before, the old keys go.
+/// The next step in the parent zone, if that is here, too: publish the `DS` records of the present keys, and no others.
+/// Once no resolver has the earlier ones, the old keys are removed.
 fn vouched_for(view: &dyn View, name: &Name, zone: &Zone, now: Millis) -> Result<Option<Command>, Fault> {
     let Some(signing) = zone.signing.as_ref().filter(|_| name.depth() > 0) else {
         return Ok(None);
@@ -64,7 +64,7 @@ fn vouched_for(view: &dyn View, name: &Name, zone: &Zone, now: Millis) -> Result
         return Ok(None);
     };
     let there = match zones::node(view, &row.content(&above), name)? {
-        // Nobody is sent to a zone that is not delegated, and a copy changes elsewhere.
+        // A zone that is not delegated gets no referrals, and a secondary copy is changed at its primary.
         Node::Sets(sets) if sets.contains_key(&kind::NS) && zones::origin(view, &above)?.is_none() => sets,
         _ => return Ok(None),
     };
@@ -96,7 +96,7 @@ fn vouched_for(view: &dyn View, name: &Name, zone: &Zone, now: Millis) -> Result
     )
 }
 
-/// What becomes of the signatures of a zone now.
+/// The signing command that is due for a zone, if any.
 fn signing(name: &Name, zone: &Zone, now: Millis) -> Option<Command> {
     let signing = zone.signing.as_ref()?;
     let seconds = (now.0 / 1000) as u32;
@@ -117,7 +117,7 @@ fn signing(name: &Name, zone: &Zone, now: Millis) -> Option<Command> {
     })
 }
 
-/// The keys, once every resolver can know a new one: the zone above is to vouch for that alone.
+/// The keys after promotion, once every resolver can know a new key: the parent zone is to vouch for that key alone.
 fn promoted(signing: &Signing, known_after_ms: u64, now: Millis) -> Option<Vec<SigningKey>> {
     let is_new = |key: &SigningKey| key.stage == Stage::New;
     if !signing.keys.iter().any(is_new) || now.since(signing.changed) < known_after_ms {
@@ -256,7 +256,7 @@ mod tests {
         sign(vec![key(1, Stage::Present), key(2, Stage::New)]);
         keep(0).await;
         assert_eq!(seen().0, [tag(1)]);
-        // The new key is known, and the zone above is told; the old one stays until no resolver needs it.
+        // The new key is known, and the parent zone is updated; the old key stays until no resolver needs it.
         keep(121).await;
         assert_eq!(seen(), (vec![tag(2)], vec![(1, Stage::Old), (2, Stage::Present)]));
         keep(181).await;

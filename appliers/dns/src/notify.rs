@@ -18,14 +18,14 @@ use tokio::net::UdpSocket;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-/// Zones that change again and again are told of once in this time.
+/// The minimum interval between notifications for a zone that keeps changing.
 const PAUSE: Duration = Duration::from_millis(200);
-/// How long a server may take to say that it has heard, at first; twice as long each further time.
+/// The first timeout for a server's acknowledgement; it doubles with each retry.
 const ANSWER: Duration = Duration::from_secs(1);
 const TRIES: u32 = 5;
 /// The most messages under way.
 const AT_ONCE: usize = 100;
-/// Names of services change again and again: others are told of them once in this time, which is their TTL.
+/// The minimum interval between notifications for the names of services, which change often: their TTL.
 const SERVICES_PAUSE: Duration = Duration::from_secs(onward_servers_dns::TTL_SECONDS as u64);
 /// How many rows are read at once.
 const PAGE: usize = 10_000;
@@ -36,7 +36,7 @@ pub struct Notifier {
     /// The zone of services and machines.
     own: Name,
     slots: Arc<Semaphore>,
-    /// The serials that the secondaries were told of, and the revision at which they were read.
+    /// The serials last notified to the secondaries, and the revision at which they were read.
     serials: HashMap<Name, u32>,
     revision: Option<Revision>,
     /// The last [`fingerprint`], with its time and revision.
@@ -96,7 +96,7 @@ impl Applier for Notifier {
         Ok(next)
     }
 
-    /// A new leader tells of all zones: the one before may have died over it.
+    /// A new leader sends NOTIFY for all zones: the previous one may have died before it did.
     fn step_down(&mut self) {
         self.serials.clear();
         self.services = None;
@@ -109,7 +109,7 @@ fn serials(view: &dyn View) -> Result<HashMap<Name, u32>, Fault> {
         .collect()
 }
 
-/// Something else whenever a name of a service or a machine leads elsewhere.
+/// A hash that changes whenever a name of a service or a machine resolves differently.
 fn fingerprint(view: &dyn View) -> Result<u32, Fault> {
     let mut hasher = DefaultHasher::new();
     for service in every(|after: Option<&String>| catalog::services(view, after.map(String::as_str), PAGE)) {

@@ -1,5 +1,5 @@
-//! Zones that other servers have: looked at as often as their start of authority says, and at once when those servers say that
-//! something changed. The leader looks; a server that is told does so, too.
+//! Secondary zones: refreshed as often as their start of authority says, and at once when their primaries report a
+//! change. The leader refreshes them; so does a node that receives a NOTIFY.
 
 use domain::base::Rtype;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
@@ -15,13 +15,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// The shortest time between two looks at a zone, whatever its start of authority says, and before there is one.
+/// The shortest time between two refreshes of a zone, whatever its start of authority says, and before there is one.
 const REFRESH_MIN: Duration = Duration::from_secs(5);
-/// How long a whole zone may take.
+/// How long the transfer of a whole zone may take.
 const PATIENCE: Duration = Duration::from_secs(3600);
 /// The most bytes of the data of a zone.
 const BYTES_MAX: usize = 1 << 30;
-/// What a command takes, in bytes of data.
+/// The most bytes of data in one command.
 const COMMAND_BYTES: usize = 3 << 20;
 
 /// Refreshes the zones that have a primary elsewhere.
@@ -95,17 +95,17 @@ struct Refresh<'a> {
 
 type Record = (RrsetKey, u32, Vec<u8>);
 
-/// What another server has.
+/// The result of a zone transfer.
 enum Transfer {
     Nothing,
     /// The start of authority, and all other records.
     Whole(Set, Vec<Record>),
-    /// The start of authority since then, and what went and came, in this order.
+    /// The new start of authority, and the removed and added records, in order.
     Changes(Set, Vec<(bool, Record)>),
 }
 
 impl Refresh<'_> {
-    /// How long until the next look, and until the next try.
+    /// The refresh and retry intervals of a zone.
     fn times(&self, zone: &Name) -> (Duration, Duration) {
         let current = self.pass.read(|view| zones::get(view, zone));
         let times = current.and_then(|current| current.times());
@@ -117,7 +117,7 @@ impl Refresh<'_> {
         })
     }
 
-    /// Takes over what is new, and says how long until the next look.
+    /// Transfers any changes, and returns the time until the next refresh.
     async fn look(&self, zone: &Name, origin: &Origin) -> Result<Duration, String> {
         let mut errors = Vec::new();
         for server in &origin.servers {
@@ -178,7 +178,7 @@ impl Refresh<'_> {
         }
     }
 
-    /// Has nobody go by a zone that nobody vouches for any more.
+    /// Expires a zone that no primary confirms any more, so that it is no longer served.
     async fn expire(&self, zone: &Name, origin: &Origin) {
         let current = self.pass.read(|view| zones::get(view, zone));
         let now = self.pass.now();
@@ -225,7 +225,7 @@ impl Refresh<'_> {
         sets.into_iter().map(whole).collect()
     }
 
-    /// Has the log know a whole zone, in parts if it is large.
+    /// Writes a whole zone to the log, in parts if it is large.
     async fn replace(&self, zone: &Name, soa: Set, sets: Vec<(RrsetKey, Set)>) -> Result<(), String> {
         let size = |(_, set): &(RrsetKey, Set)| set.data.iter().map(|data| data.len() + 32).sum::<usize>();
         if sets.iter().map(size).sum::<usize>() <= COMMAND_BYTES {
@@ -292,7 +292,7 @@ fn set(kind: u16, ttl: u32, records: Vec<Vec<u8>>) -> Set {
     }
 }
 
-/// What the records that come next are.
+/// The part of a transfer that the next records belong to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// Nothing came yet.
@@ -302,7 +302,7 @@ enum Phase {
     /// All of the zone.
     Whole,
     Removed,
-    /// What came with this serial.
+    /// The records added with this serial.
     Added(u32),
 }
 

@@ -69,8 +69,8 @@ fn serial(node: &SingleNode) -> u32 {
     zone.expect("it is there").serial()
 }
 
-/// What another server makes of the changes since it last asked (IXFR) is what it would have taken as a whole (AXFR): signatures
-/// and proofs, too.
+/// An incremental transfer (IXFR) leads another server to the same zone as a full one (AXFR): signatures and proofs,
+/// too.
 #[tokio::test]
 async fn changes_lead_others_to_the_same_zone() {
     for is_signed in [false, true] {

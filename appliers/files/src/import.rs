@@ -1,4 +1,4 @@
-//! Content for a node that does not run yet: what `onward restore` brings back.
+//! Imports content into a node that does not run yet, for `onward restore`.
 
 use crate::store::Store;
 use onward_statemachine::files::Digest;

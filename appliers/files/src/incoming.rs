@@ -19,7 +19,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 const QUEUE: usize = 32;
 /// The disk is synced after so many bytes each time: one sync for all would hold up the log for seconds.
 const SYNC_BYTES: u64 = 32 << 20;
-/// Others are told after so many bytes that there is more to read.
+/// Readers are notified of new data after this many bytes.
 const TELL_BYTES: u64 = 1 << 20;
 
 enum Step {
@@ -31,21 +31,21 @@ enum Step {
 pub(crate) struct Incoming {
     steps: mpsc::Sender<Step>,
     ended: Option<JoinHandle<Result<(Digest, u64), FilesError>>>,
-    /// What is there of it, to be read while it grows.
+    /// The part received so far, readable while it grows.
     pub(crate) source: Option<Source>,
-    /// How much of it was there at the beginning.
+    /// The offset at which the upload began.
     pub(crate) from: u64,
 }
 
 /// Where an upload is written.
 enum UploadFile {
-    /// Where it can be resumed.
+    /// A file from which the upload can be resumed.
     Claimed(
         PathBuf,
         #[expect(dead_code, reason = "it is held, not read")] Claim,
     ),
     Nameless(PathBuf),
-    /// The content is here already: what comes is checked, and not written.
+    /// The content is here already: incoming bytes are checked, and not written.
     Here,
 }
 
@@ -61,7 +61,7 @@ impl UploadFile {
 impl Drop for UploadFile {
     fn drop(&mut self) {
         if let UploadFile::Nameless(path) = self {
-            // It has its own name by now, or is not whole.
+            // The file was renamed by now, or is incomplete.
             let _ = fs::remove_file(path);
         }
     }
@@ -71,7 +71,7 @@ pub(crate) fn failed(error: &io::Error) -> FilesError {
     FilesError::Io(error.to_string())
 }
 
-/// What a thread for blocking work answers.
+/// Runs a function on a thread for blocking work, and returns its result.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, FilesError> + Send + 'static,
 ) -> Result<T, FilesError> {
@@ -80,7 +80,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
 }
 
 impl Incoming {
-    /// Begins an upload, or resumes it. Waits so long for another one of the same content.
+    /// Begins or resumes an upload. Waits up to `patience` for another upload of the same content.
     pub(crate) async fn begin(
         store: &Arc<Store>,
         room: &Arc<Room>,
@@ -141,9 +141,9 @@ impl Incoming {
         }
     }
 
-    /// All has come: answers once it is checked and on the disk.
+    /// Ends the upload: returns once it is checked and on the disk.
     pub(crate) async fn finish(mut self) -> Result<(Digest, u64), FilesError> {
-        // Whoever does not take it any more says why at the end.
+        // If the writer has stopped, its result says why.
         let _ = self.steps.send(Step::End).await;
         self.end().await
     }
@@ -170,7 +170,7 @@ struct Writer {
 }
 
 impl Writer {
-    /// Opens the file, and reads what is there of it.
+    /// Opens the file, and reads the part that exists.
     fn new(
         store: Arc<Store>,
         room: Arc<Room>,
@@ -260,7 +260,7 @@ impl Writer {
                 let written = written.map_err(|error| self.room.explain(&error, bytes.len() as u64));
                 let has_room = if is_due { self.room.check(0) } else { Ok(()) };
                 if let Err(error) = written.and(has_room) {
-                    // What cannot be finished takes no room.
+                    // An upload that cannot be finished must not take up space.
                     self.discard();
                     return Err(error);
                 }
@@ -274,7 +274,7 @@ impl Writer {
 
     fn finish(&mut self) -> Result<(Digest, u64), FilesError> {
         let (found, size) = (Digest(self.hash.finalize_reset().into()), self.size);
-        // What is missing can still come.
+        // The missing bytes can still come.
         if let Some(expected) = self.announced.size.filter(|expected| *expected != size) {
             return Err(FilesError::SizeDiffers {
                 expected,
@@ -296,7 +296,7 @@ impl Writer {
         Ok((found, size))
     }
 
-    /// Removes what is no part of the content.
+    /// Removes data that is not part of the content.
     fn discard(&self) {
         if let Some(path) = self.place.path() {
             let _ = fs::remove_file(path);

@@ -1,5 +1,5 @@
-//! The loop that makes the folder of this node what the log says: it fetches what is missing, and removes what nothing refers
-//! to.
+//! The loop that keeps this node's folder in step with the log: it fetches missing content, and removes unreferenced
+//! content.
 
 use crate::Content;
 use crate::incoming::{blocking, failed};
@@ -15,11 +15,11 @@ use tokio::time::Instant;
 
 /// How long changes are gathered before the folder is looked at.
 const GATHER: Duration = Duration::from_millis(500);
-/// How often the folder is looked at where the log did not change: somebody may have removed files by hand.
+/// How often the folder is checked while the log does not change: files may have been removed by hand.
 const LOOK_INTERVAL: Duration = Duration::from_secs(600);
-/// How long to wait after what is missing could not be fetched.
+/// How long to wait after a failed fetch.
 const RETRY: Duration = Duration::from_secs(5);
-/// How many are fetched at a time.
+/// The most fetches at a time.
 const FETCHES_MAX: usize = 4;
 /// How many rows are read at a time.
 const PAGE: usize = 1000;
@@ -68,7 +68,7 @@ impl Applier for Replication {
     }
 }
 
-/// Whether some is left that could not be fetched.
+/// Fetches missing content; returns whether some could not be fetched.
 async fn fetch_missing(content: &Arc<Content>, pass: &Pass) -> bool {
     let missing = missing(content).await;
     content.missing.store(missing.len() as u64, Relaxed);
@@ -100,7 +100,7 @@ async fn missing(content: &Arc<Content>) -> Vec<(Digest, u64)> {
             let missing = sizes.filter(|(digest, size)| store.size(*digest) != Some(*size));
             Ok((missing.collect::<Vec<_>>(), page.next))
         };
-        // It fails only where this process ends.
+        // This fails only when the process is ending.
         let Ok((missing, next)) = blocking(look).await else {
             return found;
         };

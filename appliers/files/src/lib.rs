@@ -1,11 +1,11 @@
 //! Keeps the content of files on every member.
 //!
-//! The log knows content by digest and size, and what refers to it. The bytes lie in the folder `files` of each node's data
-//! directory. An upload goes to the other voters while it comes in, and counts as kept once a majority has it on disk;
-//! [`keep`] sees to it that in the end every member has everything, and nothing else.
+//! The log knows content by digest and size, and what refers to it. The bytes lie in the folder `files` of each node's
+//! data directory. An upload goes to the other voters while it comes in, and counts as kept once a majority has it on
+//! disk; [`keep`] ensures that in the end every member has everything, and nothing else.
 //!
-//! It never serves what it has not checked: digest and size are compared before content gets its name. What it asks other
-//! members for goes over the connections between them, which have proved that they belong to the cluster.
+//! Only verified content is served: digest and size are compared before content gets its name. Requests to other
+//! members go over the connections between them, which have proved that they belong to the cluster.
 
 mod import;
 mod incoming;
@@ -41,14 +41,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use store::Store;
 
-/// How long to wait for whoever fetches the same content.
+/// How long to wait for another fetch of the same content.
 const FETCH_PATIENCE: Duration = Duration::from_secs(3600);
 
-/// Files.
+/// The settings for the files that the cluster stores.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// The most that all files together may take, in MiB, the same on each node; without it, the disks are the limit.
+    /// The maximum total size of all files, in MiB, the same on each node; without it, the disks are the limit.
     pub quota_mib: Option<u64>,
 }
 
@@ -66,9 +66,9 @@ pub struct Content {
     reader: Arc<dyn Reader>,
     cluster: Arc<dyn Cluster>,
     quota: Option<u64>,
-    /// How much is not here yet.
+    /// The number of files whose content is not here yet.
     missing: AtomicU64,
-    /// What the port hands out needs it for as long as that lives.
+    /// A reference to this value, for the uploads and readers that it hands out.
     itself: std::sync::Weak<Content>,
 }
 
@@ -106,7 +106,7 @@ impl Content {
         self.itself.upgrade().expect("whoever calls it holds it")
     }
 
-    /// The other members, of which the last is to be asked first: each asks another one.
+    /// The other members, the last to be asked first: each node begins with a different one.
     fn others(&self) -> Vec<NodeId> {
         let status = self.cluster.status();
         let mut others: Vec<_> = status.members.iter().map(|member| member.id).collect();
@@ -139,9 +139,9 @@ impl Content {
         }
     }
 
-    /// Has content here that another member has.
+    /// Fetches content from another member.
     async fn fetch(&self, digest: Digest, size: u64) -> Result<(), FilesError> {
-        // It may be on its way already.
+        // Another fetch may be under way.
         drop(self.store.claim(digest, FETCH_PATIENCE).await);
         if self.store.size(digest) == Some(size) {
             return Ok(());
@@ -151,7 +151,7 @@ impl Content {
         let mut others = self.others();
         while received < size {
             let (mut stream, _) = reading::elsewhere(self, &mut others, digest, received).await?;
-            // Where a member goes away, another one goes on.
+            // If a member goes away, the next one continues.
             while received < size
                 && let Ok(piece) = stream.receive(size - received).await
             {
@@ -162,7 +162,7 @@ impl Content {
         incoming.finish().await.map(drop)
     }
 
-    /// Waits until a majority has what this node has just kept.
+    /// Waits until a majority has the content that this node has just stored.
     async fn spread(
         &self,
         spread: Option<Spread>,
@@ -231,11 +231,12 @@ impl Files for Content {
 impl FileStore for Content {
     fn received(&self, digest: Digest) -> BoxFuture<'_, u64> {
         Box::pin(async move {
-            // Who knows a digest does not have the content yet: of what others have put, all is to be sent.
+            // Knowing a digest does not prove having the content: content that others have put must be sent in full.
             if self.is_referred(digest) {
                 return 0;
             }
-            // Whoever was cut off may still be writing for a moment; beside somebody else, one begins anew.
+            // An interrupted upload may still be writing for a moment; beside another active upload, start from the
+            // beginning.
             if self.store.claim(digest, members::PATIENCE).await.is_none() {
                 return 0;
             }
@@ -292,7 +293,7 @@ impl FileStore for Content {
     }
 }
 
-/// An upload that the other members are sent while it comes in.
+/// An upload that is forwarded to the other members while it comes in.
 struct Receiving {
     content: Arc<Content>,
     incoming: Incoming,

@@ -33,7 +33,7 @@ async fn connect(members: &dyn Members, node: NodeId) -> Result<Stream, FilesErr
     connected.map(Stream).map_err(|error| io(&error))
 }
 
-/// Has another member take content: answers once it is on the disk there.
+/// Sends content to another member: returns once it is on the disk there.
 pub(crate) async fn push(
     members: Arc<dyn Members>,
     node: NodeId,
@@ -51,7 +51,7 @@ pub(crate) async fn push(
     };
     while let Some(piece) = source.piece(sent).await? {
         if let Err(error) = stream.send(&piece).await {
-            // Whoever hangs up says why first.
+            // A member that hangs up sends the reason first.
             return match stream.hear().await {
                 Ok(answer) => Err(strange(&answer)),
                 Err(_) => Err(io(&error)),
@@ -94,7 +94,7 @@ pub(crate) fn serve(content: &Arc<Content>) {
                 return;
             };
             tracing::debug!(%error, "another member did not get what it asked for");
-            // It may have hung up.
+            // The other member may have hung up.
             let _ = stream.tell(&Answer::Failed(error.to_string())).await;
         })
     };
@@ -169,7 +169,7 @@ pub(crate) async fn open(store: &Arc<Store>, digest: Digest) -> Result<Source, F
 }
 
 impl Incoming {
-    /// Resumes content of which everything is known, from as far as it is here.
+    /// Resumes the upload of content with known digest and size, from as far as it is here.
     pub(crate) async fn resume(
         store: &Arc<Store>,
         room: &Arc<Room>,
@@ -184,7 +184,7 @@ impl Incoming {
         };
         let received = store.partial_size(digest).min(size);
         match Incoming::begin(store, room, announced(received), patience).await {
-            // Somebody else writes there, or has ended just then.
+            // Another upload writes there, or has just ended.
             Err(FilesError::OffsetDiffers { .. }) => {
                 Incoming::begin(store, room, announced(0), patience).await
             }

@@ -1,4 +1,4 @@
-//! Content for those who read it once: from this node or, while it is not here, from another member.
+//! Streams content to one-time readers: from this node or, while it is not here, from another member.
 
 use crate::Content;
 use crate::members::ask;
@@ -61,7 +61,7 @@ impl Reading {
             if let Ok(piece) = stream.receive(left).await {
                 return Ok(Some(piece));
             }
-            // The member went away: another one goes on.
+            // The member went away: continue with another one.
             let (stream, _) = elsewhere(&self.content, &mut self.others, self.digest, self.at).await?;
             self.from = From::There(stream);
         }

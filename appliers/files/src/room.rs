@@ -11,7 +11,7 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    /// Refuses so many bytes where they would take of the reserve.
+    /// Refuses `size` bytes if they would cut into the reserve.
     pub(crate) fn check(&self, size: u64) -> Result<(), FilesError> {
         match self.measure() {
             Some((free_bytes, reserve_bytes)) if free_bytes < size.saturating_add(reserve_bytes) => {
@@ -21,7 +21,7 @@ impl Room {
         }
     }
 
-    /// What a failed write means.
+    /// The error for a failed write.
     pub(crate) fn explain(&self, error: &io::Error, size: u64) -> FilesError {
         let is_full = matches!(
             error.kind(),
@@ -42,8 +42,8 @@ impl Room {
         }
     }
 
-    /// What is free on the disk, and what of it is kept in reserve; `None` for a disk that does not tell, which says itself
-    /// when it is full.
+    /// The free and the reserved space of the disk; `None` if it cannot be measured, in which case writes fail when it
+    /// is full.
     fn measure(&self) -> Option<(u64, u64)> {
         let space = nix::sys::statvfs::statvfs(&self.dir).ok()?;
         let free_bytes = space.blocks_available() * space.fragment_size();

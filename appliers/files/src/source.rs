@@ -23,7 +23,7 @@ impl Source {
         Source::growing(file, size, watch::channel(size).1)
     }
 
-    /// Of an upload that will have this size, and has as much as `written` says.
+    /// The source of an upload that will have this size; `written` has the bytes so far.
     pub(crate) fn growing(file: File, size: u64, written: watch::Receiver<u64>) -> Self {
         Source {
             file: Arc::new(file),

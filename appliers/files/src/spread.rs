@@ -1,4 +1,4 @@
-//! Seeing to it that a majority of the members has content before anybody is told that it is kept.
+//! Ensures that a majority of the members has content before it is acknowledged as stored.
 
 use crate::members::push;
 use crate::source::Source;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-/// How long members are asked again that did not take it.
+/// How long to retry members that did not take the content.
 const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(300);
 
@@ -19,7 +19,7 @@ pub(crate) struct Spread {
     members: Arc<dyn Members>,
     digest: Digest,
     voters: usize,
-    /// How many have all of it, with this node.
+    /// The number of members that have all of the content, including this node.
     have: usize,
     pushes: JoinSet<(NodeId, Result<(), FilesError>)>,
 }
@@ -57,7 +57,7 @@ impl Spread {
         });
     }
 
-    /// Waits until a majority of the voters has all of `whole`. The others are still sent it.
+    /// Waits until a majority of the voters has all of `whole`. Sending to the others continues.
     pub(crate) async fn majority(mut self, whole: &Source) -> Result<(), FilesError> {
         let until = Instant::now() + PATIENCE;
         let mut why = "no other one answers".to_owned();

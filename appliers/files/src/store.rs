@@ -1,8 +1,8 @@
 //! The folder `files` of a node: content as plain files that are named by their digests.
 //!
-//! What is on its way lies in `files/incoming` and gets its name by a rename, once it is whole, checked and on the disk. What
-//! was announced with a digest is resumed after a break, or removed after [`PARTIAL_AGE_MAX`]; other remains of a crash go
-//! when the node starts.
+//! An upload lies in `files/incoming` and gets its name by a rename, once it is complete, checked and on the disk. One
+//! announced with a digest is resumed after a break, or removed after [`PARTIAL_AGE_MAX`]; other remains of a crash are
+//! removed when the node starts.
 
 use onward_statemachine::files::Digest;
 use std::collections::BTreeSet;
@@ -18,14 +18,14 @@ use tokio::sync::Notify;
 pub(crate) const GRACE: Duration = Duration::from_secs(3600);
 /// How long an upload that broke off can be resumed.
 pub(crate) const PARTIAL_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
-/// How an upload ends its name that nobody resumes.
+/// The file extension of uploads that cannot be resumed.
 const NAMELESS: &str = "tmp";
 
 #[derive(Debug)]
 pub(crate) struct Store {
     dir: PathBuf,
     incoming: PathBuf,
-    /// What is being received under its digest.
+    /// The digests of the uploads that are being received.
     claimed: Mutex<BTreeSet<Digest>>,
     freed: Notify,
     /// Held while content is removed, or its removal is put off.
@@ -102,18 +102,18 @@ impl Store {
         self.incoming.join(digest.to_string())
     }
 
-    /// How much there is of an upload.
+    /// The bytes received of an upload.
     pub(crate) fn partial_size(&self, digest: Digest) -> u64 {
         fs::metadata(self.partial(digest)).map_or(0, |found| found.len())
     }
 
-    /// A path for an upload that nobody resumes.
+    /// A path for an upload that cannot be resumed.
     pub(crate) fn nameless(&self) -> PathBuf {
         let id = uuid::Uuid::new_v4();
         self.incoming.join(format!("{id}.{NAMELESS}"))
     }
 
-    /// Lets nobody else write the upload of a digest. Waits so long for whoever does.
+    /// Claims the sole right to write the upload of a digest. Waits up to `patience` for the current holder.
     pub(crate) async fn claim(self: &Arc<Self>, digest: Digest, patience: Duration) -> Option<Claim> {
         let claim = async {
             loop {

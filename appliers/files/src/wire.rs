@@ -1,4 +1,4 @@
-//! What members ask each other for content. A stream carries one request, its answers, and the bytes.
+//! The protocol for content between members. A stream carries one request, its answers, and the bytes.
 
 use bytes::{Bytes, BytesMut};
 use onward_statemachine::codec;
@@ -16,10 +16,10 @@ const MESSAGE_BYTES_MAX: u32 = 64 << 10;
 const PIECE_BYTES: usize = 512 << 10;
 /// How long another member may be silent. It may wait for its disk.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// How long it may read what it has of some content before it says so. That it is gone, TCP tells in seconds.
+/// How long a member may take to read its part of some content before it answers. TCP detects a dead member in seconds.
 const READING_MAX: Duration = Duration::from_secs(3600);
 
-/// What the members call this service.
+/// The name of this service between members.
 pub(crate) const SERVICE: &str = "files";
 
 /// A connection to another member.
@@ -27,7 +27,7 @@ pub(crate) struct Stream(pub(crate) onward_node::Stream);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Have this content. [`Answer::From`] asks for the bytes from there on; [`Answer::Here`] ends it.
+    /// Store this content. [`Answer::From`] asks for the bytes from there on; [`Answer::Here`] ends it.
     Take { digest: Digest, size: u64 },
     /// Send this content from an offset on. [`Answer::Here`] comes before the bytes.
     Read { digest: Digest, from: u64 },
@@ -40,7 +40,7 @@ pub(crate) enum Answer {
     Failed(String),
 }
 
-/// Waits for another member, and not for ever.
+/// Waits for another member, with a timeout.
 async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     within(SILENCE_MAX, step).await
 }
@@ -74,7 +74,7 @@ impl Stream {
         .await
     }
 
-    /// Sends bytes, and sees to it that they leave.
+    /// Sends and flushes bytes.
     pub(crate) async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         in_time(async {
             self.0.write_all(bytes).await?;
@@ -87,7 +87,7 @@ impl Stream {
     pub(crate) async fn receive(&mut self, left: u64) -> io::Result<Bytes> {
         let most = left.min(PIECE_BYTES as u64) as usize;
         let mut piece = BytesMut::with_capacity(most);
-        // What the connection has at once comes in small pieces, and each costs a step of the writer.
+        // The connection's buffered data comes in small pieces, and each costs a step of the writer.
         while piece.len() < most {
             let mut limited = (&mut self.0).take((most - piece.len()) as u64);
             if in_time(limited.read_buf(&mut piece)).await? == 0 {

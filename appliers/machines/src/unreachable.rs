@@ -1,4 +1,4 @@
-//! Machines that reported once and do not any more are unreachable. The leader sees that, where a setting says how long a machine may be
+//! Marks machines as unreachable that stopped reporting. The leader does so if a setting says how long a machine may be
 //! silent.
 
 use crate::set_state;
@@ -39,7 +39,7 @@ fn plan(view: &dyn View, before: Millis) -> Result<Vec<Machine>, Fault> {
         let machine = registry::get(view, &serial)?;
         let in_service =
             |machine: &Machine| matches!(machine.status.state, State::Healthy | State::Unhealthy);
-        // One that was set so by hand since has its time, too.
+        // A machine whose state was set by hand since gets the full time, too.
         let is_old = |machine: &Machine| machine.status.since < before;
         found.extend(machine.filter(|machine| in_service(machine) && is_old(machine)));
     }

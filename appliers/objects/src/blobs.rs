@@ -17,7 +17,7 @@ pub fn releases(reader: &dyn Reader) -> Vec<Command> {
         Ok(unused)
     });
     let release = |(holder, storage, digest)| {
-        // The first of them refuses both if somebody has come to need it meanwhile.
+        // The first command refuses the batch if the blob is needed again meanwhile.
         let forget = Command::Objects(objects::Command::ForgetBlob { storage, digest });
         Command::Batch(vec![forget, Command::Files(files::Command::Release { holder })])
     };

@@ -1,8 +1,9 @@
 //! Packs storages, on the leader: finds out which revisions nobody needs, and has them taken away a few at a time.
 //!
-//! A revision stays if it was current at the time of the pack, or came later, or if a later one repeats it. What nothing referred to
-//! then, nor since, goes, unless the storage keeps that. Commits go on meanwhile, and what they refer to stays as well; FileStorage
-//! would lose an object that is only referred to again after the time of the pack.
+//! A revision stays if it was current at the time of the pack, or came later, or if a later one repeats it. Objects
+//! that nothing referred to then, nor since, are removed, unless the storage keeps them. Commits go on meanwhile, and
+//! the objects that they refer to stay as well; FileStorage would lose an object that is only referred to again after
+//! the time of the pack.
 
 use crate::blobs;
 use onward_node::Reader;
@@ -21,11 +22,11 @@ use std::time::{Duration, Instant};
 const GATHER: Duration = Duration::from_millis(100);
 /// How often the leader looks for blobs that nothing refers to, besides after each pack.
 const BLOBS: Duration = Duration::from_secs(60);
-/// The most revisions that go in one step.
+/// The most revisions removed in one step.
 const STEP: usize = 500;
 /// How many rows are read at a time.
 const PAGE: usize = 1000;
-/// The longest time between two packs of a storage that keeps its history for a time, and the shortest.
+/// The shortest and the longest time between two packs of a storage that keeps its history for a time.
 const EVERY_MS: (u64, u64) = (60_000, 24 * 3600 * 1000);
 
 /// Packs storages, purges dropped ones, and releases their blobs.
@@ -115,7 +116,7 @@ async fn run_pack(pass: &Pass, storage: Storage, pack: Pack) -> Result<(), PassE
     let mut after = None;
     loop {
         let reader = Arc::clone(&pass.context.reader);
-        // What was committed meanwhile may refer to what nothing referred to.
+        // Commits made meanwhile may refer to objects that were unreferenced.
         let step = tokio::task::spawn_blocking(move || {
             marked.follow(&reader);
             let step = marked.garbage(&reader, after);
@@ -144,7 +145,7 @@ async fn run_pack(pass: &Pass, storage: Storage, pack: Pack) -> Result<(), PassE
     Ok(())
 }
 
-/// What a pack has to leave alone.
+/// The objects and revisions that a pack has to keep.
 struct LiveSet {
     storage: Storage,
     pack: Pack,
@@ -250,7 +251,7 @@ impl LiveSet {
         }
     }
 
-    /// Marks what transactions wrote since, and what that refers to.
+    /// Marks the objects that transactions wrote since, and those that they refer to.
     fn follow(&mut self, reader: &Arc<dyn Reader>) {
         loop {
             let news = reader.read(|view| objects::writes_after(view, self.storage, self.seen, PAGE));
@@ -343,7 +344,7 @@ impl LiveSet {
     }
 }
 
-/// What the data of an object refer to; `None` where that cannot be told, and nothing may go.
+/// The objects that an object's data refer to; `None` if that cannot be determined, and then nothing may be removed.
 fn references(oid: Oid, data: Option<&[u8]>) -> Option<Vec<Oid>> {
     let Some(data) = data else {
         return Some(Vec::new());

@@ -24,10 +24,10 @@ pub const GRACE_MAX: Duration = Duration::from_secs(30);
 const LOOK: Duration = Duration::from_millis(TTL_MS_MIN);
 /// The shortest sleep, which is also how long deadlines are gathered into one command.
 const GATHER: Duration = Duration::from_millis(50);
-/// How often a look begins with the first deadline. It passes over what is left of all that were renewed since the state was last
-/// compacted, so the others begin where nothing was due.
+/// How often a scan begins with the first deadline. Such a scan passes over the remains of all deadlines renewed since
+/// the state was last compacted, so other scans begin where nothing was due.
 const WHOLE_LOOK: Duration = Duration::from_secs(60);
-/// How much earlier they begin, in ms: a renewal may be applied late.
+/// How much earlier those other scans begin, in ms: a renewal may be applied late.
 const LATE_MS: u64 = 10_000;
 
 /// Expires the instances whose deadlines have passed.
@@ -35,7 +35,7 @@ const LATE_MS: u64 = 10_000;
 pub struct Expiry {
     /// No deadline is left before this time.
     clear_until: Millis,
-    /// When that was last found out from the first deadline on.
+    /// When the last scan from the first deadline was made.
     scanned: Option<Instant>,
 }
 
@@ -73,7 +73,7 @@ impl Applier for Expiry {
 }
 
 impl Expiry {
-    /// Where a look at `now` begins.
+    /// The deadline at which a scan at `now` begins.
     fn begin(&mut self, now: Instant) -> Millis {
         if self.scanned.is_none_or(|scanned| now - scanned >= WHOLE_LOOK) {
             *self = Expiry {
@@ -85,7 +85,7 @@ impl Expiry {
     }
 }
 
-/// What to do now, and else how long to wait.
+/// The instances to expire now, or else how long to wait.
 #[derive(Debug, PartialEq, Eq)]
 struct Plan {
     due: Vec<Due>,
@@ -94,7 +94,8 @@ struct Plan {
     is_clear: bool,
 }
 
-/// What is due from `from` to `now`, for a leader who has led for `led`. Pure: reads `view` and nothing else.
+/// Plans the expiries due from `from` to `now`, for a leader that has led for `led`. Pure: reads `view` and nothing
+/// else.
 fn plan(view: &dyn View, from: Millis, now: Millis, led: Duration) -> Result<Plan, Fault> {
     // The leader's stamp counts, and log time where that is ahead, as it will for the command.
     let now = now.max(system::clock(view)?.now);
@@ -123,7 +124,7 @@ fn plan(view: &dyn View, from: Millis, now: Millis, led: Duration) -> Result<Pla
     Ok(Plan { due, pause, is_clear })
 }
 
-/// How long a new leader lets an instance be.
+/// How long a new leader waits before it may expire an instance.
 fn grace(view: &dyn View, due: &Due) -> Result<Duration, Fault> {
     let ttl_ms = catalog::get(view, &due.id)?.and_then(|instance| instance.spec.ttl_ms);
     Ok(Duration::from_millis(ttl_ms.unwrap_or(0)).min(GRACE_MAX))

@@ -55,7 +55,7 @@ struct Leadership {
 }
 
 impl Leadership {
-    /// Notes that at `now` this node leads in `term`, or does not; answers for how long.
+    /// Records whether this node leads in `term` at `now`; returns how long it has led.
     fn observe(&mut self, now: Instant, term: Option<u64>) -> Option<Duration> {
         let was_paused = self.due.is_some_and(|due| now > due + PAUSE);
         self.term = match self.term {
@@ -99,7 +99,7 @@ mod tests {
         assert_eq!(look(9000, Some(2)), Some(0));
     }
 
-    /// Raises the feature level once, and tells of each call.
+    /// Raises the feature level once, and reports each call.
     struct Probe(mpsc::Sender<&'static str>);
 
     impl Applier for Probe {

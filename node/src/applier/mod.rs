@@ -27,7 +27,7 @@ pub trait Applier: Send + 'static {
     /// Does what is due now.
     fn run_once(&mut self, pass: &Pass) -> impl Future<Output = Result<Next, PassError>> + Send;
 
-    /// Drops what held only while this node led. Called when its term as the leader has ended.
+    /// Drops state that was valid only while this node led. Called when its term as the leader has ended.
     fn step_down(&mut self) {}
 
     /// Resolves when something calls for a pass ahead of time. Cancelled when a pass begins for another reason.
@@ -46,13 +46,13 @@ pub enum Scope {
 /// Why a pass ended early, in words for an operator.
 pub type PassError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The state of an applier until its next pass, and when that is.
+/// The state of an applier until its next pass, and the time of that pass.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Next {
     pub state: Cow<'static, str>,
     /// `None` for [`Applier::INTERVAL`].
     pub after: Option<Duration>,
-    /// How long after a new entry of the log, where one wakes the applier.
+    /// The delay after a new log entry, if entries wake the applier.
     pub after_change: Option<Duration>,
 }
 

@@ -69,7 +69,7 @@ impl Pass {
         self.task.set(state);
     }
 
-    /// Shows and logs a failure. One that comes again and again is logged once a minute.
+    /// Shows and logs a failure. A repeated failure is logged once a minute.
     pub fn failed(&self, error: impl Display) {
         if self.task.failed_anew(&error) {
             tracing::warn!(applier = self.name, %error, "an applier has failed, and will try again");

@@ -35,9 +35,9 @@ struct State {
     applied: u64,
     now: u64,
     ids: u64,
-    /// What the next proposals end with instead of an outcome, first one first.
+    /// The errors that the next proposals return instead of an outcome, in order.
     failures: Vec<ProposeError>,
-    /// What every barrier but a local one ends with.
+    /// The error that every non-local barrier returns.
     unreadable: Option<ReadError>,
     waiting: Vec<Waker>,
     /// `None` for the leader.
@@ -99,7 +99,7 @@ impl SingleNode {
         self.state().unreadable = error;
     }
 
-    /// What a server or loop stands on, all of it this node.
+    /// The context for a server or loop, with this node behind every handle.
     pub fn context(self: &Arc<Self>) -> NodeContext {
         NodeContext {
             proposer: self.clone(),
@@ -187,7 +187,7 @@ impl Reader for SingleNode {
         Box::pin(async move {
             match (freshness, unreadable) {
                 (Freshness::Local, _) => Ok(stamp),
-                // That turns out when the state was read.
+                // This error arises only after the state was read.
                 (_, Some(ReadError::StateUnconfirmed { .. })) => Ok(stamp),
                 (_, Some(error)) => Err(error),
                 (Freshness::AtLeast(wanted), None) if wanted > stamp.applied => Err(ReadError::NotApplied {

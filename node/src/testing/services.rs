@@ -5,7 +5,7 @@ use onward_statemachine::Command;
 use onward_statemachine::services::catalog::{self, Id, Registration, Spec};
 use std::net::{IpAddr, Ipv4Addr};
 
-/// An instance at 10.0.0.1:80 with nothing else to say.
+/// An instance at 10.0.0.1:80 with no other details.
 pub fn instance(service: &str, instance: &str) -> Registration {
     Registration {
         id: Id::new(service, instance),
@@ -24,7 +24,7 @@ pub fn instance(service: &str, instance: &str) -> Registration {
     }
 }
 
-/// Proposes to the catalog what must be accepted.
+/// Proposes a catalog command that must be accepted.
 pub fn propose(node: &SingleNode, command: catalog::Command) {
     node.accept(Command::Catalog(command));
 }

@@ -61,7 +61,7 @@ enum Reply {
     Lost,
 }
 
-/// Changes what a store answers; it is told how many requests there were before.
+/// Changes a store's answer; it gets the number of earlier requests.
 type Quirk = dyn Fn(usize, &RecordedRequest) -> Option<Reply> + Send + Sync;
 
 /// A store.
@@ -157,7 +157,7 @@ impl Store {
         }
     }
 
-    /// As the protocol has it.
+    /// Answers as the protocol specifies.
     fn answer(&self, asked: &RecordedRequest) -> Reply {
         let mut keys = self.keys.lock().expect("a lock");
         let target = asked.line.split([' ', '?']).nth(1).expect("a target");

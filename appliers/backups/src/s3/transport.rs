@@ -103,7 +103,7 @@ impl<C: Connect + Clone + Send + Sync + 'static> HttpService for Service<C> {
     {
         Box::pin(async move {
             let answer = self.exchange(request).await;
-            // Whatever is asked of a store here may be asked twice, so any failure is one to try again after.
+            // Every request here is idempotent, so every failure may be retried.
             answer.map_err(|error| HttpError::new_boxed(HttpErrorKind::Request, error))
         })
     }
@@ -149,7 +149,7 @@ impl Pulse {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What `work` comes to, unless nothing moves for as long as `silence`.
+    /// The result of `work`, unless there is no progress for `silence`.
     async fn watch<T>(&self, silence: Duration, work: impl Future<Output = T>) -> io::Result<T> {
         let mut work = pin!(work);
         loop {
@@ -165,7 +165,7 @@ impl Pulse {
     }
 }
 
-/// The body of a request, which tells when some of it was taken.
+/// A request body that reports progress as it is read.
 struct Outgoing {
     body: HttpRequestBody,
     pulse: Pulse,
@@ -192,7 +192,7 @@ impl Body for Outgoing {
     }
 }
 
-/// Makes requests the owner's of the bucket, by the credentials that are good now.
+/// Signs requests with the current credentials.
 struct Signer {
     credentials: Arc<Credentials>,
     region: String,
@@ -211,7 +211,7 @@ impl Signer {
             if let Ok(data) = frame?.into_data() {
                 md5.update(&data);
                 sha256.update(&data);
-                // The thread has others to serve between two pieces.
+                // Let other tasks run between two pieces.
                 tokio::task::yield_now().await;
             }
         }

@@ -1,4 +1,4 @@
-//! Commands that people and jobs run in apps of this node, with what the app has.
+//! Commands that people and jobs run in apps of this node, in the app's environment.
 
 mod pipe;
 

@@ -1,18 +1,18 @@
-//! The two ways between whoever watches a command and the driver that runs it.
+//! The two channels between a command's client and the driver that runs it.
 
 use onward_node::{BoxFuture, CommandEvent, CommandInput, CommandOutput, Input};
 use tokio::sync::mpsc;
 
-/// What may wait in each direction, in pieces: a slow reader slows the command down.
+/// The capacity of each channel, in pieces: a slow reader slows the command down.
 const WAITING: usize = 16;
 
-/// What the watcher has.
+/// The client's ends of the channels.
 pub struct Running {
     pub(crate) input: Sender,
     pub(crate) output: Receiver,
 }
 
-/// What the driver has.
+/// The driver's ends of the channels.
 pub(crate) struct Ends {
     pub(crate) input: mpsc::Receiver<Input>,
     pub(crate) said: mpsc::Sender<CommandEvent>,

@@ -1,7 +1,7 @@
-//! Commands as processes of this machine, with somebody who watches: in a terminal, or with plain pipes.
+//! Commands as processes of this machine, with an attached client: in a terminal, or with plain pipes.
 //!
-//! Such a command ends when nobody watches it any more, when the instance ends that it runs beside, and with this node's
-//! process: what that left behind is found by its mark when the node starts again.
+//! Such a command ends when its client detaches, when the instance that it runs beside ends, and with this node's
+//! process: leftovers are found by their mark when the node starts again.
 
 use super::process::{ProcessDriver, signal};
 use super::{Driver, DriverError, Exec, ExecTarget, InstanceId, Program, Status, exit_code, folder, procfs};
@@ -27,18 +27,18 @@ use uuid::Uuid;
 
 /// The variable that marks the processes of such a command.
 const MARK: &str = "ONWARD_COMMAND";
-/// What the folders of commands begin with that run in the place of an instance.
+/// The name prefix of the folders of commands that run without an instance.
 const FOLDER: &str = "run-";
 /// How long a command may take to end after its terminal was hung up.
 const HANG_UP: Duration = Duration::from_secs(2);
-/// How often the instance is looked at that a command runs beside.
+/// How often to check the instance that a command runs beside.
 const LOOK: Duration = Duration::from_millis(500);
-/// How long the last output may take: what the command started in the background may hold it open.
+/// How long to wait for the last output: the command's background processes may hold it open.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);
 /// The byte that ends the input of a terminal: Ctrl-D.
 const END_OF_TRANSMISSION: u8 = 4;
 
-/// What a command finds.
+/// The folder and environment of a command.
 struct Surroundings {
     folder: PathBuf,
     env: BTreeMap<OsString, OsString>,
@@ -127,7 +127,7 @@ impl ProcessDriver {
         Ok(running)
     }
 
-    /// What the processes of an instance have.
+    /// The folder and environment of an instance's processes.
     fn beside(&self, id: &InstanceId) -> Result<Surroundings, DriverError> {
         let Status::Running(process) = self.status(id) else {
             return Err(DriverError::Gone { id: id.clone() });
@@ -155,7 +155,7 @@ impl ProcessDriver {
         })
     }
 
-    /// A copy of the tree that nobody else has, and what an instance would find.
+    /// A private copy of the tree, and the environment that an instance would get.
     async fn alone(
         &self,
         app: &Name,
@@ -180,7 +180,7 @@ impl ProcessDriver {
             set(&name, value.into());
         }
         set("HOST", "127.0.0.1".into());
-        // Whoever listens gets a free port.
+        // A command that listens gets a free port.
         set("PORT", "0".into());
         set("ONWARD_APP", app.0.clone().into());
         set("ONWARD_RELEASE", release.to_string().into());
@@ -223,7 +223,7 @@ impl ProcessDriver {
         for app in entries(&self.folder) {
             for entry in entries(&app.path()) {
                 if entry.file_name().to_string_lossy().starts_with(FOLDER) {
-                    // What cannot be removed now is tried again with the next start.
+                    // A failed removal is retried at the next start.
                     let _ = folder::remove(&entry.path());
                 }
             }
@@ -238,7 +238,7 @@ impl Surroundings {
         };
         let removed = tokio::task::spawn_blocking(move || {
             folder::remove(&scratch)?;
-            // The folder of an app goes with the last that is in it.
+            // The app's folder is removed with its last entry.
             let _ = scratch.parent().map(fs::remove_dir);
             std::io::Result::Ok(())
         });
@@ -299,7 +299,7 @@ enum Kind {
     Errors,
 }
 
-/// Hands on what one output says, until it ends.
+/// Forwards one output until it ends.
 async fn read(mut output: Output, kind: Kind, said: mpsc::Sender<CommandEvent>) {
     let mut buffer = vec![0; 16 << 10];
     // A terminal whose last program has ended answers with an error.
@@ -315,7 +315,7 @@ async fn read(mut output: Output, kind: Kind, said: mpsc::Sender<CommandEvent>) 
     }
 }
 
-/// Sees a command to its end, which is also that of all that it started.
+/// Supervises a command until it ends, then ends all that it started.
 async fn watch(
     mut child: Child,
     mut keyboard: Keyboard,
@@ -331,10 +331,10 @@ async fn watch(
     let mut reads = futures::future::join_all(reads.collect::<Vec<_>>());
     let writes = tokio::spawn(async move {
         while let Some(input) = input.recv().await {
-            // A program need not read what it is given.
+            // A program need not read its input.
             let _ = keyboard.take(input).await;
         }
-        // Nobody types any more. A terminal stays until the command has ended, since it would be hung up.
+        // The input has ended. A terminal stays open until the command has ended, since closing would hang it up.
         if let Keyboard::Pipe(pipe) = &mut keyboard {
             *pipe = None;
         }

@@ -1,4 +1,4 @@
-//! The drivers of a node as one: an instance belongs to that of what it runs.
+//! The drivers of a node as one: an instance belongs to the driver for its kind of program.
 
 use super::container::{Contained, ContainerDriver};
 use super::process::ProcessDriver;
@@ -15,7 +15,7 @@ pub(crate) struct Drivers {
     pub(crate) sites: SiteDriver,
 }
 
-/// Whose an instance is.
+/// The driver that an instance belongs to.
 enum Kind {
     Process,
     Container,
@@ -116,7 +116,7 @@ impl Driver for Drivers {
     }
 
     fn end_unwatched(&self) {
-        // Those in containers end with the first look at the engine.
+        // Commands in containers are ended at the first poll of the engine.
         self.processes.end_unwatched();
     }
 

@@ -34,7 +34,7 @@ pub(super) fn remove(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// Opens what is there itself and nothing that it links to: a tree may belong to another user, who changes it meanwhile.
+/// Opens a path without following links: a tree may belong to another user, who changes it meanwhile.
 fn open(path: &Path, flags: OFlag) -> io::Result<File> {
     let flags = flags | OFlag::O_NOFOLLOW;
     OpenOptions::new()
@@ -91,7 +91,7 @@ mod tests {
         fs::write(from.join(installed).join("index.js"), "pad").unwrap();
         std::os::unix::fs::symlink("../run", from.join("web/run")).unwrap();
 
-        // What a crash left half done is begun anew.
+        // A copy that a crash left unfinished is begun anew.
         fs::create_dir_all(scratch.path().join("app.new/rest")).unwrap();
         copy(&from, &to).unwrap();
         assert!(!to.join("rest").exists() && !scratch.path().join("app.new").exists());

@@ -1,7 +1,7 @@
-//! What instances run on: the trait, and the drivers for plain processes and for containers.
+//! The drivers that run instances: the trait, and the drivers for plain processes and for containers.
 //!
 //! Every call is idempotent and keyed by the instance, so that a step repeated after a crash finds what the first
-//! attempt left. An instance is started at most once in its life: what ended is not revived but replaced.
+//! attempt left. An instance is started at most once in its life: one that ended is replaced, not restarted.
 
 mod attached;
 pub(crate) mod container;
@@ -30,7 +30,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Which instance, for ever: a deleted app of the same name had others.
+/// The identity of an instance, never reused: a deleted app of the same name had other ids.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InstanceId {
     pub app: Name,
@@ -47,7 +47,7 @@ impl InstanceId {
         instances.join(&self.app.0).join(name)
     }
 
-    /// Reads what [`fmt::Display`] writes.
+    /// Parses the form that [`fmt::Display`] writes.
     pub fn parse(text: &str) -> Option<Self> {
         let (rest, created) = text.rsplit_once('@')?;
         let mut parts = rest.split('/');
@@ -76,16 +76,16 @@ impl fmt::Display for InstanceId {
 
 #[derive(Debug, Clone)]
 pub struct Order {
-    /// Which instance it is to be.
+    /// The id of the new instance.
     pub id: InstanceId,
     pub program: Program,
     /// Its environment, to which the driver adds its own names.
     pub env: BTreeMap<String, String>,
-    /// Whom its processes belong to.
+    /// The user of its processes.
     pub(crate) user: User,
 }
 
-/// What an instance runs.
+/// The program of an instance.
 #[derive(Debug, Clone)]
 pub enum Program {
     /// Shell text in a built tree, which instances of the release share: it runs in a copy.
@@ -100,7 +100,7 @@ pub enum Program {
         site: Site,
         /// The tree that they are in.
         tree: PathBuf,
-        /// As of a tree.
+        /// The address to listen on, as for `Tree`.
         address: Option<IpAddr>,
     },
     /// An image that is here, with shell text in the place of its own command, unless that is empty.
@@ -111,22 +111,22 @@ pub enum Program {
     },
 }
 
-/// A command that somebody watches.
+/// A command with an attached client.
 pub struct Exec {
     pub(crate) place: ExecTarget,
-    /// The program, and what it is given.
+    /// The program and its arguments.
     pub(crate) words: Vec<String>,
-    /// It runs in a terminal of this size, if in any.
+    /// The size of the terminal, if the command runs in one.
     pub(crate) terminal: Option<Terminal>,
-    /// Whom its processes belong to, where they are none of a container.
+    /// The user of its processes, unless they run in a container.
     pub(crate) user: User,
 }
 
 /// Where a command runs.
 pub(crate) enum ExecTarget {
-    /// With what the processes of this instance have.
+    /// In the folder and environment of this instance.
     Beside(InstanceId),
-    /// With what a new instance would have, and nobody else.
+    /// In a private copy of the environment that a new instance would have.
     Alone {
         app: Name,
         release: releases::Number,
@@ -135,7 +135,7 @@ pub(crate) enum ExecTarget {
     },
 }
 
-/// What has become of an instance.
+/// The status of an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Status {
     Running(Process),
@@ -147,7 +147,7 @@ pub enum Status {
     Absent,
 }
 
-/// Why a driver could not do as told.
+/// Why a driver operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DriverError {
     /// A file or process operation failed.
@@ -156,13 +156,13 @@ pub enum DriverError {
     /// The container engine does not answer, or refuses.
     #[error(transparent)]
     Engine(#[from] container::EngineError),
-    /// What it was to run beside has ended.
+    /// The instance that the command was to run beside has ended.
     #[error("instance {id} does not run any more")]
     Gone { id: InstanceId },
     /// A static site is served by the node.
     #[error("a static site has no processes to run a command beside: `onward run` has a copy of its files")]
     NoProcess,
-    /// It still runs after SIGKILL.
+    /// The instance still runs after SIGKILL.
     #[error("instance {id} still runs after it was killed")]
     KillFailed { id: InstanceId },
 }
@@ -174,7 +174,7 @@ impl DriverError {
     }
 }
 
-/// How a program ended that left this exit status.
+/// Describes an exit status in words.
 pub(crate) fn exit(code: i32) -> String {
     match code {
         0..=128 => format!("it exited with status {code}"),
@@ -185,7 +185,7 @@ pub(crate) fn exit(code: i32) -> String {
     }
 }
 
-/// As shells have it: 128 and the number of the signal that ended a program.
+/// The exit code as in shells: 128 plus the signal number, if a signal ended the program.
 fn exit_code(status: std::process::ExitStatus) -> i32 {
     let signal = || status.signal().map(|signal| 128 + signal);
     status.code().or_else(signal).unwrap_or(-1)
@@ -193,21 +193,21 @@ fn exit_code(status: std::process::ExitStatus) -> i32 {
 
 /// Runs instances.
 pub trait Driver: Send + Sync + 'static {
-    /// Starts an instance, unless it was started before; answers with what has become of it.
+    /// Starts an instance, unless it was started before; returns its status.
     fn start(&self, order: Order) -> BoxFuture<'_, Result<Status, DriverError>>;
-    /// What has become of an instance.
+    /// The status of an instance.
     fn status(&self, id: &InstanceId) -> Status;
-    /// Where the processes of an instance listen, and what they have done.
+    /// The listening sockets and CPU time of an instance's processes.
     fn activity(&self, id: &InstanceId) -> procfs::Activity;
     /// Asks an instance to end, and ends it after `grace`. Returns once nothing of it is left.
     fn stop(&self, id: &InstanceId, grace: Duration) -> BoxFuture<'_, Result<(), DriverError>>;
-    /// Removes what is kept of an instance that has ended.
+    /// Removes the records of an instance that has ended.
     fn forget(&self, id: &InstanceId);
     /// Every instance that runs or has a folder, also those that an earlier process of this node started.
     fn known(&self) -> Vec<InstanceId>;
     /// Where the output of an instance goes, whether there is any yet or not.
     fn log_file(&self, id: &InstanceId) -> PathBuf;
-    /// Starts a command that somebody watches.
+    /// Starts a command with an attached client.
     fn exec(&self, exec: Exec) -> BoxFuture<'_, Result<Running, DriverError>>;
     /// Ends the commands that an earlier process of this node left behind.
     fn end_unwatched(&self);

@@ -1,5 +1,5 @@
-//! What happens before an instance is started: its folder and that of its app are made, and a former member's instances of
-//! the app are stopped, since two must not write the same data.
+//! Preparing the start of an instance: its folder and that of its app are made, and a former member's instances of the
+//! app are stopped, since two must not write the same data.
 
 use super::process::{MARK, POLL, ProcessDriver, kept, signal};
 use super::{Driver, DriverError, InstanceId, Order, Status, folder, procfs};
@@ -91,7 +91,7 @@ impl ProcessDriver {
     }
 }
 
-/// Removes all that an ended instance wrote, but not what is known of it: its log, and how it ended.
+/// Removes all that an ended instance wrote, but not its records: its log, and how it ended.
 pub(super) fn clear(home: &Path) {
     for name in ["app", "app.new", "home", "tmp"] {
         if let Err(error) = folder::remove(&home.join(name)) {

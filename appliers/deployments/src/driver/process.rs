@@ -40,10 +40,10 @@ use std::process::Stdio;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The size at which a log is put aside, in bytes.
+/// The size at which a log is rotated, in bytes.
 pub const LOG_BYTES_MAX: u64 = 8 << 20;
 
-/// How long to look again while a process that was killed goes away.
+/// How long to wait for a killed process to disappear.
 const KILL_TIME: Duration = Duration::from_secs(10);
 pub(super) const POLL: Duration = Duration::from_millis(20);
 
@@ -69,17 +69,17 @@ pub(super) const MARK: &str = "ONWARD_INSTANCE";
 #[derive(Debug)]
 pub struct ProcessDriver {
     pub(super) folder: PathBuf,
-    /// Where each app has a folder that lasts.
+    /// The apps' persistent folders.
     pub(super) data: Store,
     address: IpAddr,
-    /// `CLUSTER/NODE/`: what the marks of this node begin with.
+    /// `CLUSTER/NODE/`: the prefix of this node's marks.
     pub(super) scope: String,
     boot: String,
     /// Held while an instance is given its port.
     ports: Mutex<()>,
 }
 
-/// What is kept of an instance.
+/// The stored record of an instance.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Handle {

@@ -138,7 +138,7 @@ async fn an_instance_has_its_environment_and_nothing_else() {
         .filter(|name| !matches!(*name, "_" | "OLDPWD" | "SHLVL"))
         .collect();
     assert_eq!(names, expected);
-    // What has ended is not started again.
+    // An instance that has ended is not started again.
     let again = driver.start(order.clone()).await.unwrap();
     assert!(matches!(again, Status::Exited { .. }));
     driver.forget(&order.id);
@@ -227,7 +227,7 @@ fn written(driver: &ProcessDriver, order: &Order) -> Option<()> {
 async fn stopping_reaches_all_of_it() {
     let bed = Bed::new();
     let driver = bed.driver();
-    // One that ends as asked, and says so.
+    // An instance that ends when asked, and says so.
     let polite = bed.order(
         1,
         "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 0.05; done",
@@ -242,7 +242,7 @@ async fn stopping_reaches_all_of_it() {
         "{ended}"
     );
 
-    // One that does not listen, with a child in a session of its own.
+    // An instance that ignores the request, with a child in a session of its own.
     let stubborn = bed.order(
         2,
         "trap '' TERM; setsid sleep 600 & echo up; while :; do sleep 0.05; done",
@@ -255,7 +255,7 @@ async fn stopping_reaches_all_of_it() {
         .await
         .unwrap();
     assert_eq!(bed.marked(), []);
-    // Stopping what is gone, or never was, is no error.
+    // Stopping an instance that is gone, or never existed, is no error.
     driver.stop(&stubborn.id, Duration::ZERO).await.unwrap();
     driver
         .stop(&bed.order(9, "true").id, Duration::ZERO)
@@ -297,7 +297,7 @@ async fn instances_write_in_folders_of_their_own_and_the_app_in_one_that_lasts()
         assert_eq!(said, format!("0{}", "x\n".repeat(ordinal as usize - 1)));
         driver.stop(&order.id, Duration::ZERO).await.unwrap();
     }
-    // What the last one that ended by itself wrote is there to be looked at.
+    // The folder of the last instance that ended by itself stays for inspection.
     until(|| (!app(1).exists() && app(2).exists() && app(3).exists()).then_some(())).await;
 
     let order = bed.order(4, "exec sleep 600");

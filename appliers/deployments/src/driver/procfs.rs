@@ -46,7 +46,7 @@ pub(crate) fn boot_id() -> String {
 pub(crate) struct MarkedProcess {
     pub(crate) process: Pid,
     pub(crate) group: u32,
-    /// What follows the prefix that was looked for.
+    /// The text after the searched prefix.
     pub(crate) value: String,
 }
 
@@ -114,7 +114,7 @@ fn pids() -> impl Iterator<Item = u32> {
     entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
 }
 
-/// What the processes do that share the network of this one, as those of a container do.
+/// The activity of the processes that share this one's network, as those of a container do.
 pub(crate) fn activity_beside(pid: u32) -> Activity {
     let network = |pid: u32| fs::read_link(format!("/proc/{pid}/ns/net")).ok();
     let Some(own) = network(pid) else {
@@ -125,13 +125,13 @@ pub(crate) fn activity_beside(pid: u32) -> Activity {
     activity_of(processes, &format!("/proc/{pid}"))
 }
 
-/// What processes do at this moment: where they listen for TCP connections, and how much CPU time they have used, in
+/// The current activity of processes: where they listen for TCP connections, and how much CPU time they have used, in
 /// clock ticks.
 pub(crate) fn activity(processes: &[MarkedProcess]) -> Activity {
     activity_of(processes.iter().map(|found| found.process), "/proc")
 }
 
-/// `tables` is the folder that has the network of the processes.
+/// `tables` is the folder with the network tables of the processes.
 fn activity_of(processes: impl Iterator<Item = Pid>, tables: &str) -> Activity {
     let mut activity = Activity::default();
     let mut sockets = BTreeSet::new();

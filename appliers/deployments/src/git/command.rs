@@ -1,4 +1,4 @@
-//! Running git: what it sees of the machine, how long it may take, and how it ends.
+//! Running git: its environment, its deadlines, and its termination.
 
 use super::credentials::{self, Logins};
 use super::error::{GitError, explain};
@@ -17,8 +17,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 
-/// What git reads as the configuration of its user. `safe.directory` has to stand in a file: the process that serves a
-/// local repository reads no other setting. An app that names a repository counts it as safe.
+/// The user configuration that git reads. `safe.directory` has to stand in a file: the process that serves a local
+/// repository reads no other setting. An app that names a repository counts it as safe.
 ///
 /// The ignored faults are those that old versions of git and its relatives made in dates, names and the notation of modes.
 /// They change no file. A fault that could place a file outside of the tree is still refused.
@@ -54,7 +54,8 @@ pub(super) const CONFIGURATION: &str = "# Written by Onward for its own calls of
 \tzeroPaddedFilemode = ignore
 ";
 
-/// What git gets of the node's environment where it talks to servers: proxies, certificate authorities and the ssh agent.
+/// The node's environment variables that git gets when it talks to servers: proxies, certificate authorities and the
+/// ssh agent.
 const PASSED_ON: [&str; 13] = [
     "http_proxy",
     "HTTP_PROXY",
@@ -83,7 +84,7 @@ pub(super) struct Runner {
     /// Logins for https.
     pub(super) credentials: Option<Logins>,
     pub(super) ssh: Ssh,
-    /// What git gets of this process's environment: `PATH` always, the rest where it talks to servers.
+    /// The variables that git gets from this process: `PATH` always, the rest when it talks to servers.
     pub(super) environment: BTreeMap<&'static str, OsString>,
 }
 
@@ -122,7 +123,7 @@ impl Runner {
         }
     }
 
-    /// Ends what an earlier process of this node left running.
+    /// Ends the git processes that an earlier process of this node left running.
     pub(super) fn end_orphans(&self) {
         let mark = format!("{MARK}={}", self.home.display());
         for left in procfs::marked(&mark).iter().filter(|left| left.value.is_empty()) {
@@ -130,24 +131,24 @@ impl Runner {
         }
     }
 
-    /// git as it works on what is here. Nothing of the machine's or a user's configuration is read.
+    /// A git command for local work. No configuration of the machine or of a user is read.
     pub(super) fn git(&self) -> Command {
         self.here(Command::new("git"))
     }
 
-    /// The same, where it writes out files for apps.
+    /// A local git command that writes out files for apps.
     pub(super) fn git_for_apps(&self) -> Command {
         self.here(environment::program("git"))
     }
 
-    /// A program that finds what git does.
+    /// Gives a program the same environment as git.
     pub(super) fn here(&self, mut command: Command) -> Command {
         command.stdin(Stdio::null());
         self.set_up(&mut command, None);
         command
     }
 
-    /// What every git gets, that which talks to `repository` as well.
+    /// Applies the setup of every git command, including one that talks to `repository`.
     fn set_up(&self, command: &mut Command, repository: Option<&str>) {
         command
             .env_clear()
@@ -167,7 +168,7 @@ impl Runner {
             .kill_on_drop(true);
     }
 
-    /// git as it talks to a repository: by the node's proxies, authorities, logins and keys.
+    /// A git command that talks to a repository, with the node's proxies, authorities, logins and keys.
     pub(super) async fn remote(&self, repository: &str) -> Result<Command, GitError> {
         let mut command = match self.ssh.program(repository).await? {
             Some(mut with_key) => {
@@ -183,7 +184,7 @@ impl Runner {
         Ok(command)
     }
 
-    /// Runs it and returns its answer. `about` is the repository that it talks to, if it does.
+    /// Runs a command and returns its output. `about` is the repository that it talks to, if any.
     pub(super) async fn run(
         &self,
         what: &'static str,
@@ -221,7 +222,7 @@ impl Runner {
     }
 }
 
-/// Sees to it that a file in a folder has this text, and this mode where it is written.
+/// Ensures that a file in a folder has this text; a newly written file gets this mode.
 pub(super) async fn provide(home: &Path, name: &str, text: &str, mode: u32) -> Result<(), GitError> {
     let failed = |error| GitError::Io(format!("making {}", home.display()), error);
     let file = home.join(name);
@@ -246,7 +247,7 @@ async fn last_of(pipe: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
         return Vec::new();
     };
     let mut said = Vec::new();
-    // What came before an error is worth telling.
+    // Output that came before a read error is still worth reporting.
     while pipe.read_buf(&mut said).await.is_ok_and(|count| count > 0) {
         if said.len() > 2 * SAID_MAX {
             said.drain(..said.len() - SAID_MAX);
@@ -266,8 +267,8 @@ impl Drop for Group {
     }
 }
 
-/// Removes what a git that was killed left in a repository where no other works: its locks, which would stop every later
-/// one, and packs that were not whole.
+/// Removes a killed git's leftovers from a repository that no other git works in: its locks, which would block every
+/// later git, and incomplete packs.
 pub(super) fn sweep(repository: &Path) {
     let is_lock = |name: &str| name.ends_with(".lock");
     remove(repository, is_lock, false);

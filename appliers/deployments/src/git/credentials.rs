@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::process::Command;
 
-/// Answers git's question with what is in the environment.
+/// A credential helper that answers from the environment.
 const HELPER: &str = "!f() { test \"$1\" = get && \
                       printf 'username=%s\\npassword=%s\\n' \"$ONWARD_GIT_USER\" \"$ONWARD_GIT_PASSWORD\"; }; f";
 
@@ -22,7 +22,7 @@ const HELPER: &str = "!f() { test \"$1\" = get && \
 pub(crate) enum Logins {
     File(PathBuf),
     Secret {
-        /// What names the secret.
+        /// The setting that names the secret.
         setting: &'static str,
         name: String,
         secrets: Arc<dyn Secrets>,
@@ -129,7 +129,7 @@ fn parse_all(text: &str, failed: impl Fn(&str) -> GitError) -> Result<Vec<Login>
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        // The line itself is never told: it has the secret.
+        // Never quote the line: it contains the secret.
         let login = parse(line).ok_or_else(|| {
             failed(&format!(
                 "line {} is not `https://USER:TOKEN@HOST` or `https://USER:TOKEN@HOST/PATH` (with `%40` for an `@` in either)",

@@ -1,14 +1,14 @@
-//! Why source is not there, in words that help: all that git and ssh said, without secrets, and what to do about it.
+//! Helpful errors for fetching source: all that git and ssh said, without secrets, and the remedy.
 
 use crate::user::UserError;
 use onward_statemachine::deployments::apps::Commit;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The most that is told of what git said, in characters: half from its beginning, half from its end.
+/// The most characters quoted of git's output: half from its beginning, half from its end.
 const SAID_MAX: usize = 1_000;
 
-/// Why source is not there.
+/// Why source could not be fetched.
 #[derive(Debug, thiserror::Error)]
 pub enum GitError {
     /// git could not be run.
@@ -20,11 +20,11 @@ pub enum GitError {
     /// git took too long.
     #[error("git {what} took longer than {} s", .after.as_secs())]
     TimedOut { what: &'static str, after: Duration },
-    /// git said no.
+    /// git failed.
     #[error("git {what} failed: {message}")]
     Failed {
         what: &'static str,
-        /// What it said, and what to do about it.
+        /// git's message, and the remedy.
         message: String,
     },
     /// The repository has no such ref.
@@ -42,7 +42,7 @@ pub enum GitError {
     AmbiguousCommit {
         repository: String,
         digits: String,
-        /// The first of them.
+        /// The first matching commits.
         commits: String,
     },
     /// The repository has no such commit, or does not hand it out.
@@ -59,20 +59,20 @@ pub enum GitError {
          it by", .0.display()
     )]
     Own(PathBuf),
-    /// Whoever reads repositories on this machine cannot.
+    /// The user who reads repositories on this machine cannot be used.
     #[error(transparent)]
     User(#[from] UserError),
-    /// What the settings name to log in with cannot be used.
+    /// The configured credentials cannot be used.
     #[error("{0}")]
     Credentials(String),
     /// A submodule breaks a rule.
     #[error("submodule `{path}` of {repository} cannot be had: {rule}")]
     SubmoduleRule {
-        /// The repository that has it.
+        /// The repository that has the submodule.
         repository: String,
-        /// Where it is in there.
+        /// The submodule's path in that repository.
         path: String,
-        /// What is wrong with it.
+        /// The rule that the submodule breaks.
         rule: String,
     },
     /// A submodule could not be fetched.
@@ -80,7 +80,7 @@ pub enum GitError {
         "submodule `{path}` cannot be had: {error} (one that is not needed is left out by `update = none` in .gitmodules)"
     )]
     Submodule {
-        /// Where it is in the app's tree.
+        /// The submodule's path in the app's tree.
         path: String,
         error: Box<GitError>,
     },
@@ -90,9 +90,9 @@ pub enum GitError {
         /// The first such file.
         file: String,
         repository: String,
-        /// Why it is not there, and what to do.
+        /// The reason, and the remedy.
         why: String,
-        /// Whether it will be the same next time.
+        /// Whether a retry would fail the same way.
         permanent: bool,
     },
 }
@@ -134,7 +134,7 @@ impl GitError {
     }
 }
 
-/// What git said about `repository`, and what to do about it.
+/// git's message about `repository`, and the remedy.
 pub(super) fn explain(said: &[u8], repository: Option<&str>) -> String {
     let said = String::from_utf8_lossy(said);
     let mut lines: Vec<&str> = Vec::new();
@@ -166,7 +166,7 @@ fn middle_left_out(text: &str) -> String {
     format!("{} ... {}", part(&characters[..start]), part(&characters[end..]))
 }
 
-/// The text without what stands before an `@` in URLs: a proxy's password, for example, or a token.
+/// The text without the part before an `@` in URLs: a proxy's password, for example, or a token.
 fn without_passwords(text: &str) -> String {
     let mut parts = text.split("://");
     let mut clean = parts.next().unwrap_or_default().to_owned();
@@ -185,7 +185,7 @@ fn without_passwords(text: &str) -> String {
     clean
 }
 
-/// What people can do about the refusals that they meet first.
+/// The remedy for the errors that people meet first.
 fn remedy(message: &str, repository: Option<&str>) -> Option<String> {
     let lower = message.to_lowercase();
     let says = |words: &str| lower.contains(words);

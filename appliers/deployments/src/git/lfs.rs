@@ -9,7 +9,7 @@ use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-/// Longer is no pointer, in bytes.
+/// The maximum size of a pointer, in bytes.
 const POINTER_MAX: u64 = 1024;
 
 /// A file whose content is elsewhere.
@@ -45,12 +45,12 @@ impl Pointer {
         })
     }
 
-    /// Where a store has its content, if it does.
+    /// The path that its content has in a store.
     pub(super) fn place(&self, store: &Path) -> PathBuf {
         store.join(&self.id[..2]).join(&self.id[2..4]).join(&self.id)
     }
 
-    /// The same, if it is there.
+    /// The path of its content in a store, if it exists.
     pub(super) fn content(&self, store: &Path) -> Option<PathBuf> {
         let path = self.place(store);
         let found = std::fs::metadata(&path).ok()?;
@@ -69,7 +69,7 @@ pub(super) fn pointers(tree: &Path, listing: &[u8]) -> io::Result<Vec<Pointer>> 
             continue;
         }
         let mut text = String::new();
-        // What is no text is no pointer.
+        // A file that is not text is not a pointer.
         if File::open(&path)?.read_to_string(&mut text).is_ok() {
             found.extend(Pointer::parse(name, &text));
         }
@@ -93,7 +93,7 @@ pub(super) fn fill(tree: &Path, pointers: Vec<Pointer>, stores: &[PathBuf]) -> i
     Ok(missing)
 }
 
-/// Removes what a store has beside the contents of these pointers.
+/// Removes all from a store but the contents of these pointers.
 pub(super) fn keep_only(store: &Path, pointers: &[Pointer]) {
     let kept: BTreeSet<&OsStr> = pointers.iter().map(|pointer| OsStr::new(&pointer.id)).collect();
     let entries = |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten();

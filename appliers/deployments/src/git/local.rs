@@ -1,8 +1,9 @@
-//! Repositories on this machine, by their paths. Who may declare an app is not to read by it what only the server can: all that
-//! such a repository has, or leads to by links, alternates and submodules, is read by the user of apps.
+//! Repositories on this machine, by their paths. Declaring an app must not give access to files that only the server
+//! can read: all that such a repository has, or leads to by links, alternates and submodules, is read by the user of
+//! apps.
 //!
-//! `git fetch` asks a program of its own for a repository, `git upload-pack`, and it is this one that runs as that user. What git
-//! would read itself, bundles and the files of Git LFS, a process of that user passes on.
+//! `git fetch` reads a repository through a separate program, `git upload-pack`, which runs as that user. Files that
+//! git would read itself, bundles and those of Git LFS, are passed on by a process of that user.
 
 use super::command::{CONFIGURATION, Runner, provide};
 use super::lfs::Pointer;
@@ -17,15 +18,15 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
-/// What a bundle begins with (gitformat-bundle(5)).
+/// The first bytes of a bundle (gitformat-bundle(5)).
 const BUNDLE: &[u8] = b"# v";
-/// What stays as it is in the path of a URL.
+/// The characters to percent-encode in the path of a URL.
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'/')
     .remove(b'.')
     .remove(b'-')
     .remove(b'_');
-/// What git says where it cannot read a repository, or what that one refers to.
+/// git's messages when it cannot read a repository, or something that the repository refers to.
 const UNREADABLE: [&str; 4] = [
     "does not appear to be a git repository",
     "alternate object path",
@@ -35,16 +36,16 @@ const UNREADABLE: [&str; 4] = [
 
 /// How git gets at a repository.
 pub(super) struct Remote {
-    /// What git is to call it.
+    /// The address to give to git.
     pub(super) address: String,
     /// Options of its command.
     pub(super) options: Vec<String>,
-    /// By what it was named, and who reads it, where it is on this machine.
+    /// For a repository on this machine: the path that named it, and the user who reads it.
     local: Option<(PathBuf, String)>,
     _copy: Option<Copy>,
 }
 
-/// A file that is removed when nobody needs it any more.
+/// A temporary file, removed on drop.
 struct Copy(PathBuf);
 
 impl Drop for Copy {
@@ -62,7 +63,7 @@ fn path_of(repository: &str) -> Option<PathBuf> {
     is_local(repository).then(|| PathBuf::from(path))
 }
 
-/// Another user than this process, who reads what is on this machine.
+/// A user other than this process's, who reads repositories on this machine.
 pub(super) struct Reader {
     words: Vec<String>,
     home: PathBuf,
@@ -100,7 +101,7 @@ impl Git {
         Ok(way)
     }
 
-    /// As whom a path of this machine is read, and how, if that is not this process.
+    /// The user who reads a path of this machine, and a reader if that is not this process's user.
     async fn reader(&self, path: &Path) -> Result<(User, Option<Reader>), GitError> {
         let Some(users) = &self.users else {
             return Ok((User::own(), None));
@@ -162,7 +163,7 @@ impl Git {
         }
     }
 
-    /// Copies into `kept` what a repository on this machine has of these files, if another user is to read them.
+    /// Copies these files from a repository on this machine into `kept`, if another user is to read them.
     pub(super) async fn copy_lfs(
         &self,
         repository: &str,
@@ -213,7 +214,7 @@ impl Reader {
 }
 
 impl Remote {
-    /// What went wrong on it, with what to do about that.
+    /// Adds the remedy to an error about this repository.
     pub(super) fn told(&self, error: GitError) -> GitError {
         let (GitError::Failed { what, message }, Some((path, user))) = (&error, &self.local) else {
             return error;

@@ -53,7 +53,7 @@ const DEPTH_MAX: usize = 8;
 pub struct Git {
     folder: PathBuf,
     runner: Runner,
-    /// Who reads repositories on this machine, if that is not this process.
+    /// The user who reads repositories on this machine, if not this process's.
     users: Option<Users>,
     /// Held by the task that works on a cache.
     busy: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
@@ -79,13 +79,13 @@ impl Git {
         }
     }
 
-    /// Has the user of apps read what is on this machine.
+    /// Makes the user of apps read the repositories on this machine.
     pub(crate) fn read_by(mut self, users: Users) -> Self {
         self.users = Some(users);
         self
     }
 
-    /// Ends what an earlier process of this node left running.
+    /// Ends the git processes that an earlier process of this node left running.
     pub fn clean(&self) {
         self.runner.end_orphans();
     }
@@ -132,7 +132,7 @@ impl Git {
             .await
     }
 
-    /// Writes the tree of a fetched commit into `folder`, which must be empty, with its submodules and what Git LFS has.
+    /// Writes the tree of a fetched commit into `folder`, which must be empty, with its submodules and Git LFS files.
     pub async fn export(&self, repository: &str, commit: &Commit, folder: &Path) -> Result<(), GitError> {
         let _alone = self.alone(&name(repository)).await;
         let index = folder.with_extension("index");
@@ -343,7 +343,7 @@ impl Git {
         self.folder.join(cache_name(repository, commit))
     }
 
-    /// git in a cache.
+    /// A git command that runs in a cache.
     fn local(&self, cache: &Path) -> Command {
         let mut command = self.runner.git();
         command.arg("--git-dir").arg(cache);
@@ -506,7 +506,7 @@ fn name(repository: &str) -> String {
     digest[..12].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The same as folders: one for each length of commit ids.
+/// The folder names of a repository's cache: one for each length of commit ids.
 fn cache_names(repository: &str) -> [String; 2] {
     let name = name(repository);
     [format!("{name}.git"), format!("{name}.sha256.git")]
@@ -518,7 +518,7 @@ fn cache_name(repository: &str, commit: &Commit) -> String {
     if commit.as_str().len() == 64 { long } else { short }
 }
 
-/// Runs what reads and writes files on a thread that may wait.
+/// Runs file I/O on a thread for blocking work.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> std::io::Result<T> {

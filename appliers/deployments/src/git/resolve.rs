@@ -94,7 +94,7 @@ impl Git {
     }
 }
 
-/// What a ref may be called in full, the first that is there being meant: a branch comes before a tag of its name.
+/// The possible full names of a ref, in order of precedence: a branch comes before a tag of its name.
 pub(super) fn full_names(reference: &str) -> Vec<String> {
     if reference == "HEAD" || reference.starts_with("refs/") {
         return vec![reference.to_owned()];
@@ -117,7 +117,7 @@ fn advertised(listing: &str) -> BTreeSet<String> {
     by_name.into_values().map(str::to_owned).collect()
 }
 
-/// What to say about a ref that is not there, from the list of branches.
+/// The hint for a missing ref, from the list of branches.
 fn instead(reference: &str, listing: &str) -> String {
     if is_short_id(reference) {
         return "a commit that is at the end of no branch or tag, and was not fetched before, is named by all 40 digits of its \

@@ -1,7 +1,7 @@
 //! Submodules: which a tree has, and where they come from.
 //!
-//! What a repository says of its submodules is not trusted: their addresses keep to the rules of an app's own, a
-//! repository from elsewhere does not reach into this machine, and nothing is written through a link.
+//! A repository's submodule declarations are not trusted: their addresses keep to the rules of an app's own, a remote
+//! repository does not reach into this machine, and nothing is written through a link.
 
 use crate::environment;
 use onward_statemachine::deployments::apps::{Refusal, check_repository};
@@ -31,7 +31,7 @@ pub(super) fn recorded(listing: &[u8]) -> Vec<(PathBuf, String)> {
         .collect()
 }
 
-/// What the list of `git config --null` says of `.gitmodules`, by path.
+/// The submodules in the `git config --null` listing of `.gitmodules`, by path.
 pub(super) fn declared(listing: &[u8]) -> BTreeMap<PathBuf, Declared> {
     let mut names: BTreeMap<&str, (PathBuf, Declared)> = BTreeMap::new();
     for entry in listing.split(|byte| *byte == 0) {
@@ -55,7 +55,7 @@ pub(super) fn declared(listing: &[u8]) -> BTreeMap<PathBuf, Declared> {
     names.into_values().collect()
 }
 
-/// The address of what the repository at `parent` names as `url`, or the rule that it breaks.
+/// The address of the submodule that the repository at `parent` names as `url`, or the rule that it breaks.
 pub(super) fn address(parent: &str, url: &str) -> Result<String, String> {
     let mut url =
         relative_to(parent, url).ok_or_else(|| format!("`{}` leads out of `{parent}`", shown(url)))?;
@@ -80,7 +80,7 @@ pub(super) fn address(parent: &str, url: &str) -> Result<String, String> {
     Ok(url)
 }
 
-/// A URL without what may be a login.
+/// A URL without any login.
 fn shown(url: &str) -> &str {
     url.rsplit('@').next().unwrap_or(url)
 }

@@ -26,13 +26,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a report may look for its way into the log.
+/// How long a report may take to reach the log.
 pub(super) const PROPOSE_MS: u64 = 10_000;
 /// How long an instance that no longer gets requests stays at least, so that every node has the new routes.
 const SETTLE_MS: u64 = 1_000;
 /// How often a drain or a health check looks at its instance.
 pub(super) const LOOK: Duration = Duration::from_millis(50);
-/// The grace of an instance of which nothing is known.
+/// The grace period of an unknown instance.
 const STRAY_GRACE: Duration = Duration::from_secs(5);
 
 /// Why an action could not be completed here and now.
@@ -73,7 +73,7 @@ impl From<crate::git::GitError> for Failure {
     }
 }
 
-/// A step either comes to something, fails, or finds that it is not wanted any more.
+/// The end of a step: it succeeded, failed, or is no longer wanted.
 pub(super) enum StepEnd {
     Done(Progress),
     Failed(Failure),
@@ -86,22 +86,22 @@ impl From<Failure> for StepEnd {
     }
 }
 
-/// All that acting takes.
+/// The handles that actions need.
 pub(crate) struct Worker {
     pub(crate) node: NodeId,
     pub(crate) actor: Actor,
     pub(crate) git: Git,
     pub(crate) builds: Builds,
     pub(crate) images: Images,
-    /// What other nodes have built.
+    /// Fetches builds from other nodes.
     pub(crate) exchange: Exchange,
     pub(crate) driver: Arc<dyn Driver>,
     pub(crate) ingress: Ingress,
-    /// The folders of this machine that last.
+    /// The apps' persistent folders on this machine.
     pub(crate) data: Store,
-    /// Leases of what must not run twice.
+    /// The leases of instances that must not run twice.
     pub(crate) leases: Leases,
-    /// What runs apps here.
+    /// The drivers that run apps here.
     pub(crate) runs: DriverKind,
     /// Whether a setting says where instances listen, so that others reach them there.
     pub(crate) shown: bool,
@@ -117,12 +117,12 @@ pub(crate) struct Worker {
     pub(crate) cluster: Arc<dyn Cluster>,
     /// Where archives of sources are.
     pub(crate) files: Arc<dyn Files>,
-    /// Opens what environments refer to; `None` on a node without keys.
+    /// Reads the secrets that environments refer to; `None` on a node without keys.
     pub(crate) secrets: Option<Arc<dyn Secrets>>,
 }
 
 impl Worker {
-    /// Removes what an earlier process of this node left half done.
+    /// Removes the unfinished work of an earlier process of this node.
     pub(super) fn clean(&self) {
         self.driver.end_unwatched();
         let entries = std::fs::read_dir(&self.folder).into_iter().flatten().flatten();
@@ -135,7 +135,7 @@ impl Worker {
         self.builds.clean();
     }
 
-    /// Does an action. What the log refuses was overtaken by something else, which the next plan will see.
+    /// Does an action. A refused report was overtaken by another change, which the next plan will see.
     pub(super) async fn act(&self, action: &Action) -> Result<(), ActError> {
         match action {
             Action::Work {
@@ -159,7 +159,7 @@ impl Worker {
                 self.driver.stop(id, STRAY_GRACE).await?;
                 if *forget {
                     let (driver, id) = (Arc::clone(&self.driver), id.clone());
-                    // It says itself what goes wrong.
+                    // `forget` logs its own errors.
                     let _ = tokio::task::spawn_blocking(move || driver.forget(&id)).await;
                 }
                 Ok(())
@@ -168,7 +168,7 @@ impl Worker {
             Action::ReportData { app, news } => self.report_data(app, *news).await,
             decision => {
                 if let Action::ReportExit { id, .. } = decision {
-                    // What it forked ends with it.
+                    // Its child processes end with it.
                     self.driver.stop(id, STRAY_GRACE).await?;
                 }
                 let command = self.decision(decision);
@@ -177,7 +177,7 @@ impl Worker {
         }
     }
 
-    /// The command of an action that is nothing but one.
+    /// The command for an action that only proposes one.
     fn decision(&self, action: &Action) -> onward_statemachine::Command {
         let command = match action.clone() {
             Action::Assign {
@@ -255,7 +255,7 @@ impl Worker {
         onward_statemachine::Command::Instances(command)
     }
 
-    /// Everything of a deleted app, at once.
+    /// The command that forgets all of a deleted app at once.
     fn forget(&self, app: Name) -> onward_statemachine::Command {
         let ran = self.reader.read(|view| jobs::times(view, &app)) != jobs::Times::default();
         let mut commands = vec![
@@ -288,7 +288,7 @@ impl Worker {
         }
     }
 
-    /// Does the step that a rollout is at, and reports what came of it.
+    /// Does the step that a rollout is at, and reports the result.
     async fn work(&self, fence: Fence) -> Result<(), ActError> {
         let rollout = self
             .reader
@@ -325,7 +325,7 @@ impl Worker {
         self.propose(command).await.map(|_| ())
     }
 
-    /// An environment with the values of the secrets that it refers to. The log says first who is given them.
+    /// An environment with the values of the secrets that it refers to. The log first records who gets them.
     pub(crate) async fn unsealed(
         &self,
         env: &Env,
@@ -360,7 +360,7 @@ impl Worker {
             .collect()
     }
 
-    /// Whom builds and apps belong to.
+    /// The user that builds and apps run as.
     pub(crate) async fn user(&self) -> Result<User, Failure> {
         Ok(self.users.ready().await?)
     }
@@ -426,14 +426,15 @@ impl Worker {
         };
         let spec = self.release(&id.app, id.release).map(|release| release.spec);
         let (drain_ms, grace_ms) = spec.map_or((0, apps::STOP_GRACE_MS_DEFAULT), |spec| {
-            // Connections last, as those to databases do, and the next one waits for the end of this one.
+            // TCP connections are long-lived, as those to databases, and the next instance waits for the end of this
+            // one.
             let lasts = spec.protocol == apps::Protocol::Tcp && spec.is_single();
             (if lasts { 0 } else { spec.drain_ms }, spec.stop_grace_ms)
         });
         if instance.active_from.is_some() {
             self.quiet(id, &instance, drain_ms).await;
         }
-        // One that ended by itself says so; what it wrote stands in the failure that it was.
+        // An instance that ended by itself is reported as such; its output is already in the report of its failure.
         let (ending, reason) = match self.driver.status(id) {
             Status::Exited { reason } => (Ending::Exited, without_output(&reason).to_owned()),
             Status::Running(_) | Status::Absent => (Ending::Stopped, "it was stopped".to_owned()),
@@ -486,7 +487,7 @@ impl Worker {
     }
 }
 
-/// A failure that may well pass.
+/// A failure that is probably transient.
 pub(super) fn passing(reason: String) -> StepEnd {
     StepEnd::Failed(Failure {
         reason,

@@ -21,11 +21,11 @@ impl Worker {
         })
     }
 
-    /// Sees to it that an archive stays for as long as a release may need it.
+    /// Ensures that an archive stays for as long as a release may need it.
     pub(super) async fn keep_archive(&self, app: &Name, name: &str, commit: &Commit) -> Result<(), Failure> {
         let digest = self.archived(app, name, commit.as_str())?;
         let content = self.reader.read(|view| files::content(view, &digest));
-        // It may have gone just now, and then the next attempt says so.
+        // The archive may have been removed just now; then the next attempt reports that.
         let size = content.map_or(0, |content| content.size);
         let kept = self.files.keep(digest, size);
         kept.await.map_err(BuildError::from)?;
@@ -55,7 +55,7 @@ impl Worker {
         Ok(self.files.path(digest).await?)
     }
 
-    /// Lets go of the archives that no release needs any more; one node does it for all.
+    /// Releases the archives that no release needs any more; one node does it for all.
     pub(super) async fn let_go_of_archives(&self) -> Result<(), ActError> {
         if self.cluster.status().leader != Some(self.node) {
             return Ok(());
@@ -142,7 +142,7 @@ mod tests {
         let holders = || bed.read(|view| files::holders(view, apps::ARCHIVE_HOLDERS)).len();
         assert_eq!((holders(), bed.read(unneeded)), (2, Vec::new()));
 
-        // Of a deploy that failed, and of an app that is gone.
+        // The archives of a failed deploy, and of a deleted app.
         let mut left = Vec::new();
         for app in ["web", "gone"] {
             let (holder, digest) = (format!("app/{app}/{}", Digest([7; 32])), archives[0]);

@@ -172,7 +172,7 @@ impl Worker {
         })
     }
 
-    /// Waits for what was acknowledged to be applied here, for as long as that takes at most a few seconds.
+    /// Waits a few seconds at most for an acknowledged change to be applied here.
     async fn until<T>(&self, read: impl Fn(&dyn View) -> Result<Option<T>, Fault>) -> Option<T> {
         let give_up = tokio::time::Instant::now() + Duration::from_millis(PROPOSE_MS);
         loop {
@@ -189,7 +189,7 @@ impl Worker {
         }
     }
 
-    /// What a ref of a source means now.
+    /// Resolves a ref of a source to its current commit.
     async fn resolve(&self, app: &Name, source: &Source, reference: &str) -> Result<Commit, Failure> {
         match source {
             Source::Image { name, .. } => Ok(self.images.resolve(name, reference).await?),
@@ -213,7 +213,7 @@ impl Worker {
         }
     }
 
-    /// Makes what these inputs make, unless it is here.
+    /// Builds these inputs, unless the result is here.
     async fn make(
         &self,
         app: &Name,
@@ -299,7 +299,7 @@ impl Worker {
         Ok(made.await?)
     }
 
-    /// The other node that made what these inputs make, if one did.
+    /// The other node that built these inputs, if any.
     fn made_on(&self, app: &Name, inputs: &Inputs) -> Option<NodeId> {
         let state = self.reader.read(|view| {
             let number = builds::of_inputs(view, app, inputs)?;
@@ -349,7 +349,7 @@ impl Worker {
         fetched.inspect_err(told).ok().flatten()
     }
 
-    /// A file for what is taken apart at once.
+    /// A temporary file for an archive that is unpacked at once.
     fn passing_archive(&self) -> PathBuf {
         self.folder.join(format!("passing-{}.tar", uuid::Uuid::new_v4()))
     }
@@ -361,7 +361,7 @@ impl Worker {
         hidden.then_some(Ipv4Addr::LOCALHOST.into())
     }
 
-    /// What a release runs, which is made again where it is missing.
+    /// The program of a release, which is rebuilt if it is missing.
     pub(crate) async fn program_of(
         &self,
         app: &Name,
@@ -377,7 +377,7 @@ impl Worker {
         Ok((release, program))
     }
 
-    /// What runs of what was made.
+    /// The program that runs a build's result.
     async fn program(&self, spec: &apps::Spec, inputs: &Inputs, made: Artifact) -> Result<Program, Failure> {
         let (run, address) = (spec.run.clone(), self.local_address(spec.protocol));
         Ok(match (&spec.site, made) {
@@ -446,7 +446,7 @@ impl Worker {
     }
 }
 
-/// What a build has made.
+/// The result of a build.
 enum Artifact {
     Tree(PathBuf),
     /// The id of an image.

@@ -1,4 +1,4 @@
-//! Whether a new instance may serve: it answers its health check, where it was told to listen, and has not ended.
+//! Whether a new instance may serve: it answers its health check at its assigned address, and has not ended.
 
 use super::act::{ActError, Failure, LOOK, StepEnd, Worker, passing};
 use crate::logs::{with_output, without_output};
@@ -30,7 +30,7 @@ impl Worker {
             false => format!("HOST={}, PORT={}", process.address, process.port),
         };
         let settled_elsewhere = async {
-            // Said once in a deploy: then it has all of its time, in case there is more to come.
+            // Reported once in a deploy: the next attempt gets its full time, in case the app opens more ports.
             if rollout.failures > 0 || !matches!(rollout.kind, Kind::Deploy { .. }) {
                 std::future::pending::<()>().await;
             }
@@ -57,8 +57,8 @@ impl Worker {
         }
     }
 
-    /// The step whose work is its own report: the switch. What the app has written is reported before, so that it is
-    /// missed if this node is lost the next moment.
+    /// The step whose work is its own report: the switch. The app's data are reported first, so that they count as
+    /// missing if this node is lost the next moment.
     pub(super) async fn ready_to_switch(&self, app: &Name, rollout: &Rollout) -> Result<StepEnd, ActError> {
         let Some((id, _)) = self.instance_of(app, rollout) else {
             return Ok(StepEnd::Overtaken);

@@ -1,4 +1,4 @@
-//! What the log hears of the data that apps have on this machine.
+//! Reports to the log the data that apps have on this machine.
 
 use super::act::{ActError, Worker};
 use crate::data::DataReport;

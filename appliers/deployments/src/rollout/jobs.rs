@@ -1,4 +1,4 @@
-//! Commands that run once in a release, and whose output is kept: jobs, and what comes before its first instance.
+//! Commands that run once in a release, and whose output is kept: jobs, and the command before its first instance.
 //!
 //! A run has two files: its output, which is there as soon as it was begun, and how it ended. So a node that starts again
 //! reports what it did, and does nothing twice.
@@ -26,13 +26,13 @@ use std::time::Duration;
 /// How much is written to a log before its size is looked at.
 const LOOK_BYTES: u64 = 1 << 20;
 
-/// A job with a schedule, as the leader has to see to it.
+/// A job with a schedule, as the leader tracks it.
 #[derive(Debug)]
 pub(crate) struct Scheduled {
     pub(crate) job: String,
     schedule: Cron,
     zone: Tz,
-    /// What was due by then was seen to.
+    /// The time up to which due runs were handled.
     since: Millis,
     /// When it is due next, in ms, once that is known: nothing has to be computed before.
     next: AtomicU64,
@@ -66,7 +66,7 @@ pub(super) fn scheduled(
 }
 
 impl Scheduled {
-    /// When it was due last, if nobody has seen to that; and when it is due next.
+    /// The job's last due time, if that is not handled yet, and its next due time.
     pub(super) fn due(&self, now: Millis) -> (Option<Millis>, Option<Millis>) {
         let next = Millis(self.next.load(Ordering::Relaxed));
         if now < next {
@@ -134,7 +134,7 @@ impl Worker {
                             let ran = self.run_in(app, run.release, &job.run, &output);
                             match tokio::time::timeout(limit, ran).await {
                                 Ok(ran) => ran.err().map(|failure| failure.reason),
-                                // It ends with whoever watched it.
+                                // The run ended with the process that watched it.
                                 Err(_) => {
                                     let how =
                                         format!("it ran longer than {} s, and was ended", limit.as_secs());
@@ -173,7 +173,7 @@ impl Worker {
             .await
     }
 
-    /// Does what an app wants done before the first instance of a new release.
+    /// Runs the app's command that precedes the first instance of a new release.
     pub(super) async fn prepare_release(
         &self,
         app: &Name,
@@ -226,7 +226,7 @@ impl Worker {
         }
     }
 
-    /// Removes what is kept of runs that the log does not have any more.
+    /// Removes the files of runs that the log no longer has.
     pub(super) async fn forget_runs(&self) {
         let kept = self.reader.read(|view| {
             let mut kept = BTreeSet::new();
@@ -243,11 +243,11 @@ impl Worker {
             for app in entries(&folder) {
                 for file in entries(&app.path()) {
                     if !kept.contains(&file.path().with_extension("log")) {
-                        // What cannot be removed now is tried again.
+                        // A failed removal is retried later.
                         let _ = fs::remove_file(file.path());
                     }
                 }
-                // The folder of an app goes with its last file.
+                // The app's folder is removed with its last file.
                 let _ = fs::remove_dir(app.path());
             }
         });
@@ -265,7 +265,7 @@ fn begin(output: &Path) -> io::Result<()> {
 
 /// Keeps the output of a command, of which the last part counts; answers with its exit status.
 async fn keep(mut running: Running, output: &Path) -> i32 {
-    // Nothing is typed.
+    // A job gets no input.
     drop(running.input);
     let mut log = OpenOptions::new().create(true).append(true).open(output);
     let mut written = 0;
@@ -308,7 +308,7 @@ mod tests {
         let last = at("2030-05-10T03:00:00Z");
         assert_eq!(nightly("2030-05-01T03:00:00Z").due(now), (Some(last), tomorrow));
         assert_eq!(nightly("2030-05-10T03:00:00Z").due(now), (None, tomorrow));
-        // One that is declared after its time waits for the next.
+        // A job that is declared after its due time waits for the next one.
         assert_eq!(nightly("2030-05-10T11:00:00Z").due(now), (None, tomorrow));
         assert_eq!(nightly("2030-05-09T11:00:00Z").due(last).0, Some(last));
         let tokyo = in_zone(Tz::Asia__Tokyo, "2030-05-10T11:00:00Z");

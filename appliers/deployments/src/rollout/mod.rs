@@ -36,7 +36,7 @@ use tokio::time::Instant;
 const TICK: Duration = Duration::from_millis(500);
 /// How long an action waits that could not reach the log.
 const AGAIN: Duration = Duration::from_millis(500);
-/// The most actions that are told to an operator.
+/// The most actions shown to an operator.
 const TOLD_MAX: usize = 3;
 
 type ActionEnd = Result<(Action, Result<(), ActError>), JoinError>;
@@ -50,7 +50,7 @@ struct Running {
 }
 
 impl Running {
-    /// Starts what is planned and is not under way; ends what is not planned any more.
+    /// Starts planned actions that are not under way; ends those that are no longer planned.
     fn match_to(&mut self, worker: &Arc<Worker>, actions: Vec<Action>) {
         let wanted: HashSet<&Action> = actions.iter().collect();
         self.handles.retain(|action, handle| {
@@ -101,7 +101,7 @@ impl Running {
         }
     }
 
-    /// What is under way, for operators.
+    /// Describes the actions under way, for operators.
     fn state(&self) -> String {
         let mut actions: Vec<String> = self.handles.keys().map(Action::to_string).collect();
         actions.sort_unstable();

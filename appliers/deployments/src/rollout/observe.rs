@@ -1,4 +1,4 @@
-//! What the log desires and what is there.
+//! Reads the desired state from the log, and the observed state from this node.
 
 use super::act::Worker;
 use super::plan::{App, Desired, InstanceRecord, Observed, Takes};
@@ -20,7 +20,7 @@ use tokio::time::Instant;
 const SEARCH: Duration = Duration::from_secs(10);
 /// How long to wait for the latest state to be confirmed before such a search counts.
 const CONFIRM: Duration = Duration::from_secs(5);
-/// How often to look whether apps have written what lasts.
+/// How often to check whether apps have written persistent data.
 const LOOK: Duration = Duration::from_secs(1);
 const PAGE: usize = 512;
 
@@ -76,7 +76,7 @@ impl Observer {
         (&self.desired, observed)
     }
 
-    /// What the log does not know of the data on this machine.
+    /// Changes to the data on this machine that the log does not have yet.
     fn news(&mut self, worker: &Worker) -> BTreeMap<Name, DataReport> {
         let known = worker.reader.read(system::gate).feature_level >= data::FEATURE_LEVEL;
         if !known || self.looked.is_some_and(|at| at.elapsed() < LOOK) {
@@ -103,7 +103,7 @@ impl Observer {
         }
     }
 
-    /// Searches the machine. What is found counts only against the latest state: this node may have been away, and not
+    /// Searches the machine. The findings count only against the latest state: this node may have been away, and not
     /// yet know of instances that it started itself.
     async fn search(&mut self, worker: &Worker) -> Vec<(InstanceId, InstanceRecord, Status)> {
         if self.searched.is_some_and(|at| at.elapsed() < SEARCH) {
@@ -227,7 +227,7 @@ fn desired(view: &dyn View) -> Result<Desired, Fault> {
     }
 }
 
-/// What this node offers to apps.
+/// The resources that this node offers to apps.
 fn offer(worker: &Worker) -> Offer {
     let info = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let total = info.lines().find_map(|line| line.strip_prefix("MemTotal:"));

@@ -1,7 +1,7 @@
-//! What is to be done next: a pure function of what the log desires and what this node observes.
+//! Plans the next actions: a pure function of the desired state in the log and this node's observations.
 //!
-//! Planning knows nothing of what is under way: an action stays planned until what it does has reached the log, and one
-//! that is no longer planned is no longer wanted.
+//! Planning ignores actions under way: an action stays planned until its effect has reached the log, and one that is no
+//! longer planned is no longer wanted.
 
 use super::jobs::Scheduled;
 use crate::data::DataReport;
@@ -19,19 +19,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-/// What the log says of an app.
+/// An app's state in the log.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct App {
     /// Whether it is declared, and should run.
     pub(crate) running: bool,
-    /// Whether it is to go.
+    /// Whether it is being deleted.
     pub(crate) deleting: bool,
     pub(crate) serving: Serving,
     /// The labels that its nodes have to have.
     pub(crate) selector: Selector,
     /// The label over whose values its copies are spread.
     pub(crate) spread: Option<String>,
-    /// What it takes of its node.
+    /// The kind of runtime that it needs from its node.
     pub(crate) takes: Takes,
     /// The memory that a copy may have; 0 where that is not limited.
     pub(crate) memory_mib: u32,
@@ -49,7 +49,7 @@ pub(crate) struct App {
     pub(crate) built_on: Option<NodeId>,
     /// Where its data are, if it has any.
     pub(crate) data: Option<Data>,
-    /// The jobs of what serves that have a schedule.
+    /// The scheduled jobs of the serving release.
     pub(crate) scheduled: Arc<[Scheduled]>,
     /// Runs of jobs that have not ended, and where.
     pub(crate) runs: Vec<(jobs::Number, NodeId)>,
@@ -57,7 +57,7 @@ pub(crate) struct App {
     pub(crate) building: Option<(builds::Number, u32, NodeId)>,
 }
 
-/// What an app takes of its node.
+/// The kind of runtime that an app needs from its node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Takes {
     /// The node serves its files.
@@ -71,9 +71,9 @@ pub(crate) enum Takes {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Desired {
     pub(crate) apps: BTreeMap<Name, App>,
-    /// Nodes that are to run none.
+    /// Drained nodes, which are to run no apps.
     pub(crate) drained: BTreeSet<NodeId>,
-    /// What is known of nodes.
+    /// The profiles of the nodes.
     pub(crate) places: BTreeMap<NodeId, NodeProfile>,
 }
 
@@ -92,7 +92,7 @@ impl Desired {
         self.places.get(&node).and_then(|place| place.offer)
     }
 
-    /// Whether a node has the memory for one more copy of the app, if all take what they may.
+    /// Whether a node has the memory for one more copy of the app, if all copies use their limits.
     fn has_room(&self, app: &App, node: NodeId) -> bool {
         let Some(offer) = self.offer(node) else {
             return true;
@@ -113,7 +113,7 @@ impl Desired {
     }
 }
 
-/// What the log has of an instance that this node found.
+/// The log's record of an instance that this node found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InstanceRecord {
     /// It is to run, or to be stopped in its own time.
@@ -133,15 +133,15 @@ pub(crate) struct Observed {
     pub(crate) contacts: BTreeMap<NodeId, u64>,
     /// A node that was out of contact for longer than this, in ms, is given up.
     pub(crate) lost_after_ms: u64,
-    /// How long each instance has been draining that is, as far as this node saw it, in ms.
+    /// How long each draining instance has been draining, as far as this node saw it, in ms.
     pub(crate) draining_ms: BTreeMap<InstanceId, u64>,
-    /// What has become of the live instances of this node.
+    /// The status of the live instances of this node.
     pub(crate) statuses: BTreeMap<InstanceId, Status>,
-    /// What this node offers, where the log takes note of that.
+    /// This node's offer, if the log records offers.
     pub(crate) offer: Option<Offer>,
-    /// What this node has to tell of the data of apps.
+    /// This node's pending reports on the data of apps.
     pub(crate) news: BTreeMap<Name, DataReport>,
-    /// What was found on this node, against a state that is confirmed to be the latest.
+    /// The instances found on this node, compared with a state that is confirmed to be the latest.
     pub(crate) found: Vec<(InstanceId, InstanceRecord, Status)>,
 }
 
@@ -163,21 +163,21 @@ pub(crate) enum Action {
         node: NodeId,
         instead_of: Option<NodeId>,
     },
-    /// Have the present release run anew.
+    /// Restart the present release.
     Restart {
         app: Name,
         replaces: Option<Ordinal>,
         reason: String,
     },
-    /// Have a copy run that is missing, or whose node is out of contact.
+    /// Start a copy that is missing, or whose node is out of contact.
     Fill {
         app: Name,
         replaces: Option<Ordinal>,
         reason: String,
     },
-    /// Have copies stopped that are too many.
+    /// Stop surplus copies.
     Trim { app: Name },
-    /// Have everything of a stopped app stopped.
+    /// Stop all instances of a stopped app.
     Halt { app: Name },
     /// Give up an instance whose node is out of contact.
     Lose { id: InstanceId, node: NodeId },
@@ -204,7 +204,7 @@ pub(crate) enum Action {
         build: builds::Number,
         attempt: u32,
     },
-    /// Have a job run that is due.
+    /// Start a job that is due.
     StartJob { app: Name, job: String, due: Millis },
     /// Run a job.
     RunJob { app: Name, run: jobs::Number },
@@ -216,7 +216,7 @@ pub(crate) enum Action {
     },
     /// Report that an instance is gone.
     ReportExit { id: InstanceId, reason: String },
-    /// End what the log does not have, and forget it if it never will again.
+    /// Stop an instance that the log does not have, and forget it if the log will never have it again.
     Remove { id: InstanceId, forget: bool },
 }
 
@@ -252,7 +252,7 @@ pub(crate) struct Plan {
     pub(crate) wake_at: Option<Millis>,
 }
 
-/// Plans.
+/// Plans the actions that are due.
 pub(crate) fn plan(desired: &Desired, observed: &Observed) -> Plan {
     let mut plan = Plan::default();
     for (name, app) in &desired.apps {
@@ -288,11 +288,11 @@ pub(crate) fn plan(desired: &Desired, observed: &Observed) -> Plan {
     plan
 }
 
-/// What the leader decides about an app.
+/// Plans the leader's decisions about an app.
 fn lead(plan: &mut Plan, desired: &Desired, observed: &Observed, name: &Name, app: &App) {
     let lost = |node: NodeId| !observed.in_contact(node);
     for (id, instance) in &app.live {
-        // What serves is replaced first: its process may well be alive on a node that is not.
+        // A serving instance is replaced first: its process may well be alive on a node that is not.
         let given_up = match instance.state {
             State::Draining => true,
             State::Starting | State::Healthy => app.rollout.is_none(),
@@ -407,7 +407,7 @@ fn lead(plan: &mut Plan, desired: &Desired, observed: &Observed, name: &Name, ap
     }
 }
 
-/// What the leader decides about the jobs of an app.
+/// Plans the leader's decisions about the jobs of an app.
 fn lead_jobs(plan: &mut Plan, observed: &Observed, name: &Name, app: &App) {
     for (run, node) in &app.runs {
         let reason = match observed.in_contact(*node) {
@@ -456,7 +456,7 @@ fn choose(desired: &Desired, observed: &Observed, app: &App) -> Option<NodeId> {
             return Some(node);
         }
     }
-    // What served before a deploy goes, so that it does not count.
+    // Instances from before a deploy will be stopped, so they do not count.
     let coming = app.rollout.as_ref().map(|(number, _)| *number);
     let copies = |node: NodeId| {
         let here = app.live.iter().filter(|(_, row)| row.node == node);
@@ -507,7 +507,7 @@ fn fills(app: &App) -> bool {
     rollout.is_none_or(|(_, rollout)| matches!(rollout.kind, Kind::Fill { .. }))
 }
 
-/// What this node does for an app.
+/// Plans this node's work for an app.
 fn work(plan: &mut Plan, observed: &Observed, name: &Name, app: &App) {
     if let Some((number, rollout)) = &app.rollout
         && rollout.node == Some(observed.node)
@@ -562,7 +562,7 @@ fn work(plan: &mut Plan, observed: &Observed, name: &Name, app: &App) {
                 id: id.clone(),
                 reason: "its node knows nothing of it any more".to_owned(),
             }),
-            // The rollout's own steps look after what does not serve yet.
+            // The rollout's own steps handle instances that do not serve yet.
             _ => {}
         }
     }

@@ -1,4 +1,4 @@
-//! What is planned, case by case: a log with one app, `web`, seen by node 1.
+//! The plan, case by case: a log with one app, `web`, seen by node 1.
 
 use super::*;
 use onward_statemachine::deployments::apps::Protocol;
@@ -233,7 +233,7 @@ fn lost_nodes_lose_their_work() {
     };
     assert_eq!(planned(switched, &observed()), []);
 
-    // What serves there is replaced first, and given up only when it is to go.
+    // An instance that serves there is replaced first, and given up only when it is to stop.
     assert_eq!(
         planned(serving(3), &observed()),
         restart(Some(1), "node 3 is out of contact")
@@ -382,7 +382,7 @@ fn an_app_runs_where_its_data_are_or_waits() {
         node: NodeId(node),
         waits,
     };
-    // They count for more than where it runs.
+    // The location of the data outweighs where the app runs.
     assert_eq!(
         planned(with_data(2, false, queued()), &observed()),
         assign(2, None)
@@ -396,7 +396,7 @@ fn an_app_runs_where_its_data_are_or_waits() {
         assert_eq!(planned(with_data(node, true, queued()), &observed()), []);
         assert_eq!(planned(with_data(node, true, serving(3)), &observed()), []);
     }
-    // It runs elsewhere, and nobody needs them now.
+    // The app runs elsewhere, and its data are not needed now.
     assert_eq!(planned(with_data(3, false, serving(1)), &observed()), []);
     // The node is back.
     let mut back = assign(2, None);
@@ -472,7 +472,7 @@ fn copies_are_spread_filled_and_trimmed() {
         planned(with(1, &[1, 2]), &observed()),
         [Action::Trim { app: name() }]
     );
-    // The next copy of a deploy goes where none of its own is; what served before does not count.
+    // The next copy of a deploy goes where none of its own is; instances from before do not count.
     let mut app = with(2, &[1, 2]);
     app.rollout = rollout(Step::Queued, None);
     app.live[0].1.rollout = RolloutNumber(7);
@@ -493,7 +493,7 @@ fn a_drained_node_gives_its_apps_to_others() {
     };
     assert_eq!(drained(serving(1), &[2]), []);
     assert_eq!(drained(serving(1), &[1]), restart(Some(1), "node 1 is drained"));
-    // Nobody else takes it.
+    // No other node takes the app.
     assert_eq!(drained(serving(1), &[1, 2]), []);
     let queued = App {
         rollout: rollout(Step::Queued, None),
@@ -539,7 +539,7 @@ fn apps_run_on_nodes_that_suit_them() {
     assert_eq!(planned(on("zone=b", false), &observed()), elsewhere);
     assert_eq!(planned(on("zone=c", false), &observed()), []);
     assert_eq!(planned(queued(on("zone=b", false)), &observed()), assign(2, None));
-    // What runs stays while its engine is away; what comes goes where there is one.
+    // A running instance stays while its engine is away; a new one goes to a node with an engine.
     assert_eq!(planned(on("", true), &observed()), []);
     assert_eq!(planned(queued(on("", true)), &observed()), assign(2, None));
     let says = Observed {

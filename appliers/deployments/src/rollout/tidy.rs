@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often logs are looked at.
+/// How often logs are checked.
 const LOGS: Duration = Duration::from_secs(30);
-/// How often sources and builds are.
+/// How often sources and builds are checked.
 const FILES: Duration = Duration::from_secs(600);
 
 /// Rotates logs, and removes sources, builds and images.

@@ -1,4 +1,4 @@
-//! Who may ask management controllers: out of a secret, which is read for each order.
+//! The accounts for management controllers, from a secret that is read for each order.
 
 use super::PowerError;
 use onward_node::{Secrets, Unsealed};

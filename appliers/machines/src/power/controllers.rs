@@ -1,4 +1,4 @@
-//! Management controllers: who they are, and what it takes to ask them.
+//! Management controllers: their addresses, and the means to query them.
 
 use super::accounts::{Account, Accounts};
 use super::{ipmi, redfish};
@@ -11,18 +11,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// How long a controller may take to tell all that it measures.
+/// How long a controller may take to report all its sensors.
 const LOOK_MAX: Duration = Duration::from_secs(120);
 
 /// Management controllers of machines.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// The secret with their accounts: `USER:PASSWORD` on a line for all, `ADDRESS USER:PASSWORD` for one.
+    /// The name of the secret that holds the controllers' accounts: a line `USER:PASSWORD` for all, or `ADDRESS
+    /// USER:PASSWORD` for one controller.
     pub accounts_secret: String,
-    /// How many machines are switched at once.
+    /// The maximum number of machines whose power is switched at once.
     pub at_once: usize,
-    /// How long a controller may be silent, in seconds, until its machine is unreachable; 0 asks none.
+    /// The time that a controller may be silent before its machine is marked unreachable, in seconds; 0 turns polling
+    /// off.
     pub silent_after_s: u64,
 }
 
@@ -41,7 +43,7 @@ impl Default for Config {
 pub(super) enum PowerError {
     #[error("no account for it: {0}")]
     Account(String),
-    /// The controller refuses what it was asked for, and would again.
+    /// The controller refused the request, and would again.
     #[error("{0}")]
     Refused(String),
     #[error("{0}")]
@@ -54,7 +56,7 @@ impl PowerError {
     }
 }
 
-/// A management controller, and what it takes to ask it.
+/// A management controller, and the means to query it.
 pub(super) struct Controller {
     pub(super) address: IpAddr,
     pub(super) account: Account,
@@ -63,7 +65,7 @@ pub(super) struct Controller {
 }
 
 impl Controller {
-    /// Waits until the power of another machine may change; it has as long as what is returned.
+    /// Waits for a permit to change the power of one more machine.
     pub(super) async fn slot(&self) -> Option<SemaphorePermit<'_>> {
         self.slots.acquire().await.ok()
     }
@@ -75,7 +77,7 @@ pub struct Controllers {
     pub(super) context: NodeContext,
     accounts: Accounts,
     http: reqwest::Client,
-    /// Who has one may change the power of a machine.
+    /// The permits to change the power of a machine.
     slots: Arc<Semaphore>,
 }
 
@@ -90,7 +92,7 @@ impl Controllers {
         }
     }
 
-    /// Does what is asked for, and answers whether the machine is on then, where that can be read.
+    /// Carries out an action, and returns whether the machine is on afterwards, if that can be read.
     pub(super) async fn carry_out(
         &self,
         machine: &Machine,
@@ -136,7 +138,7 @@ impl Controllers {
     }
 }
 
-/// What a controller understands.
+/// The protocol that a controller speaks.
 enum Protocol {
     Ipmi,
     Redfish,

@@ -1,4 +1,4 @@
-//! What a machine is made of and what is measured in it, out of the resources of Redfish (DSP0268).
+//! A machine's components and sensor readings, from the resources of Redfish (DSP0268).
 
 use onward_node::Sensor;
 use serde_json::Value;
@@ -12,7 +12,7 @@ pub(super) fn text(value: &Value) -> Option<String> {
     }
 }
 
-/// Who a `ComputerSystem` is.
+/// The identity of a `ComputerSystem`.
 pub(super) fn identity(system: &Value) -> Vec<(String, String)> {
     let fields = [
         ("manufacturer", &system["Manufacturer"]),
@@ -32,7 +32,7 @@ pub(super) fn identity(system: &Value) -> Vec<(String, String)> {
     told.collect()
 }
 
-/// What a `Thermal` or `Power` resource measures.
+/// The sensors of a `Thermal` or `Power` resource.
 pub(super) fn sensors(part: &Value) -> Vec<Sensor> {
     let kinds = [
         ("Temperatures", "ReadingCelsius", "C"),

@@ -10,12 +10,12 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::process::Command;
 
-/// What `ipmitool` says of a controller that does not tell its cipher suites, after nine seconds each time.
+/// The message of `ipmitool`, after nine seconds each time, for a controller that does not list its cipher suites.
 const NO_SUITES: &str = "Unable to Get Channel Cipher Suites";
 /// The suite that such a controller has, as every one of IPMI 2.0.
 const SUITE: [&str; 2] = ["-C", "3"];
 
-/// Does what an order says, and answers whether the machine is on then.
+/// Carries out an order, and returns whether the machine is on afterwards.
 pub(super) async fn carry_out(
     controller: &Controller,
     action: Action,
@@ -55,7 +55,7 @@ pub(super) async fn carry_out(
     Ok(until(wanted, is_on).await)
 }
 
-/// What the controller says of its machine. Not each tells all of it.
+/// The controller's report on its machine. Not every controller reports everything.
 pub(super) async fn look(controller: &Controller) -> Result<Hardware, PowerError> {
     let tool = Tool {
         controller,

@@ -1,11 +1,11 @@
 //! Switches machines on and off, by their management controllers (BMCs): Redfish, or IPMI where that is all they speak.
 //!
-//! The leader carries out the orders of the log: one at a time for each machine, and no more than [`Config::at_once`] machines are
-//! switched at one time, since they draw the most when they start. What became of an order is read back before it counts as done. An attempt that a killed leader had begun is
-//! made again by the next one: orders say what is to be, so that twice is as good as once; save `cycle`, which the machine then
-//! does twice.
+//! The leader carries out the orders of the log: one at a time for each machine, and no more than [`Config::at_once`]
+//! machines are switched at one time, since they draw the most when they start. The result of an order is read back
+//! before it counts as done. An attempt that a killed leader had begun is repeated by the next leader: orders name a
+//! desired state, so they are idempotent; except `cycle`, which the machine then does twice.
 //!
-//! A controller that is silent or broken takes none of these places.
+//! A controller that is silent or broken takes none of these slots.
 
 mod accounts;
 mod controllers;
@@ -113,7 +113,7 @@ impl Attempt {
             return;
         };
         let machine = self.pass.read(|view| registry::get(view, &serial));
-        // One that was deleted takes its orders with it.
+        // The orders of a deleted machine are void.
         let Some(machine) = machine.filter(|machine| machine.registered_at <= order.at) else {
             return;
         };
@@ -146,7 +146,7 @@ impl Attempt {
     }
 }
 
-/// Asks until a machine has come to a state. A controller that does not answer in between has its reasons, and was told already.
+/// Polls until a machine has reached a power state. Failed polls are ignored: the controller already has the order.
 async fn until<F>(wanted: bool, mut is_on: impl FnMut() -> F) -> Option<bool>
 where
     F: Future<Output = Result<bool, PowerError>>,

@@ -17,11 +17,11 @@ const ANSWER: Duration = Duration::from_secs(60);
 const CONNECT: Duration = Duration::from_secs(10);
 /// The most parts whose firmware is asked for.
 const FIRMWARE_MAX: usize = 50;
-/// The longest part of an answer that is told to people, in characters.
+/// The most characters of an answer that are shown to people.
 const TOLD_CHARS: usize = 300;
 
-/// Controllers have certificates of their own making, if any: who is asked is known by its address. The program has chosen by
-/// then what TLS computes with.
+/// Controllers have self-signed certificates, if any, so they are identified by address. The program has chosen its TLS
+/// crypto provider by then.
 pub(super) fn client() -> Client {
     Client::builder()
         .tls_danger_accept_invalid_certs(true)
@@ -33,7 +33,7 @@ pub(super) fn client() -> Client {
         .expect("these settings are sound")
 }
 
-/// Does what an order says, and answers whether the machine is on then.
+/// Carries out an order, and returns whether the machine is on afterwards.
 pub(super) async fn carry_out(
     http: &Client,
     controller: &Controller,
@@ -81,7 +81,7 @@ pub(super) async fn carry_out(
     Ok(until(wanted, || async { is_on(&service.get(&path).await?) }).await)
 }
 
-/// What the controller says of its machine. Not each tells all of it.
+/// The controller's report on its machine. Not every controller reports everything.
 pub(super) async fn look(http: &Client, controller: &Controller) -> Result<Hardware, PowerError> {
     let service = Service { http, controller };
     let system = service.get(&service.system().await?).await?;
@@ -122,7 +122,7 @@ pub(super) async fn look(http: &Client, controller: &Controller) -> Result<Hardw
     Ok(found)
 }
 
-/// Where the members of a list are.
+/// The links to the members of a list.
 fn links(list: &Value) -> Vec<String> {
     let members = list.as_array().into_iter().flatten();
     let paths = members.filter_map(|member| member["@odata.id"].as_str());

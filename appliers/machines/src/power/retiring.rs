@@ -38,7 +38,7 @@ impl Applier for Retirement {
 /// Machines that began to retire and were not switched off since.
 fn plan(view: &dyn View, accounts: &str) -> Result<Vec<Serial>, Fault> {
     let (mut found, mut after) = (Vec::new(), None);
-    // Without accounts, nobody has orders carried out here.
+    // Without accounts, this cluster carries out no orders.
     if secrets::get(view, accounts)?.is_none() {
         return Ok(found);
     }
@@ -47,7 +47,7 @@ fn plan(view: &dyn View, accounts: &str) -> Result<Vec<Serial>, Fault> {
         let page = registry::list(view, &leaving, after.as_ref(), AT_ONCE)?;
         for machine in page.items {
             let has_address = machine.bmc.is_some_and(|bmc| bmc.address.is_some());
-            // One that was switched on again since has work to do, such as wiping its disks.
+            // A machine that was switched on again since has work to do, such as wiping its disks.
             let since = machine.status.since;
             let is_done = power::get(view, &machine.serial)?.is_some_and(|power| power.order.at >= since);
             if has_address && !is_done {

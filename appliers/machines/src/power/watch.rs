@@ -17,13 +17,13 @@ use tokio::time::Instant;
 const ANSWER: Duration = Duration::from_secs(60);
 /// How many machines are read at once.
 const PAGE: usize = 1000;
-/// What the reason of such a machine begins with.
+/// The prefix of the reason given for such a machine.
 const SILENT: &str = "its management controller has not answered";
 
 /// Asks all controllers from time to time whether they are there.
 pub struct SilentControllers {
     controllers: Arc<Controllers>,
-    /// When each was last heard, or first asked; a new leader knows of none.
+    /// When each controller last answered, or was first asked; empty on a new leader.
     heard: HashMap<Serial, Instant>,
 }
 
@@ -58,7 +58,7 @@ impl Applier for SilentControllers {
         while let Some((machine, answer)) = asked.next().await {
             let last = heard.entry(machine.serial.clone()).or_insert_with(Instant::now);
             let change = match &answer {
-                // It is there, whatever it thinks of the question.
+                // Even a refusal shows that the controller is reachable.
                 Ok(_) | Err(PowerError::Refused(_)) => {
                     *last = Instant::now();
                     let is_own = machine.status.reason.starts_with(SILENT);

@@ -42,13 +42,13 @@ impl Ignored {
         last.is_some_and(|(_, left_out)| *left_out)
     }
 
-    /// Whether something in a folder that is left out may be taken after all.
+    /// Whether a file in an ignored folder may be included after all.
     fn has_exceptions(&self) -> bool {
         self.0.iter().any(|(_, left_out)| !left_out)
     }
 }
 
-/// What makes an image.
+/// The Dockerfile of an image.
 #[derive(Debug, Clone)]
 pub(crate) enum Dockerfile {
     /// A file in the source tree.
@@ -57,11 +57,11 @@ pub(crate) enum Dockerfile {
     Text(String),
 }
 
-/// The file that [`Dockerfile::Text`] is to the engine.
+/// The file name under which the engine gets [`Dockerfile::Text`].
 const OWN: &str = ".onward.Dockerfile";
 
 impl Dockerfile {
-    /// One that builds and runs a source tree on an image. `arguments` are what the build finds in its environment.
+    /// A Dockerfile that builds and runs a source tree on an image. `arguments` are the build's environment variables.
     pub(crate) fn within<'a>(
         image: &str,
         command: Option<&str>,

@@ -1,4 +1,4 @@
-//! The container engine of this machine: Docker, or Podman, which speaks the same.
+//! The container engine of this machine: Docker, or Podman, which has the same API.
 
 use bollard::errors::Error;
 use bollard::{API_DEFAULT_VERSION, Docker};
@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// Where engines listen, after what is set and `DOCKER_HOST`.
+/// The default sockets of engines, tried after the setting and `DOCKER_HOST`.
 const SOCKETS: [&str; 2] = ["/var/run/docker.sock", "/run/podman/podman.sock"];
 /// How long an engine may take to begin an answer, unless its work takes longer.
 const ANSWER: Duration = Duration::from_secs(20);
 
-/// Why an engine did not do as it was asked.
+/// Why a request to the engine failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum EngineError {
     #[error(
@@ -25,13 +25,13 @@ pub enum EngineError {
     Refused {
         what: String,
         reason: String,
-        /// As in HTTP.
+        /// The HTTP status.
         status: u16,
     },
 }
 
 impl EngineError {
-    /// What is wrong, without what was asked.
+    /// The error message, without the request.
     pub(crate) fn reason(self) -> String {
         match self {
             EngineError::Refused { reason, .. } => reason,
@@ -39,12 +39,12 @@ impl EngineError {
         }
     }
 
-    /// Whether what was named is not there.
+    /// Whether the named object does not exist.
     pub(crate) fn is_missing(&self) -> bool {
         matches!(self, EngineError::Refused { status: 404, .. })
     }
 
-    /// Whether it is there, or done, already.
+    /// Whether the object exists, or the action was done, already.
     pub(crate) fn is_conflict(&self) -> bool {
         matches!(
             self,
@@ -59,9 +59,9 @@ impl EngineError {
 /// Connects to the engine when it is first needed.
 #[derive(Clone, Debug)]
 pub(crate) struct Engine {
-    /// `unix://PATH` or `tcp://HOST:PORT`; `None` for wherever there is one.
+    /// `unix://PATH` or `tcp://HOST:PORT`; `None` to detect the engine.
     host: Option<String>,
-    /// Whether there is none, wherever one may be.
+    /// Whether no engine is used, even if the machine has one.
     unwanted: bool,
     connected: Arc<Mutex<Option<(String, Docker)>>>,
 }
@@ -83,7 +83,7 @@ impl Engine {
         }
     }
 
-    /// Where it listens, if there is one.
+    /// The engine's address, if there is an engine.
     pub(crate) fn host(&self) -> Option<String> {
         if self.unwanted {
             return None;

@@ -1,4 +1,4 @@
-//! Commands in containers, with somebody who watches: in that of an instance, or in one of their own.
+//! Commands in containers, with an attached client: in an instance's container, or in one of their own.
 
 use super::start::{Contained, START, port_of};
 use super::{ContainerDriver, Engine};
@@ -27,14 +27,14 @@ use uuid::Uuid;
 const COMMAND: &str = "onward.command";
 /// The variable that marks the processes of a command beside an instance.
 const MARK: &str = "ONWARD_EXEC";
-/// How long a command that has said its last may take to have ended.
+/// How long a command may take to exit after its output has ended.
 const END: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(20);
 
 /// The containers that this process made for commands.
 static OWN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-/// What runs a command.
+/// The exec or container that runs a command.
 enum Runs {
     /// An exec in the container of an instance. Its processes have the mark in their environment.
     Beside { id: String, mark: String },
@@ -137,7 +137,7 @@ impl ContainerDriver {
         let mut env = body.env.clone().unwrap_or_default();
         env.extend(terminal.map(|_| "TERM=xterm-256color".to_owned()));
         let body = ContainerCreateBody {
-            // In the place of what the image begins with, as `docker exec` has it.
+            // Replaces the image's entrypoint, to behave like `docker exec`.
             entrypoint: Some(words),
             cmd: None,
             env: Some(env),
@@ -231,8 +231,8 @@ async fn remove(engine: &Engine, name: &str) {
     }
 }
 
-/// Ends the processes of this machine that have a mark, as far as this node may: an engine ends no exec. The process ids that an
-/// engine tells may be those of another machine.
+/// Kills the marked processes of this machine, as far as this node may: an engine cannot end an exec. The process ids
+/// that an engine reports may be those of another machine.
 fn end_marked(mark: &str) {
     for found in procfs::marked(mark) {
         let pid = Pid::from_raw(found.process.pid.cast_signed());
@@ -242,7 +242,7 @@ fn end_marked(mark: &str) {
 }
 
 impl Runs {
-    /// Gives its terminal another size. A command that has ended has none.
+    /// Resizes the command's terminal. A command that has ended has none.
     async fn resize(&self, engine: &Engine, Terminal { columns, rows }: Terminal) {
         let (columns, rows) = (i32::from(columns), i32::from(rows));
         let resized = engine.ask("resizing a terminal", async |docker| match self {
@@ -263,7 +263,7 @@ impl Runs {
         }
     }
 
-    /// Whether it runs, and with which status it ended.
+    /// Whether the command runs, and its exit status.
     async fn state(&self, engine: &Engine) -> Option<(bool, i64)> {
         let asked = engine.ask("looking at a command", async |docker| match self {
             Runs::Beside { id, .. } => {
@@ -282,7 +282,7 @@ impl Runs {
         Some((running.unwrap_or(false), status.unwrap_or(-1)))
     }
 
-    /// Ends it, if it runs; answers with its exit status.
+    /// Ends the command, if it runs; returns its exit status.
     async fn end(self, engine: &Engine, watched: bool) -> i32 {
         let give_up = tokio::time::Instant::now() + END;
         let mut status = -1;
@@ -306,7 +306,7 @@ impl Runs {
     }
 }
 
-/// Sees a command to its end.
+/// Supervises a command until it ends.
 async fn watch(engine: Engine, runs: Runs, mut output: Output, mut keyboard: Keyboard, ends: Ends) {
     let Ends { mut input, said } = ends;
     let reads = async {
@@ -326,7 +326,7 @@ async fn watch(engine: Engine, runs: Runs, mut output: Output, mut keyboard: Key
     };
     let writes = async {
         while let Some(input) = input.recv().await {
-            // A program need not read what it is given.
+            // A program need not read its input.
             let _ = match input {
                 Input::Bytes(bytes) => {
                     async { keyboard.write_all(&bytes).await.and(keyboard.flush().await) }.await
@@ -338,7 +338,7 @@ async fn watch(engine: Engine, runs: Runs, mut output: Output, mut keyboard: Key
                 }
             };
         }
-        // Nobody types any more.
+        // The input has ended.
         let _ = keyboard.shutdown().await;
         std::future::pending::<()>().await;
     };

@@ -1,4 +1,4 @@
-//! Images: what a name means now, fetched once, or made by a Dockerfile.
+//! Images: resolved by name, fetched once, or built from a Dockerfile.
 
 use super::context::{Dockerfile, pack};
 use super::engine::{Engine, EngineError};
@@ -23,10 +23,10 @@ use std::path::Path;
 use std::time::Duration;
 use tokio_util::io::ReaderStream;
 
-/// How long an engine may take until it tells of the first progress.
+/// How long an engine may take to report its first progress.
 const FIRST_WORD: Duration = Duration::from_secs(300);
 
-/// The images of the engine. What builds of this cluster need has a tag, by which it is kept, and found again.
+/// The images of the engine. Those that this cluster's builds need have a tag, by which they are kept and found again.
 #[derive(Clone, Debug)]
 pub(crate) struct Images {
     engine: Engine,
@@ -80,14 +80,14 @@ impl Images {
         }
     }
 
-    /// The digest of what a name means now: in its registry, or here where that has no such image.
+    /// The current digest of an image name: from its registry, or from the local image if the registry has none.
     pub(crate) async fn resolve(&self, name: &str, reference: &str) -> Result<Commit, BuildError> {
         if let Some(digest) = digest(reference) {
             return Ok(digest);
         }
         let image = image_at(name, reference);
         let here = self.inspect(&image).await?;
-        // One that was made or loaded here is in no registry.
+        // An image that was built or loaded here is in no registry.
         let fetched = |found: &ImageInspect| found.repo_digests.as_ref().is_some_and(|all| !all.is_empty());
         if let Some(found) = here.as_ref().filter(|found| !fetched(found)) {
             return known(found, name).ok_or_else(|| odd(&image));
@@ -194,7 +194,7 @@ impl Images {
                 status: 404,
             });
         }
-        // What comes outlasts the question.
+        // The stream outlives the request.
         let asked = self.engine.ask(format!("packing {name}"), async |docker| {
             let (mut sends, receives) = mpsc::channel(4);
             tokio::spawn(async move {
@@ -210,7 +210,7 @@ impl Images {
         asked.await
     }
 
-    /// Loads what [`Images::packed`] gave on another node; answers with the id of the image.
+    /// Loads an archive from [`Images::packed`] on another node; returns the id of the image.
     pub(crate) async fn load(&self, build: &str, archive: &Path) -> Result<Option<String>, BuildError> {
         let file = tokio::fs::File::open(archive).await;
         let pieces = ReaderStream::new(file.map_err(BuildError::io("reading an image"))?);
@@ -228,7 +228,7 @@ impl Images {
         Ok(self.of_build(build).await?)
     }
 
-    /// Lets images go whose builds nobody needs, and what was fetched for them alone.
+    /// Removes the images of unneeded builds, and those fetched only for them.
     pub(crate) async fn keep_only(&self, is_needed: impl Fn(&str) -> bool) -> Result<(), EngineError> {
         let filters = HashMap::from([("reference", vec![self.name.clone()])]);
         let options = ListImagesOptionsBuilder::default().filters(&filters).build();
@@ -250,14 +250,14 @@ impl Images {
                 let removed = self.engine.ask("removing an image", async |docker| {
                     docker.remove_image(name, None::<RemoveImageOptions>, None).await
                 });
-                // Somebody else may use it.
+                // The image may be in use elsewhere.
                 let _ = removed.await;
             }
         }
         Ok(())
     }
 
-    /// Writes a folder of an image into a tar archive, in which it has its last name.
+    /// Writes a folder of an image into a tar archive, under the last component of its path.
     pub(crate) async fn export(&self, id: &str, folder: &str, archive: &Path) -> Result<(), BuildError> {
         let found = self.inspect(id).await?.unwrap_or_default();
         let config = found.config.unwrap_or_default();
@@ -271,7 +271,7 @@ impl Images {
         }
     }
 
-    /// Makes an image of a source tree, and returns its id. `log` gets what the build says.
+    /// Builds an image from a source tree, and returns its id. `log` gets the build output.
     pub(crate) async fn make(
         &self,
         tree: &Path,
@@ -326,7 +326,7 @@ impl Images {
     }
 }
 
-/// What stands for an image that is here: its digest in a registry, or its own id.
+/// The identity of a local image: its digest in a registry, or its own id.
 fn known(found: &ImageInspect, name: &str) -> Option<Commit> {
     let digests = || found.repo_digests.iter().flatten();
     let of_name = digests().find(|image| image.split('@').next() == Some(name));

@@ -4,8 +4,8 @@
 //! Containers without these labels are never touched. Each app has a network of its own. Its instances listen there, where
 //! only this machine reaches them.
 //!
-//! What is known of containers is asked of the engine again and again, and kept: an engine that is silent for a while ends
-//! nothing. The folder of an instance has a handle, so that the same holds when the node starts, and its output.
+//! The state of containers is polled from the engine and cached: an engine that is silent for a while ends nothing. The
+//! folder of an instance has its output, and a handle, so that the same holds when the node starts.
 
 mod context;
 mod engine;
@@ -43,10 +43,10 @@ const INSTANCE: &str = "onward.instance";
 /// The label with the scope alone.
 const SCOPE: &str = "onward.node";
 const HANDLE: &str = "container.json";
-/// How often the engine is asked while it runs something, and else.
+/// The polling intervals: while the engine runs something, and otherwise.
 const LOOK: Duration = Duration::from_millis(500);
 const LOOK_IDLE: Duration = Duration::from_secs(10);
-/// What an engine may take beyond the grace of a container to stop it.
+/// The time beyond a container's grace period that an engine may take to stop it.
 const STOP: Duration = Duration::from_secs(30);
 
 /// Runs instances as containers of the engine on this machine.
@@ -57,7 +57,7 @@ pub(crate) struct ContainerDriver {
 
 struct Shared {
     engine: Engine,
-    /// The same that the process driver has.
+    /// The folder of instances, shared with the process driver.
     folder: PathBuf,
     data: Store,
     /// `CLUSTER/NODE/`.
@@ -65,7 +65,7 @@ struct Shared {
     seen: Mutex<BTreeMap<InstanceId, ObservedContainer>>,
 }
 
-/// What was last seen of a container.
+/// The last observed state of a container.
 #[derive(Debug, Clone)]
 struct ObservedContainer {
     status: Status,
@@ -73,14 +73,14 @@ struct ObservedContainer {
     followed: bool,
 }
 
-/// What is kept of an instance.
+/// The stored record of an instance.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Handle {
     /// The engine.
     host: String,
     container: String,
     scope: String,
-    /// Once it runs.
+    /// The container's address, once it runs.
     address: Option<(String, u16)>,
     pid: u32,
     start_ticks: u64,
@@ -149,7 +149,7 @@ impl ContainerDriver {
         id.home(&self.shared.folder)
     }
 
-    /// The name of the container of an instance, which the engine has once.
+    /// The container name of an instance, which is unique in the engine.
     fn name(&self, id: &InstanceId) -> String {
         let scope = self.shared.scope.trim_end_matches('/').replace('/', "-");
         format!(
@@ -178,7 +178,7 @@ impl ContainerDriver {
         self.seen().keys().cloned().collect()
     }
 
-    /// What the processes of a container do.
+    /// The activity of a container's processes.
     pub(crate) fn activity(&self, id: &InstanceId) -> procfs::Activity {
         match self.status(id) {
             Status::Running(process) => procfs::activity_beside(process.pid),
@@ -224,7 +224,7 @@ impl ContainerDriver {
         Ok(())
     }
 
-    /// Forgets an instance whose folder is about to go.
+    /// Forgets an instance whose folder is about to be removed.
     pub(crate) fn forget(&self, id: &InstanceId) {
         self.seen().remove(id);
     }
@@ -266,9 +266,9 @@ impl ContainerDriver {
         Ok(())
     }
 
-    /// Keeps what is known of the containers of this node up to date, for as long as it is polled.
+    /// Keeps the observed state of this node's containers up to date, for as long as it is polled.
     pub(crate) async fn watch(&self) {
-        // Before there can be new ones.
+        // Before new commands can start.
         self.end_execs();
         let mut swept = false;
         loop {
@@ -315,7 +315,7 @@ impl ContainerDriver {
                         self.note_end(id, found.state.unwrap_or_default())?;
                     }
                 }
-                // One that the node lost its folder of, or that is being started.
+                // A container whose folder the node lost, or that is being started.
                 (Status::Absent, _) if !before.contains(id) => self.see(id, Status::Absent),
                 _ => {}
             }

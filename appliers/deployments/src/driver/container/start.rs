@@ -21,18 +21,18 @@ use std::io::Read;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Where an app finds its folder that lasts.
+/// The path of the app's persistent folder in its container.
 const DATA_DIR: &str = "/data";
-/// Where an image listens that says nothing about it.
+/// The port of an image that exposes none.
 const PORT: u16 = 8080;
 /// The size of the engine's own copy of an output, of which there are two: this node has copied it by then.
 const ENGINE_LOG: &str = "8m";
 /// How long creating or starting a container may take: the engine may have to unpack its image.
 pub(super) const START: Duration = Duration::from_secs(120);
-/// When a container was started that never was.
+/// The start time of a container that was never started.
 const NEVER: &str = "0001-01-01";
 
-/// What a container is made of.
+/// The specification of a container.
 #[derive(Debug, Clone)]
 pub(crate) struct Contained {
     /// The id of the image, which is on this machine.
@@ -44,7 +44,7 @@ pub(crate) struct Contained {
 }
 
 impl ContainerDriver {
-    /// Starts the container of an instance, unless it was started before; answers with what has become of it.
+    /// Starts the container of an instance, unless it was started before; returns its status.
     pub(crate) async fn start(&self, id: &InstanceId, order: Contained) -> Result<Status, DriverError> {
         let (name, home, engine) = (self.name(id), self.home(id), &self.shared.engine);
         if let Some(handle) = Handle::read(&home).filter(|handle| handle.address.is_some()) {
@@ -87,7 +87,7 @@ impl ContainerDriver {
         let pid = found.state.as_ref().and_then(|state| state.pid);
         handle.pid = pid.and_then(|pid| u32::try_from(pid).ok()).unwrap_or_default();
         handle.start_ticks = procfs::identify(handle.pid).map_or(0, |pid| pid.start_ticks);
-        // One that has ended already has no address any more.
+        // A container that has already ended has no address.
         handle.address = Some((address(&found).unwrap_or_default(), port));
         handle.write(&home)?;
         self.see(id, handle.status());
@@ -141,7 +141,7 @@ impl ContainerDriver {
         }
     }
 
-    /// What all containers of an app have in common.
+    /// The configuration that all containers of an app share.
     pub(super) async fn body(
         &self,
         app: &Name,
@@ -181,7 +181,7 @@ impl ContainerDriver {
             host_config: Some(HostConfig {
                 mounts: Some(mounts),
                 network_mode: Some(network),
-                // What ended is replaced, not revived.
+                // A container that ended is replaced, not restarted.
                 restart_policy: Some(RestartPolicy {
                     name: Some(RestartPolicyNameEnum::NO),
                     maximum_retry_count: None,

@@ -1,5 +1,5 @@
-//! Folders of images that last: each is one in the data folder of the app, and begins with what the image has there, as the
-//! volumes of engines do.
+//! Persistent folders of images: each is a folder in the app's data folder, and starts with the image's content at that
+//! path, as the volumes of engines do.
 
 use super::ContainerDriver;
 use super::engine::{Engine, EngineError};
@@ -51,7 +51,7 @@ impl ContainerDriver {
         Ok(mounts)
     }
 
-    /// Makes a folder with what an image has at `path`, whole or not at all, by way of `scratch`.
+    /// Creates a folder with the image's content at `path`, atomically, by way of `scratch`.
     async fn fill(&self, image: &str, path: &str, scratch: &Path, folder: &Path) -> Result<(), DriverError> {
         let filling = |error| DriverError::io(format!("filling the volume {}", folder.display()))(error);
         crate::driver::folder::remove(scratch)
@@ -96,7 +96,7 @@ fn unpack(archive: Option<&PathBuf>, name: &str, new: &Path, folder: &Path) -> i
     fs::rename(&made, folder)
 }
 
-/// Writes a folder of an image into a tar archive, in which it has its last name.
+/// Writes a folder of an image into a tar archive, under the last component of its path.
 pub(super) async fn export(
     engine: &Engine,
     image: &str,
@@ -105,7 +105,7 @@ pub(super) async fn export(
 ) -> Result<(), EngineError> {
     let body = ContainerCreateBody {
         image: Some(image.to_owned()),
-        // It never runs, and an image need not say what to run.
+        // The container never runs, but needs a command, which an image may lack.
         cmd: Some(vec!["none".to_owned()]),
         ..ContainerCreateBody::default()
     };

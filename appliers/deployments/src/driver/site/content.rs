@@ -1,4 +1,4 @@
-//! What a site has for a path, and what is known of each file: its type, its tag, and its compressed form.
+//! Looks up a site's file for a path, and each file's metadata: its type, its tag, and its compressed form.
 
 use super::Site;
 use super::file::{open, open_folder};
@@ -16,40 +16,40 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 const INDEX: &str = "index.html";
 const NOT_FOUND: &str = "404.html";
-/// A folder that has what others agreed to look for (RFC 8615), though its name begins with a dot.
+/// The folder of well-known URIs (RFC 8615), served though its name begins with a dot.
 const WELL_KNOWN: &str = ".well-known";
 /// Larger files are sent as they are.
 const COMPRESSED_MAX: u64 = 4 << 20;
-/// Smaller ones fit into a packet or two as they are.
+/// Smaller files fit into a packet or two uncompressed.
 const COMPRESSED_MIN: u64 = 1 << 10;
 /// The tag of a larger file is that of its build, so that nobody waits until all of it was read.
 const HASHED_MAX: u64 = 32 << 20;
-/// What the compressed files of a site may take together in memory.
+/// The memory limit for all compressed files of a site.
 const KEPT_BYTES_MAX: usize = 16 << 20;
 
 pub(super) struct Content {
     root: OwnedFd,
     build: String,
     spa: bool,
-    /// What was found out, by the path of the file.
+    /// Cached metadata, by the path of the file.
     known: Mutex<HashMap<PathBuf, Arc<FileMetadata>>>,
     kept: Mutex<usize>,
 }
 
-/// What is known of a file, which never changes: the tree of a release does not.
+/// The metadata of a file, which never changes, since the tree of a release does not.
 pub(super) struct FileMetadata {
-    /// The same on every node, and in every release that has the file as it is.
+    /// The entity tag: the same on every node, and in every release that has the file unchanged.
     pub(super) tag: String,
     /// Compressed by gzip, if that is worth it.
     pub(super) gzip: Option<Bytes>,
 }
 
-/// What there is for a path.
+/// The result of looking up a path.
 pub(super) enum PathLookup {
     File(Page),
     /// A folder, whose path ends with `/`.
     Folder,
-    /// Nothing, and what the site says of that.
+    /// No such file; with the site's page for that case, if it has one.
     Nothing(Option<Page>),
 }
 
@@ -71,7 +71,7 @@ impl Content {
         })
     }
 
-    /// Finds what a decoded path names: a file, the index of a folder, or the page `NAME.html`.
+    /// Resolves a decoded path to a file, the index of a folder, or the page `NAME.html`.
     pub(super) fn find(&self, path: &str) -> io::Result<PathLookup> {
         let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
         let hidden = |part: &&str| part.starts_with('.') && *part != WELL_KNOWN;
@@ -96,7 +96,7 @@ impl Content {
         let named = path_below.with_file_name(format!("{name}.html"));
         match self.page(&named)? {
             Some(page) => Ok(PathLookup::File(page)),
-            // What has an ending is a file that is missing, and not a place within the page.
+            // A name with an extension is a missing file, not a route within the page.
             None => self.nothing(!name.contains('.')),
         }
     }
@@ -115,7 +115,8 @@ impl Content {
         let file = match open(&self.root, path) {
             Ok(file) => file,
             Err(error) => {
-                // Not the disk, nor too many open files: it is not there, leads out, or is closed to this node.
+                // Not a disk error or too many open files: the path is missing, leads outside, or is closed to this
+                // node.
                 let missing = error.raw_os_error().map(Errno::from_raw).is_some_and(|error| {
                     matches!(
                         error,
@@ -143,7 +144,7 @@ impl Content {
         let size = metadata.len();
         let known = self.known(path, &file, size, is_text)?;
         let kind = match (kind.type_().as_str(), kind.subtype().as_str()) {
-            // RFC 9239 has scripts there.
+            // RFC 9239 specifies `text/javascript`.
             (_, "javascript") => "text/javascript; charset=utf-8".to_owned(),
             ("text", _) => format!("{}; charset=utf-8", kind.essence_str()),
             _ => kind.to_string(),
@@ -195,7 +196,7 @@ impl Content {
         Ok(known)
     }
 
-    /// Keeps what was compressed, as long as there is room for it.
+    /// Caches compressed bytes, as long as there is room.
     fn keep(&self, bytes: Vec<u8>) -> Option<Bytes> {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let all = *kept + bytes.len();

@@ -1,4 +1,5 @@
-//! Opening what a site has, and nothing else: a tree may have links that lead out of it, to what only this node may read.
+//! Opens a site's files, and nothing else: a tree may have links that lead out of it, to files that only this node may
+//! read.
 
 use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, OFlag, openat};
@@ -16,7 +17,7 @@ pub(super) fn open_folder(path: &Path) -> io::Result<OwnedFd> {
 
 /// Opens a file or folder below `root`. Links are followed as long as they stay there.
 pub(super) fn open(root: &OwnedFd, path: &Path) -> io::Result<File> {
-    // What is no file would keep its reader waiting.
+    // Opening a special file could block.
     let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK;
     let within = ResolveFlags::BENEATH | ResolveFlags::NO_MAGICLINKS;
     match openat2(root, path, flags, rustix::fs::Mode::empty(), within) {

@@ -30,7 +30,7 @@ const IDLE: Duration = Duration::from_secs(180);
 
 /// Serves static sites.
 pub(crate) struct SiteDriver {
-    /// The same that the process driver has.
+    /// The folder of instances, shared with the process driver.
     folder: PathBuf,
     /// Where sites listen.
     address: IpAddr,
@@ -42,25 +42,25 @@ struct RunningSite {
     stop: CancellationToken,
 }
 
-/// What is kept of an instance.
+/// The stored record of an instance.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Handle {
     site: Site,
     listens: SocketAddr,
 }
 
-/// What is served.
+/// A static site to serve.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Site {
     pub(crate) folder: PathBuf,
     /// The name of the build that made it, on every node.
     pub(crate) build: String,
-    /// Whether paths without a file are for the page to make sense of.
+    /// Whether the site is a single-page app, whose page handles paths without a file.
     pub(crate) spa: bool,
 }
 
 impl SiteDriver {
-    /// Goes on with what this node served before. It needs a runtime.
+    /// Resumes the sites that this node served before. Needs a runtime.
     pub(crate) fn new(folder: PathBuf, address: IpAddr) -> Self {
         let driver = SiteDriver {
             folder,
@@ -133,7 +133,7 @@ impl SiteDriver {
         let text = serde_json::to_vec(&handle).expect("a handle has nothing that JSON refuses");
         write_durably(&home.join(HANDLE), &text)
             .map_err(DriverError::io(format!("writing the handle of instance {id}")))?;
-        // There is a log where people look for one.
+        // Create a log, since people look for one.
         let _ = fs::File::options()
             .create(true)
             .append(true)
@@ -168,7 +168,7 @@ impl SiteDriver {
         }))
     }
 
-    /// Ends it. Requests under way were waited for.
+    /// Stops serving an instance. Requests under way were waited for.
     pub(crate) fn stop(&self, id: &InstanceId) {
         let mut seen = self.seen();
         let Some(seen) = seen.get_mut(id) else { return };
@@ -178,7 +178,7 @@ impl SiteDriver {
                 reason: "it was stopped".to_owned(),
             };
         }
-        // A node that starts again is not to begin anew.
+        // A restarted node must not resume the site.
         let _ = fs::remove_file(id.home(&self.folder).join(HANDLE));
     }
 
@@ -208,7 +208,7 @@ async fn serve(listener: tokio::net::TcpListener, content: Arc<Content>, stop: C
             server.timer(TokioTimer::new()).header_read_timeout(IDLE);
             let connection = server.serve_connection(TokioIo::new(stream), service);
             tokio::select! {
-                // Whoever breaks off has reasons.
+                // A connection that breaks off needs no handling.
                 _ = connection => {}
                 () = stop.cancelled() => {}
             }

@@ -172,8 +172,8 @@ fn is_known(asked: &HeaderMap, tag: &str) -> bool {
     known.any(|known| known == "*" || known.trim_start_matches("W/") == tag)
 }
 
-/// The part that is asked for, from the first offset to before the second: `None` for the whole, and nothing within where the
-/// file has no such part. Of several parts, the whole is sent.
+/// The requested byte range, end exclusive: `None` for the whole file, `Some(None)` if the file has no such range. For
+/// several ranges, the whole file is sent.
 fn part(asked: &HeaderMap, tag: &str, size: u64) -> Option<Option<(u64, u64)>> {
     if asked.get(header::IF_RANGE).is_some_and(|known| known != tag) {
         return None;

@@ -39,7 +39,7 @@ async fn a_killed_fetch_leaves_nothing_in_the_way() {
         .unwrap();
     assert_eq!(count.stdout, b"2\n");
 
-    // A process that the last one of this node left.
+    // A process left over from this node's previous run.
     let mut command = std::process::Command::new("/bin/sleep");
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
     let mut orphan = command

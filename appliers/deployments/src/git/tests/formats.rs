@@ -82,7 +82,7 @@ async fn repositories_of_sha256_and_of_old_versions_of_git() {
         read(&bed.deploy(&old.url(), "main").await.unwrap(), "sub/a"),
         "kept"
     );
-    // What could reach out of the tree is none of the harmless faults.
+    // A fault that could reach out of the tree is not among the harmless ones.
     commit(&tree("40000", "..", &sub));
     let error = bed.deploy(&old.url(), "main").await.unwrap_err().to_string();
     assert!(error.contains("hasDotdot"), "{error}");

@@ -53,7 +53,7 @@ fn read(tree: &Path, name: &str) -> String {
     std::fs::read_to_string(tree.join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
-/// What git has in place of a file that Git LFS keeps, and the id of its content.
+/// The Git LFS pointer for a file, and the id of its content.
 fn pointer(content: &str) -> (String, String) {
     let id: String = Sha256::digest(content.as_bytes())
         .iter()
@@ -64,7 +64,7 @@ fn pointer(content: &str) -> (String, String) {
     (text, id)
 }
 
-/// Runs git in a repository, with this to read, and returns what it says.
+/// Runs git in a repository with this input, and returns its output.
 fn feed(repository: &Path, arguments: &[&str], input: &[u8]) -> String {
     let mut git = std::process::Command::new("git")
         .args(arguments)

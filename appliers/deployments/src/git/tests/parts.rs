@@ -1,4 +1,4 @@
-//! What belongs to a tree and is kept elsewhere: submodules, and files in Git LFS.
+//! The parts of a tree that are kept elsewhere: submodules, and files in Git LFS.
 
 use super::*;
 
