@@ -5,20 +5,18 @@
 
 use crate::checker::log_index::{Claim, Demand, Level, Query, Statement};
 use crate::history::{Call, Outcome};
+use crate::workload::Workload;
 use serde_json::{Value, json};
 
 /// The claim of a call of this workload; `None` for a read without a revision.
-pub fn of(workload: &str, call: &Call) -> Option<Claim> {
-    let complete = call.complete.as_ref();
+pub fn of(workload: &dyn Workload, call: &Call) -> Option<Claim> {
+    let (f, asked, complete) = (call.invoke.f.as_str(), &call.invoke.value, call.complete.as_ref());
+    let result = complete.map_or(&Value::Null, |complete| &complete.value);
     let said = match (call.invoke.command, call.outcome(), call.revision()) {
         // A command that the log refused took place as a refusal, and must not have changed anything.
-        (Some(command), Outcome::Ok, _)
-            if (workload, call.invoke.f.as_str()) == ("idempotency", "refuse") =>
-        {
-            Statement::Failed { command }
-        }
+        (Some(command), Outcome::Ok, _) if workload.expects_refusal(f) => Statement::Failed { command },
         (Some(command), Outcome::Ok, Some(revision)) => {
-            let (events, answer) = done(workload, call).unwrap_or_default();
+            let Effect { events, answer } = workload.effect(f, asked, result).unwrap_or_default();
             Statement::Wrote {
                 command,
                 revision,
@@ -30,9 +28,9 @@ pub fn of(workload: &str, call: &Call) -> Option<Claim> {
         (Some(command), Outcome::Ok | Outcome::Info, _) => Statement::Unknown { command },
         (Some(command), Outcome::Fail, _) => Statement::Failed { command },
         (None, Outcome::Ok, Some(revision)) => Statement::Read {
-            level: level(&call.invoke.f, &call.invoke.value),
+            level: level(f, asked),
             revision,
-            answers: read(workload, call).unwrap_or_default(),
+            answers: workload.readings(f, asked, result).unwrap_or_default(),
         },
         (None, ..) => return None,
     };
@@ -53,196 +51,40 @@ fn level(f: &str, asked: &Value) -> Level {
     }
 }
 
-/// The expected events and answer of a call.
-fn done(workload: &str, call: &Call) -> Option<(Vec<Value>, Option<Demand>)> {
-    let asked = &call.invoke.value;
-    let answer = &call.complete.as_ref()?.value;
-    let instance = |event: &str, service: String, instance: String| json!({"area": "catalog", "event": event, "service": service, "instance": instance});
-    let event = match (workload, call.invoke.f.as_str()) {
-        // Whatever is accepted changes something.
-        ("audit", _) => json!({}),
-        ("register", _) => put(asked["key"].as_str()?, &asked["put"]),
-        ("set", _) => put(&format!("set/{}/{}", asked["set"], asked["add"]), &asked["add"]),
-        ("watch", "write") => put(&format!("watch/{}", asked["put"][0]), &asked["put"][1]),
-        ("backup", "put") => {
-            json!({"area": "kv", "event": "put", "key": format!("backup/{}", asked["key"])})
-        }
-        ("watch", "compact") => {
-            let below = asked["compact"].as_u64()? + 1;
-            json!({"area": "system", "event": "journal_compacted", "below": below})
-        }
-        ("bank", "transfer") => return transfer(answer),
-        ("idempotency", "count") => put(&format!("count/{}", asked["key"]), &asked["key"]),
-        ("idempotency", "allocate") => {
-            let sent = answer.as_array()?.iter().find(|sent| sent["outcome"] == "ok")?;
-            json!({"area": "objects", "event": "oids_allocated", "first": sent["said"], "count": 1})
-        }
-        ("services", "register") => {
-            let (service, name) = (
-                format!("service-{}", asked["service"]),
-                format!("i{}", asked["instance"]),
-            );
-            let mut event = instance("registered", service, name);
-            event["spec"] = json!({"address": asked["address"]});
-            event
-        }
-        ("services", "deregister") => {
-            let (service, name) = (
-                format!("service-{}", asked["service"]),
-                format!("i{}", asked["instance"]),
-            );
-            instance("deregistered", service, name)
-        }
-        ("lock", "acquire") => instance(
-            "registered",
-            format!("lock-{}", asked["lock"]),
-            "holder".to_owned(),
-        ),
-        ("lock", "release") => instance(
-            "deregistered",
-            format!("lock-{}", asked["lock"]),
-            "holder".to_owned(),
-        ),
-        ("machines", "state") => {
-            let text = |member: &str| Some(asked[member].as_str()?.to_owned());
-            return Some((
-                vec![],
-                Some(Demand::MachineState(text("serial")?, text("state")?)),
-            ));
-        }
-        ("machines", f) => machine(f, asked, answer)?,
-        _ => return None,
-    };
-    Some((vec![event], None))
+/// What an acknowledged write must have done.
+#[derive(Debug, Default)]
+pub struct Effect {
+    /// Parts of the events that the journal must have for it.
+    pub events: Vec<Value>,
+    /// The command whose answer the checker's model has to confirm.
+    pub answer: Option<Demand>,
 }
 
-fn put(key: &str, value: &Value) -> Value {
-    json!({"area": "kv", "event": "put", "key": key, "value": value.to_string()})
-}
-
-/// A transfer wrote both accounts, and nobody had changed them since they were read.
-fn transfer(saw: &Value) -> Option<(Vec<Value>, Option<Demand>)> {
-    let tid = saw["tid"].as_str()?.to_owned();
-    let write = |account: &Value| {
-        let oid = account[0].as_u64()?;
-        Some(json!({"oid": format!("{oid:016x}"), "read": account[2]}))
-    };
-    let writes: Option<Vec<Value>> = saw["accounts"].as_array()?.iter().map(write).collect();
-    Some((
-        vec![],
-        Some(Demand::ObjectsCommit(json!({"writes": writes?}), tid)),
-    ))
-}
-
-fn machine(f: &str, asked: &Value, answer: &Value) -> Option<Value> {
-    let mut event = json!({"area": "machines", "serial": asked["serial"]});
-    match f {
-        "register" => {
-            event["event"] = "registered".into();
-            for member in ["rack", "index", "addresses"] {
-                event[member] = answer[member].clone();
-            }
+impl Effect {
+    /// One event with these fields.
+    pub fn event(event: Value) -> Self {
+        Effect {
+            events: vec![event],
+            answer: None,
         }
-        "delete" => event["event"] = "deleted".into(),
-        "claim" => {
-            event["event"] = "relabelled".into();
-            event["labels"] = json!({"owner": format!("client-{}", asked["owner"])});
-        }
-        "release" => event["event"] = "relabelled".into(),
-        _ => return None,
     }
-    Some(event)
-}
 
-/// The queries of a read, with their answers.
-fn read(workload: &str, call: &Call) -> Option<Vec<(Query, Value)>> {
-    let asked = &call.invoke.value;
-    let answer = &call.complete.as_ref()?.value;
-    let one = match (workload, call.invoke.f.as_str()) {
-        ("append", "read") => return lists(&asked["round"], answer),
-        ("register", _) => {
-            let pair = match &answer["value"] {
-                Value::Null => Value::Null,
-                value => json!({"value": value.to_string(), "modified": answer["modified"]}),
-            };
-            (Query::KvGet(asked["key"].as_str()?.to_owned()), pair)
-        }
-        ("set", _) => {
-            let prefix = format!("set/{}/", asked["set"]);
-            let keys = answer
-                .as_array()?
-                .iter()
-                .map(|element| format!("{prefix}{element}"));
-            let mut keys: Vec<_> = keys.collect();
-            keys.sort();
-            let pairs = keys.into_iter().map(|key| json!({"key": key}));
-            (Query::KvList(prefix), pairs.collect())
-        }
-        ("services", "get") => {
-            let (service, name) = (
-                format!("service-{}", asked["service"]),
-                format!("i{}", asked["instance"]),
-            );
-            (Query::Instance(service, name), with_address(answer))
-        }
-        ("services", "list") => {
-            let item = |item: &Value| {
-                let mut instance = with_address(&item[1]);
-                instance["instance"] = format!("i{}", item[0]).into();
-                instance
-            };
-            let items = answer.as_array()?.iter().map(item).collect();
-            (Query::Instances(format!("service-{}", asked["service"])), items)
-        }
-        ("lock", "read") => {
-            let holder = match &answer["token"] {
-                Value::Null => Value::Null,
-                token => json!({
-                    "created": token,
-                    "health": answer["health"],
-                    "spec": {"metadata": {"holder": answer["holder"]}},
-                }),
-            };
-            let lock = format!("lock-{}", asked["lock"]);
-            (Query::Instance(lock, "holder".to_owned()), holder)
-        }
-        ("machines", "read") => {
-            let machine = match &answer["created"] {
-                Value::Null => Value::Null,
-                created => json!({
-                    "created": created,
-                    "state": answer["state"],
-                    "addresses": answer["addresses"],
-                    "labels": {"owner": answer["owner"]},
-                }),
-            };
-            (Query::Machine(asked["serial"].as_str()?.to_owned()), machine)
-        }
-        _ => return None,
-    };
-    Some(vec![one])
-}
+    /// A put of a pair.
+    pub fn put(key: &str, value: &Value) -> Self {
+        Effect::event(json!({"area": "kv", "event": "put", "key": key, "value": value.to_string()}))
+    }
 
-/// The lists that a transaction read, each as it is stored: as text, and not at all while it is empty.
-fn lists(round: &Value, steps: &Value) -> Option<Vec<(Query, Value)>> {
-    let steps = steps.as_array()?.iter();
-    let read = steps.map(|step| {
-        let pair = match step[2].as_array()?.as_slice() {
-            [] => Value::Null,
-            list => json!({"value": json!(list).to_string()}),
-        };
-        Some((Query::KvGet(format!("append/{round}/{}", step[1])), pair))
-    });
-    read.collect()
-}
-
-/// An instance of which the address alone was kept.
-fn with_address(address: &Value) -> Value {
-    match address {
-        Value::Null => Value::Null,
-        address => json!({"spec": {"address": address}}),
+    /// An answer that the model has to confirm.
+    pub fn answer(demand: Demand) -> Self {
+        Effect {
+            events: Vec::new(),
+            answer: Some(demand),
+        }
     }
 }
+
+/// The queries of a read, each with its result.
+pub type Readings = Vec<(Query, Value)>;
 
 #[cfg(test)]
 mod tests {
@@ -273,7 +115,8 @@ mod tests {
     }
 
     fn said(workload: &str, call: &Call) -> Option<Statement> {
-        of(workload, call).map(|claim| claim.said)
+        let workload = crate::workload::named(workload, std::path::Path::new("")).expect("a workload");
+        of(&*workload, call).map(|claim| claim.said)
     }
 
     #[test]

@@ -54,7 +54,7 @@ fn verdicts(directory: &Directory) -> anyhow::Result<Vec<Verdict>> {
         return Ok(verdicts);
     }
     verdicts.push(finals.replicas());
-    verdicts.push(log_index(&run.workload, &calls, &finals));
+    verdicts.push(log_index(&*workload, &calls, &finals));
     verdicts.extend(workload.judge(&Evidence {
         calls: &calls,
         finals: &finals,
@@ -68,7 +68,7 @@ fn verdicts(directory: &Directory) -> anyhow::Result<Vec<Verdict>> {
 }
 
 /// Checks the clients' answers against the journals of all nodes.
-fn log_index(workload: &str, calls: &[Call], finals: &Finals) -> Verdict {
+fn log_index(workload: &dyn Workload, calls: &[Call], finals: &Finals) -> Verdict {
     let claims: Vec<_> = calls
         .iter()
         .filter_map(|call| claims::of(workload, call))

@@ -6,6 +6,8 @@
 use super::rounds::Rounds;
 use super::{Demand, Evidence, Script, Seat, Workload, asked};
 use crate::checker::append::{self as checker, Mop, Txn};
+use crate::checker::log_index::Query;
+use crate::claims::Readings;
 use crate::client::{Answer, Client, Level};
 use crate::history::{Call, Outcome};
 use crate::verdict::Verdict;
@@ -84,6 +86,21 @@ impl Workload for Append {
             client: seat.client,
             appended: 0,
         })
+    }
+
+    fn readings(&self, f: &str, asked: &Value, answer: &Value) -> Option<Readings> {
+        // Each list as it is stored: as text, and not at all while it is empty.
+        let read = answer.as_array().filter(|_| f == "read")?.iter().map(|step| {
+            let pair = match step[2].as_array()?.as_slice() {
+                [] => Value::Null,
+                list => json!({"value": json!(list).to_string()}),
+            };
+            Some((
+                Query::KvGet(format!("append/{}/{}", asked["round"], step[1])),
+                pair,
+            ))
+        });
+        read.collect()
     }
 
     fn judge(&self, evidence: &Evidence<'_>) -> anyhow::Result<Vec<Verdict>> {

@@ -4,6 +4,7 @@
 use super::judging::{Judgement, by_command};
 use super::{Demand, Evidence, Script, Seat, Workload, asked};
 use crate::access::who;
+use crate::claims::Effect;
 use crate::client::{Answer, Client};
 use crate::history::Outcome;
 use crate::verdict::Verdict;
@@ -56,6 +57,11 @@ impl Workload for Audit {
             client: seat.client,
             number: 0,
         })
+    }
+
+    fn effect(&self, _f: &str, _asked: &Value, _answer: &Value) -> Option<Effect> {
+        // Whatever is accepted changes something.
+        Some(Effect::event(json!({})))
     }
 
     fn judge(&self, evidence: &Evidence<'_>) -> anyhow::Result<Vec<Verdict>> {

@@ -2,6 +2,7 @@
 
 use super::judging::{Judgement, events};
 use super::{Demand, Evidence, Script, Seat, Workload, asked};
+use crate::claims::Effect;
 use crate::client::{Answer, Client, Level};
 use crate::final_state::Entry;
 use crate::history::Outcome;
@@ -76,6 +77,11 @@ impl Workload for Backup {
             client: seat.client,
             puts: 0,
         })
+    }
+
+    fn effect(&self, f: &str, asked: &Value, _answer: &Value) -> Option<Effect> {
+        let key = format!("backup/{}", asked["key"]);
+        (f == "put").then(|| Effect::event(json!({"area": "kv", "event": "put", "key": key})))
     }
 
     fn judge(&self, evidence: &Evidence<'_>) -> anyhow::Result<Vec<Verdict>> {

@@ -4,6 +4,8 @@
 use super::judging::Judgement;
 use super::{Demand, Evidence, Script, Seat, Workload, asked};
 use crate::checker::bank::{self as checker, Account, Snapshot};
+use crate::checker::log_index;
+use crate::claims::Effect;
 use crate::client::{Answer, Client, Level};
 use crate::history::{Call, Outcome};
 use crate::verdict::Verdict;
@@ -86,6 +88,18 @@ impl Workload for Bank {
             rng: seat.rng(),
             seen: None,
         })
+    }
+
+    fn effect(&self, f: &str, _asked: &Value, answer: &Value) -> Option<Effect> {
+        // A transfer wrote both accounts, and nobody had changed them since they were read.
+        let tid = answer["tid"].as_str().filter(|_| f == "transfer")?.to_owned();
+        let write = |account: &Value| {
+            let oid = account[0].as_u64()?;
+            Some(json!({"oid": format!("{oid:016x}"), "read": account[2]}))
+        };
+        let writes: Option<Vec<Value>> = answer["accounts"].as_array()?.iter().map(write).collect();
+        let commit = log_index::Demand::ObjectsCommit(json!({"writes": writes?}), tid);
+        Some(Effect::answer(commit))
     }
 
     fn judge(&self, evidence: &Evidence<'_>) -> anyhow::Result<Vec<Verdict>> {

@@ -4,6 +4,7 @@
 use super::judging::Judgement;
 use super::{Demand, Evidence, Script, Seat, Workload, asked};
 use crate::checker::idempotency::{self as checker, Attempt};
+use crate::claims::Effect;
 use crate::client::{Answer, Client};
 use crate::final_state::PAIRS;
 use crate::history::Outcome;
@@ -61,6 +62,23 @@ impl Workload for Idempotency {
             client: seat.client,
             counted: 0,
         })
+    }
+
+    fn expects_refusal(&self, f: &str) -> bool {
+        f == "refuse"
+    }
+
+    fn effect(&self, f: &str, asked: &Value, answer: &Value) -> Option<Effect> {
+        match f {
+            "count" => Some(Effect::put(&format!("count/{}", asked["key"]), &asked["key"])),
+            "allocate" => {
+                let sent = answer.as_array()?.iter().find(|sent| sent["outcome"] == "ok")?;
+                let event =
+                    json!({"area": "objects", "event": "oids_allocated", "first": sent["said"], "count": 1});
+                Some(Effect::event(event))
+            }
+            _ => None,
+        }
     }
 
     fn judge(&self, evidence: &Evidence<'_>) -> anyhow::Result<Vec<Verdict>> {

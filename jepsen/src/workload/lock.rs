@@ -5,6 +5,8 @@
 use super::judging::{Judgement, events};
 use super::{Demand, Evidence, Script, Seat, Workload, asked};
 use crate::checker::lease::{self, Expiry, Grant, Renewal};
+use crate::checker::log_index::Query;
+use crate::claims::{Effect, Readings};
 use crate::client::{Answer, Client, Level};
 use crate::history::{Call, Outcome};
 use crate::verdict::Verdict;
@@ -79,6 +81,31 @@ impl Workload for Lock {
             client: seat.client,
             held: BTreeMap::new(),
         })
+    }
+
+    fn effect(&self, f: &str, asked: &Value, _answer: &Value) -> Option<Effect> {
+        let event = match f {
+            "acquire" => "registered",
+            "release" => "deregistered",
+            _ => return None,
+        };
+        let lock = format!("lock-{}", asked["lock"]);
+        Some(Effect::event(
+            json!({"area": "catalog", "event": event, "service": lock, "instance": "holder"}),
+        ))
+    }
+
+    fn readings(&self, f: &str, asked: &Value, answer: &Value) -> Option<Readings> {
+        let holder = match &answer["token"] {
+            Value::Null => Value::Null,
+            token => json!({
+                "created": token,
+                "health": answer["health"],
+                "spec": {"metadata": {"holder": answer["holder"]}},
+            }),
+        };
+        let query = Query::Instance(format!("lock-{}", asked["lock"]), "holder".to_owned());
+        (f == "read").then(|| vec![(query, holder)])
     }
 
     fn judge(&self, evidence: &Evidence<'_>) -> anyhow::Result<Vec<Verdict>> {

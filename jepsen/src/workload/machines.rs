@@ -4,8 +4,10 @@
 use super::judging::{Judgement, events, op, span};
 use super::rounds::Rounds;
 use super::{Demand, Evidence, Script, Seat, Workload, asked};
+use crate::checker::log_index::{self, Query};
 use crate::checker::wgl;
 use crate::checker::wgl::register::{Input, Output, Register};
+use crate::claims::{Effect, Readings};
 use crate::client::{Answer, Client, Level};
 use crate::history::{Call, Outcome};
 use crate::verdict::Verdict;
@@ -90,6 +92,47 @@ impl Workload for Machines {
             client: seat.client,
             left: VecDeque::new(),
         })
+    }
+
+    fn effect(&self, f: &str, asked: &Value, answer: &Value) -> Option<Effect> {
+        let mut event = json!({"area": "machines", "serial": asked["serial"]});
+        match f {
+            "state" => {
+                let text = |member: &str| Some(asked[member].as_str()?.to_owned());
+                return Some(Effect::answer(log_index::Demand::MachineState(
+                    text("serial")?,
+                    text("state")?,
+                )));
+            }
+            "register" => {
+                event["event"] = "registered".into();
+                for member in ["rack", "index", "addresses"] {
+                    event[member] = answer[member].clone();
+                }
+            }
+            "delete" => event["event"] = "deleted".into(),
+            "claim" => {
+                event["event"] = "relabelled".into();
+                event["labels"] = json!({"owner": format!("client-{}", asked["owner"])});
+            }
+            "release" => event["event"] = "relabelled".into(),
+            _ => return None,
+        }
+        Some(Effect::event(event))
+    }
+
+    fn readings(&self, f: &str, asked: &Value, answer: &Value) -> Option<Readings> {
+        let machine = match &answer["created"] {
+            Value::Null => Value::Null,
+            created => json!({
+                "created": created,
+                "state": answer["state"],
+                "addresses": answer["addresses"],
+                "labels": {"owner": answer["owner"]},
+            }),
+        };
+        let query = Query::Machine(asked["serial"].as_str()?.to_owned());
+        (f == "read").then(|| vec![(query, machine)])
     }
 
     fn judge(&self, evidence: &Evidence<'_>) -> anyhow::Result<Vec<Verdict>> {

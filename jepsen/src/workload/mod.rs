@@ -18,6 +18,7 @@ mod services;
 mod set;
 mod watch;
 
+use crate::claims::{Effect, Readings};
 use crate::client::{Answer, Client};
 use crate::final_state::Finals;
 use crate::history::{Call, Fault};
@@ -138,6 +139,21 @@ pub trait Workload: Send + Sync {
 
     /// The demands of one client.
     fn script(&self, seat: Seat) -> Box<dyn Script>;
+
+    /// Whether operations of this kind count as done when the log refuses them.
+    fn expects_refusal(&self, _f: &str) -> bool {
+        false
+    }
+
+    /// The effect of an acknowledged write, for the log-index checker; `None` where the workload does not know it.
+    fn effect(&self, _f: &str, _asked: &Value, _answer: &Value) -> Option<Effect> {
+        None
+    }
+
+    /// The same for a read.
+    fn readings(&self, _f: &str, _asked: &Value, _answer: &Value) -> Option<Readings> {
+        None
+    }
 
     /// Judges the evidence.
     ///

@@ -7,8 +7,10 @@
 use super::judging::{Judgement, op, refused};
 use super::rounds::Rounds;
 use super::{Demand, Evidence, Script, Seat, Workload, asked};
+use crate::checker::log_index::Query;
 use crate::checker::wgl;
 use crate::checker::wgl::register::{Input, Output};
+use crate::claims::{Effect, Readings};
 use crate::client::{Answer, Client, Level};
 use crate::final_state::Finals;
 use crate::history::{Call, Outcome};
@@ -69,6 +71,18 @@ impl Workload for Register {
             newest: 0,
             were: Vec::new(),
         })
+    }
+
+    fn effect(&self, _f: &str, asked: &Value, _answer: &Value) -> Option<Effect> {
+        Some(Effect::put(asked["key"].as_str()?, &asked["put"]))
+    }
+
+    fn readings(&self, _f: &str, asked: &Value, answer: &Value) -> Option<Readings> {
+        let pair = match &answer["value"] {
+            Value::Null => Value::Null,
+            value => json!({"value": value.to_string(), "modified": answer["modified"]}),
+        };
+        Some(vec![(Query::KvGet(asked["key"].as_str()?.to_owned()), pair)])
     }
 
     fn judge(&self, evidence: &Evidence<'_>) -> anyhow::Result<Vec<Verdict>> {

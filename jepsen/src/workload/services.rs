@@ -4,8 +4,10 @@
 use super::judging::{Judgement, events, op, refused};
 use super::rounds::Rounds;
 use super::{Demand, Evidence, Script, Seat, Workload, asked};
+use crate::checker::log_index::Query;
 use crate::checker::wgl;
 use crate::checker::wgl::register::{Input, Output, Register};
+use crate::claims::{Effect, Readings};
 use crate::client::{Answer, Client, Level};
 use crate::history::{Call, Outcome};
 use crate::verdict::Verdict;
@@ -61,8 +63,55 @@ impl Workload for Services {
         })
     }
 
+    fn effect(&self, f: &str, asked: &Value, _answer: &Value) -> Option<Effect> {
+        let (service, instance) = names(asked);
+        let mut event = json!({"area": "catalog", "service": service, "instance": instance});
+        match f {
+            "register" => {
+                event["event"] = "registered".into();
+                event["spec"] = json!({"address": asked["address"]});
+            }
+            "deregister" => event["event"] = "deregistered".into(),
+            _ => return None,
+        }
+        Some(Effect::event(event))
+    }
+
+    fn readings(&self, f: &str, asked: &Value, answer: &Value) -> Option<Readings> {
+        let (service, instance) = names(asked);
+        let item = |item: &Value| {
+            let mut instance = with_address(&item[1]);
+            instance["instance"] = format!("i{}", item[0]).into();
+            instance
+        };
+        Some(vec![match f {
+            "get" => (Query::Instance(service, instance), with_address(answer)),
+            "list" => (
+                Query::Instances(service),
+                answer.as_array()?.iter().map(item).collect(),
+            ),
+            _ => return None,
+        }])
+    }
+
     fn judge(&self, evidence: &Evidence<'_>) -> anyhow::Result<Vec<Verdict>> {
         Ok(vec![linearizable(evidence.calls)?, resolved(evidence)?])
+    }
+}
+
+/// The service and the instance that an operation is about.
+fn names(asked: &Value) -> (String, String) {
+    (
+        format!("service-{}", asked["service"]),
+        format!("i{}", asked["instance"]),
+    )
+}
+
+/// An instance of which the address alone was kept.
+fn with_address(address: &Value) -> Value {
+    match address {
+        Value::Null => Value::Null,
+        address => json!({"spec": {"address": address}}),
     }
 }
 

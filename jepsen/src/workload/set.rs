@@ -2,7 +2,9 @@
 
 use super::judging::{Judgement, refused};
 use super::{Demand, Evidence, Script, Seat, Workload, asked};
+use crate::checker::log_index::Query;
 use crate::checker::set::{self as checker, Add, Look};
+use crate::claims::{Effect, Readings};
 use crate::client::{Answer, Client, Level};
 use crate::final_state::PAIRS;
 use crate::history::{Call, Outcome};
@@ -44,6 +46,23 @@ impl Workload for Set {
             client: seat.client,
             added: 0,
         })
+    }
+
+    fn effect(&self, _f: &str, asked: &Value, _answer: &Value) -> Option<Effect> {
+        let key = format!("set/{}/{}", asked["set"], asked["add"]);
+        Some(Effect::put(&key, &asked["add"]))
+    }
+
+    fn readings(&self, _f: &str, asked: &Value, answer: &Value) -> Option<Readings> {
+        let prefix = format!("set/{}/", asked["set"]);
+        let mut keys: Vec<_> = answer
+            .as_array()?
+            .iter()
+            .map(|element| format!("{prefix}{element}"))
+            .collect();
+        keys.sort();
+        let pairs = keys.into_iter().map(|key| json!({"key": key}));
+        Some(vec![(Query::KvList(prefix), pairs.collect())])
     }
 
     fn judge(&self, evidence: &Evidence<'_>) -> anyhow::Result<Vec<Verdict>> {

@@ -6,6 +6,7 @@ use super::judging::Judgement;
 use super::{Demand, Evidence, Script, Seat, Workload, asked};
 use crate::checker::Findings;
 use crate::checker::watch::{self as checker, Leg};
+use crate::claims::Effect;
 use crate::client::{Answer, Client};
 use crate::final_state::Entry;
 use crate::history::{Call, Outcome};
@@ -75,6 +76,22 @@ impl Workload for Watch {
             written: 0,
             positions: [0, 0],
         })
+    }
+
+    fn effect(&self, f: &str, asked: &Value, _answer: &Value) -> Option<Effect> {
+        match f {
+            "write" => Some(Effect::put(
+                &format!("watch/{}", asked["put"][0]),
+                &asked["put"][1],
+            )),
+            "compact" => {
+                let below = asked["compact"].as_u64()? + 1;
+                Some(Effect::event(
+                    json!({"area": "system", "event": "journal_compacted", "below": below}),
+                ))
+            }
+            _ => None,
+        }
     }
 
     fn judge(&self, evidence: &Evidence<'_>) -> anyhow::Result<Vec<Verdict>> {
