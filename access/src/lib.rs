@@ -12,6 +12,7 @@ mod pem;
 mod renewal;
 mod secret;
 mod session;
+mod signatures;
 mod tls;
 mod trust;
 mod uses;

@@ -4,12 +4,11 @@ use crate::certificate_files::{CertificateFiles, FilesOrOwn};
 use crate::certificates::{CertificateError, Purpose, Renewed, provider};
 use crate::trust::Trust;
 use rustls::client::Resumption;
-use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, DnsName, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ResolvesServerCert};
 use rustls::version::TLS13;
-use rustls::{ClientConfig, DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme};
+use rustls::{ClientConfig, DistinguishedName, Error, ServerConfig};
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -82,7 +81,6 @@ impl ApiTls {
             None => own,
         };
         let any_client = AnyClient {
-            trust: trust.clone(),
             hints: trust.signs().roots()?.subjects(),
         };
         let mut server = ServerConfig::builder_with_provider(provider())
@@ -118,7 +116,6 @@ impl ApiTls {
 /// cannot. [`ApiTls::name_of`] verifies it.
 #[derive(Debug)]
 struct AnyClient {
-    trust: Arc<Trust>,
     /// The authority at the start of the server. Browsers that have no certificate of it do not ask their users for one.
     hints: Vec<DistinguishedName>,
 }
@@ -141,27 +138,7 @@ impl ClientCertVerifier for AnyClient {
         Ok(ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        ClientCertVerifier::verify_tls12_signature(&*self.trust, message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        ClientCertVerifier::verify_tls13_signature(&*self.trust, message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ClientCertVerifier::supported_verify_schemes(&*self.trust)
-    }
+    crate::verifies_signatures!();
 }
 
 #[cfg(test)]
