@@ -92,9 +92,9 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
     let imported = count(machines.len() as u64, "machine");
     let lines: Vec<(String, u64)> = machines
         .iter()
-        .map(|machine| (machine.serial.clone(), machine.line))
+        .map(|machine| (machine.spec.serial.clone(), machine.line))
         .collect();
-    let specs: Vec<Spec> = machines.into_iter().map(Spec::from).collect();
+    let specs: Vec<Spec> = machines.into_iter().map(|machine| machine.spec).collect();
     let placed = register_all(session, specs).await.map_err(|error| {
         let Some(problem) = error.problem().cloned() else {
             return Failure::from(error);

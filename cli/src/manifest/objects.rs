@@ -7,7 +7,6 @@ use crate::machines::inventory::{self, is_table, names_machine};
 use crate::shell::{Failure, Result, Session, text};
 use onward_api::client::Error;
 use onward_api::wire::Problem;
-use onward_api::wire::latest::machines::Spec;
 use onward_api::wire::manifest::{Declaration, KINDS};
 use serde::Deserialize;
 use serde_json::Value;
@@ -97,7 +96,7 @@ fn add_machines(
     let inventory = inventory::read(file, defaults)?;
     for machine in inventory.machines {
         let origin = format!("{} line {}", file.display(), machine.line);
-        let declaration = Declaration::Machine(Spec::from(machine));
+        let declaration = Declaration::Machine(machine.spec);
         let value = serde_json::to_value(declaration).map_err(std::io::Error::from)?;
         objects.push(Object {
             origin,

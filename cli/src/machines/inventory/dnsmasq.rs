@@ -6,6 +6,7 @@
 use super::cells::canonical;
 use super::{Defaults, Machine};
 use onward_api::wire::ipam::AddressPlan;
+use onward_api::wire::latest::machines::Spec;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
@@ -103,17 +104,9 @@ fn machine(said: &str, line: u64, defaults: &Defaults) -> Result<Machine, Out> {
     };
     let role = defaults.role.clone();
     let role = role.ok_or_else(|| Out::Wrong("dnsmasq knows no roles: name one with `--role`".to_owned()))?;
-    Ok(Machine {
-        line,
-        serial,
-        rack,
-        index,
-        role,
-        labels,
-        macs,
-        bmc: None,
-        notes: None,
-    })
+    let mut spec = Spec::new(serial, rack, role);
+    (spec.index, spec.labels, spec.macs) = (index, labels, macs);
+    Ok(Machine { line, spec })
 }
 
 /// Whether a field is irrelevant here: a client identifier, a selecting tag, a DHCP lease time, or IPv6.

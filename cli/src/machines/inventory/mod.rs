@@ -67,26 +67,11 @@ pub(crate) struct Inventory {
     pub(crate) warnings: Vec<String>,
 }
 
-/// A machine as a line of an inventory has it. Names and addresses are as they were written: the cluster checks them.
+/// A machine as a line of an inventory declares it. Names and addresses are as they were written: the cluster checks them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Machine {
     pub(crate) line: u64,
-    pub(crate) serial: String,
-    pub(crate) rack: u32,
-    pub(crate) index: Option<u32>,
-    pub(crate) role: String,
-    pub(crate) labels: BTreeMap<String, String>,
-    pub(crate) macs: Vec<String>,
-    pub(crate) bmc: Option<Bmc>,
-    /// The cells of unrecognised columns, by title; `None` if there is no such column.
-    pub(crate) notes: Option<BTreeMap<String, String>>,
-}
-
-/// The management controller of a [`Machine`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Bmc {
-    pub(crate) kind: String,
-    pub(crate) address: Option<std::net::IpAddr>,
+    pub(crate) spec: Spec,
 }
 
 /// Reads an inventory file.
@@ -259,20 +244,20 @@ impl Columns {
         }
         let mut roles: BTreeMap<String, &str> = BTreeMap::new();
         for machine in machines {
-            let before = roles.insert(machine.role.to_lowercase(), &machine.role);
-            if let Some(before) = before.filter(|before| *before != machine.role) {
-                let (line, role) = (machine.line, &machine.role);
+            let before = roles.insert(machine.spec.role.to_lowercase(), &machine.spec.role);
+            if let Some(before) = before.filter(|before| *before != machine.spec.role) {
+                let (line, role) = (machine.line, &machine.spec.role);
                 warnings.push(format!(
                     "{name} line {line}: role `{role}` is another one than `{before}`, since letter case counts"
                 ));
                 break;
             }
         }
-        let serials = machines.iter().map(|machine| machine.serial.as_str());
+        let serials = machines.iter().map(|machine| machine.spec.serial.as_str());
         if let Some(short) = cells::short_numbers(serials).first() {
             let line = machines
                 .iter()
-                .find(|machine| machine.serial == *short)
+                .find(|machine| machine.spec.serial == *short)
                 .map_or(0, |machine| machine.line);
             warnings.push(format!(
                 "{name} line {line}: serial `{short}` has fewer digits than the others; if a spreadsheet dropped zeros in \
@@ -324,19 +309,16 @@ impl Columns {
         let boot = role.eq_ignore_ascii_case(ROLE_BOOT);
         let serial = self.cell(row, "serial").ok_or_else(|| missing("serial"))?;
         let macs = self.cell(row, "macs").map(cells::macs).transpose();
-        Ok(Machine {
-            line: row.line,
-            serial: cells::serial(serial).map_err(|why| format!("column serial: {why}"))?,
-            rack,
-            index,
-            role: if boot { ROLE_BOOT } else { role }.to_owned(),
-            labels: self.labels(row, defaults)?,
-            macs: macs
-                .map_err(|why| format!("column macs: {why}"))?
-                .unwrap_or_default(),
-            bmc: self.bmc(row, defaults)?,
-            notes: self.notes(row),
-        })
+        let serial = cells::serial(serial).map_err(|why| format!("column serial: {why}"))?;
+        let mut spec = Spec::new(serial, rack, if boot { ROLE_BOOT } else { role }.to_owned());
+        spec.index = index;
+        spec.labels = self.labels(row, defaults)?;
+        spec.macs = macs
+            .map_err(|why| format!("column macs: {why}"))?
+            .unwrap_or_default();
+        spec.bmc = self.bmc(row, defaults)?;
+        spec.notes = self.notes(row);
+        Ok(Machine { line: row.line, spec })
     }
 
     fn notes(&self, row: &Row) -> Option<BTreeMap<String, String>> {
@@ -385,7 +367,7 @@ impl Columns {
         Ok(labels)
     }
 
-    fn bmc(&self, row: &Row, defaults: &Defaults) -> std::result::Result<Option<Bmc>, String> {
+    fn bmc(&self, row: &Row, defaults: &Defaults) -> std::result::Result<Option<BmcSpec>, String> {
         let address = self.cell(row, "bmc_address");
         let address = address
             .map(|cell| {
@@ -397,7 +379,7 @@ impl Columns {
             })
             .transpose()?;
         match self.cell(row, "bmc_kind").or(defaults.bmc_kind.as_deref()) {
-            Some(kind) => Ok(Some(Bmc {
+            Some(kind) => Ok(Some(BmcSpec {
                 kind: kind.to_owned(),
                 address,
             })),
@@ -406,19 +388,6 @@ impl Columns {
             }
             None => Ok(None),
         }
-    }
-}
-
-impl From<Machine> for Spec {
-    fn from(machine: Machine) -> Self {
-        let bmc = machine.bmc.map(|Bmc { kind, address }| BmcSpec { kind, address });
-        let mut spec = Spec::new(machine.serial, machine.rack, machine.role);
-        spec.index = machine.index;
-        spec.labels = machine.labels;
-        spec.macs = machine.macs;
-        spec.bmc = bmc;
-        spec.notes = machine.notes;
-        spec
     }
 }
 
@@ -448,21 +417,20 @@ struct UniqueValues {
 
 impl UniqueValues {
     fn check(&mut self, machine: Machine) -> std::result::Result<Machine, String> {
-        let Machine {
-            line, serial, rack, ..
-        } = &machine;
+        let Machine { line, spec } = &machine;
+        let Spec { serial, rack, .. } = spec;
         // Firmware and people write the same serial in different letter case.
         if let Some(before) = self.serials.insert(serial.to_ascii_lowercase(), *line) {
             return Err(format!("column serial: `{serial}` is on line {before} already"));
         }
-        if let Some(index) = machine.index
+        if let Some(index) = spec.index
             && let Some(before) = self.slots.insert((*rack, index), *line)
         {
             return Err(format!(
                 "column index: {index} of rack {rack} is on line {before} already"
             ));
         }
-        for mac in &machine.macs {
+        for mac in &spec.macs {
             let before = cells::canonical(mac).and_then(|mac| self.macs.insert(mac, *line));
             if let Some(before) = before {
                 return Err(format!("column macs: `{mac}` is on line {before} already"));

@@ -1,7 +1,8 @@
 //! Machines as `sabactl machines get` prints them: the JSON of sabakan's `GET /api/v1/machines`.
 
-use super::{Bmc, Machine};
+use super::Machine;
 use onward_api::wire::Time;
+use onward_api::wire::latest::machines::{self, BmcSpec};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -49,7 +50,7 @@ pub(super) fn read(text: &str) -> Result<Vec<Machine>, String> {
         };
         let bmc = match spec.bmc {
             None => None,
-            Some(bmc) => Some(Bmc {
+            Some(bmc) => Some(BmcSpec {
                 kind: bmc.r#type,
                 address: bmc
                     .ipv4
@@ -61,16 +62,12 @@ pub(super) fn read(text: &str) -> Result<Vec<Machine>, String> {
         let retires = spec
             .retire_date
             .map(|date| ("retire-date".to_owned(), date.0.to_rfc3339()));
+        let mut declared = machines::Spec::new(spec.serial, spec.rack, spec.role);
+        (declared.index, declared.labels, declared.bmc) = (spec.index_in_rack, spec.labels, bmc);
+        declared.notes = Some(retires.into_iter().collect());
         Ok(Machine {
             line: lines.next().unwrap_or(1),
-            serial: spec.serial,
-            rack: spec.rack,
-            index: spec.index_in_rack,
-            role: spec.role,
-            labels: spec.labels,
-            macs: Vec::new(),
-            bmc,
-            notes: Some(retires.into_iter().collect()),
+            spec: declared,
         })
     };
     found.into_iter().map(machine).collect()
@@ -101,14 +98,17 @@ mod tests {
 ]"#;
         assert!(is_dump(dump) && !is_dump("serial,rack\n"));
         let [machine] = read(dump).unwrap().try_into().unwrap();
-        assert_eq!((machine.line, machine.rack, machine.index), (4, 1, Some(4)));
-        assert_eq!(machine.labels["product"], "R630");
-        let bmc = machine.bmc.unwrap();
+        assert_eq!(
+            (machine.line, machine.spec.rack, machine.spec.index),
+            (4, 1, Some(4))
+        );
+        assert_eq!(machine.spec.labels["product"], "R630");
+        let bmc = machine.spec.bmc.unwrap();
         assert_eq!(
             (bmc.kind.as_str(), bmc.address),
             ("iDRAC-9", "10.72.17.36".parse().ok())
         );
-        assert!(machine.notes.unwrap()["retire-date"].starts_with("2023-11-19"));
+        assert!(machine.spec.notes.unwrap()["retire-date"].starts_with("2023-11-19"));
         assert!(read("[1]").unwrap_err().contains("sabactl"));
     }
 }

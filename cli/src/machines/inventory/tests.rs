@@ -28,18 +28,21 @@ fn a_line_is_a_machine() {
     };
     assert_eq!(machines[0].line, 3);
     assert_eq!(
-        machines[0].labels,
+        machines[0].spec.labels,
         text(&[("a", "1"), ("b", ""), ("zone", "east")])
     );
-    assert_eq!(machines[0].macs, ["52:54:00:00:00:01", "52:54:00:00:00:02"]);
-    let bmc = Bmc {
+    assert_eq!(machines[0].spec.macs, ["52:54:00:00:00:01", "52:54:00:00:00:02"]);
+    let bmc = BmcSpec {
         kind: "redfish".to_owned(),
         address: Some([10, 0, 0, 9].into()),
     };
-    assert_eq!(machines[0].bmc, Some(bmc));
-    assert_eq!((machines[1].role.as_str(), machines[1].rack), ("worker", 3));
-    assert_eq!(machines[1].labels, text(&[("zone", "west")]));
-    assert_eq!(machines[1].bmc, None);
+    assert_eq!(machines[0].spec.bmc, Some(bmc));
+    assert_eq!(
+        (machines[1].spec.role.as_str(), machines[1].spec.rack),
+        ("worker", 3)
+    );
+    assert_eq!(machines[1].spec.labels, text(&[("zone", "west")]));
+    assert_eq!(machines[1].spec.bmc, None);
 }
 
 #[test]
@@ -121,7 +124,8 @@ fn a_table_means_the_same_however_it_was_saved() {
         let mut machines = inventory.machines;
         for machine in &mut machines {
             machine.line = 0;
-            machine.macs = machine
+            machine.spec.macs = machine
+                .spec
                 .macs
                 .iter()
                 .filter_map(|mac| cells::canonical(mac))
@@ -197,16 +201,17 @@ fn titles_are_found_and_labels_called_as_they_are_written() {
     let inventory = parse("rack.csv", text.as_bytes(), &Defaults::default()).unwrap();
     let machine = &inventory.machines[0];
     assert_eq!(
-        (machine.line, machine.serial.as_str(), machine.rack),
+        (machine.line, machine.spec.serial.as_str(), machine.spec.rack),
         (4, "S1", 3)
     );
     let labels: Vec<_> = machine
+        .spec
         .labels
         .iter()
         .map(|(key, value)| format!("{key}={value}"))
         .collect();
     assert_eq!(labels, ["asset_no=7", "disk-type=nvme"]);
-    assert_eq!(machine.notes.as_ref().unwrap()["Owner"], "x");
+    assert_eq!(machine.spec.notes.as_ref().unwrap()["Owner"], "x");
 }
 
 #[test]
@@ -214,8 +219,8 @@ fn quotation_marks_after_a_space_quote_all_the_same() {
     let text = "serial, \"rack\", role, owner\nS1, \"3\", \"worker\", \"the \"\"old\"\" one\"\n";
     let inventory = parse("rack.csv", text.as_bytes(), &Defaults::default()).unwrap();
     let machine = &inventory.machines[0];
-    assert_eq!((machine.rack, machine.role.as_str()), (3, "worker"));
-    assert_eq!(machine.notes.as_ref().unwrap()["owner"], "the \"old\" one");
+    assert_eq!((machine.spec.rack, machine.spec.role.as_str()), (3, "worker"));
+    assert_eq!(machine.spec.notes.as_ref().unwrap()["owner"], "the \"old\" one");
     let cut = "serial,rack,role,owner,remark\nS1,3,worker, \"AG Müller, north\",\n";
     assert_eq!(
         wrong(cut),
@@ -230,7 +235,7 @@ fn columns_of_ones_own_are_notes() {
     let notes: Vec<_> = inventory
         .machines
         .iter()
-        .map(|machine| machine.notes.clone())
+        .map(|machine| machine.spec.notes.clone())
         .collect();
     let loud = [("Remarks", "loud"), ("Owner", "AG Müller")];
     let loud = loud.map(|(title, text)| (title.to_owned(), text.to_owned()));
@@ -318,7 +323,7 @@ fn an_older_encoding_is_named_by_who_reads_it() {
         ..Defaults::default()
     };
     let inventory = parse("rack.csv", text, &defaults).unwrap();
-    let notes = inventory.machines[0].notes.as_ref().unwrap();
+    let notes = inventory.machines[0].spec.notes.as_ref().unwrap();
     assert_eq!(notes["Owner"], "Müller");
 }
 
@@ -336,16 +341,16 @@ fn devices_of_netbox_are_machines_where_they_have_a_serial_and_a_rack() {
     let read = parse("devices.csv", text.as_bytes(), &defaults).unwrap();
     let [web, db] = read.machines.try_into().unwrap();
     assert_eq!(
-        (web.serial.as_str(), web.rack, web.role.as_str()),
+        (web.spec.serial.as_str(), web.spec.rack, web.spec.role.as_str()),
         ("ABC1234", 12, "compute-node")
     );
-    assert_eq!(web.bmc.unwrap().address, Some([10, 9, 0, 5].into()));
-    let notes = web.notes.unwrap();
+    assert_eq!(web.spec.bmc.unwrap().address, Some([10, 9, 0, 5].into()));
+    let notes = web.spec.notes.unwrap();
     assert_eq!(
         (notes["Rack name"].as_str(), notes["Name"].as_str()),
         ("Rack 12", "web-1")
     );
-    assert_eq!((db.rack, db.role.as_str()), (3, "database"));
+    assert_eq!((db.spec.rack, db.spec.role.as_str()), (3, "database"));
     assert!(read.warnings[0].ends_with("left out: 1 device without a serial number or a rack: sw-1"));
     let two = text.replace("Rack 3", "Hall 2 no. 12");
     let wrong = parse("devices.csv", two.as_bytes(), &defaults)
@@ -374,12 +379,12 @@ fn hosts_of_dnsmasq_stand_where_the_plan_gives_them_their_addresses() {
     let read = parse("dnsmasq.conf", text.as_bytes(), &defaults).unwrap();
     let [web, other] = read.machines.try_into().unwrap();
     assert_eq!(
-        (web.serial.as_str(), web.rack, web.index, web.line),
+        (web.spec.serial.as_str(), web.spec.rack, web.spec.index, web.line),
         ("web-1", 1, Some(5), 3)
     );
-    assert_eq!((web.macs.len(), web.labels["gpu"].as_str()), (2, ""));
+    assert_eq!((web.spec.macs.len(), web.spec.labels["gpu"].as_str()), (2, ""));
     assert_eq!(
-        (other.serial.as_str(), other.rack, other.index),
+        (other.spec.serial.as_str(), other.spec.rack, other.spec.index),
         ("525400000003", 1, Some(5))
     );
     assert_eq!(
@@ -397,5 +402,8 @@ fn hosts_of_dnsmasq_stand_where_the_plan_gives_them_their_addresses() {
     );
     defaults.rack = Some(4);
     let read = parse("hosts", lines.as_bytes(), &defaults).unwrap();
-    assert_eq!((read.machines[0].rack, read.machines[0].index), (4, None));
+    assert_eq!(
+        (read.machines[0].spec.rack, read.machines[0].spec.index),
+        (4, None)
+    );
 }
