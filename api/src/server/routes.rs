@@ -90,8 +90,7 @@ impl Operation {
     pub(crate) fn logs_who(mut self) -> Self {
         self.headers.push((
             "Onward-Actor",
-            "who demands it, for the log of the node that is asked (it does not stand in the journal); `http:<peer address>` if \
-             not said",
+            "the actor, for the log of the node that is asked; `http:<peer address>` by default",
         ));
         self
     }

@@ -59,7 +59,6 @@ fn every_reference_of_the_document_leads_somewhere() {
     }
 }
 
-/// A change of the members is no command: nothing of it comes into the journal.
 #[test]
 fn the_document_says_where_it_is_found_who_demanded_something() {
     let document = routes().openapi();

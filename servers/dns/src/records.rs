@@ -101,7 +101,7 @@ impl Question<'_> {
         found.is_authoritative = true;
         let mut seen = BTreeSet::new();
         while name.is_within(self.origin) && seen.len() < ALIASES_MAX && seen.insert(name.clone()) {
-            name = match self.packet_info(&name)? {
+            name = match self.descend(&name)? {
                 End::Sets(sets, encloser) => {
                     self.notes.add(|| match &encloser {
                         Some(encloser) => {
@@ -160,7 +160,7 @@ impl Question<'_> {
     }
 
     /// Walks from the zone's apex down to a name.
-    fn packet_info(&self, name: &Name) -> Result<End, Fault> {
+    fn descend(&self, name: &Name) -> Result<End, Fault> {
         let last = name.depth();
         for depth in self.origin.depth()..=last {
             let at = name.up_to(depth);

@@ -2,11 +2,13 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking, its helpers too")]
 
+mod secrets;
+
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, Response, StatusCode, header};
 use onward_node::testing::SingleNode;
-use onward_node::{BoxFuture, Proposal, Proposer, ReadError, Secrets, Unsealed};
+use onward_node::{Proposal, Proposer, ReadError};
 use onward_servers_boot::{Client, Preview, REVISION_HEADER, router, try_template};
 use onward_statemachine::machines::ipam::{self, AddressPlan, Pool};
 use onward_statemachine::machines::netboot::{self, Kind};
@@ -457,68 +459,6 @@ async fn a_template_is_tried_on_the_machines_that_would_get_it() {
     assert_eq!(tried(), None);
 }
 
-/// Opens every secret as its name and a word.
-struct Opened;
-
-impl Secrets for Opened {
-    fn read(
-        &self,
-        names: Vec<String>,
-        _: String,
-    ) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, String>> {
-        let value = |name: String| (name.clone(), Unsealed(format!("{name} opened").into_bytes()));
-        Box::pin(async move { Ok(names.into_iter().map(value).collect()) })
-    }
-
-    fn own(&self, name: &str) -> Result<Unsealed, String> {
-        Err(format!("nothing here is called {name}"))
-    }
-}
-
-#[tokio::test]
-async fn a_document_with_secrets_is_given_once_for_a_boot_that_was_announced() {
-    let site = Site::new().await;
-    site.template("all", Kind::UserData, "", "password: {{ secret('root') }}\n")
-        .await;
-    let mut context = site.0.context();
-    context.secrets = Some(Arc::new(Opened));
-    let get = async |address: [u8; 4], method: &str, query: &str| {
-        let request = Request::builder()
-            .method(method)
-            .uri(format!("/boot/v1/cloud-init/SN%201/user-data{query}"))
-            .header(header::HOST, "boot.test:7400")
-            .extension(Client(address.into()));
-        let request = request.body(Body::empty()).unwrap();
-        let response = router(context.clone()).oneshot(request).await.unwrap();
-        let status = response.status().as_u16();
-        let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
-        (status, String::from_utf8(body.to_vec()).unwrap())
-    };
-    let own = [10, 69, 0, 66];
-    let (status, reason) = get(own, "GET", "").await;
-    assert!(
-        status == 403 && reason.contains("onward boot announce"),
-        "{reason}"
-    );
-    let serial = Serial::new("SN 1");
-    site.accept(Command::Boots(boots::Command::Announce { serial }))
-        .await;
-    let (status, reason) = get([10, 69, 0, 67], "GET", "").await;
-    assert!(status == 403 && reason.contains("planned address"), "{reason}");
-    let shown = (200, "password: (secret root)\n".to_owned());
-    assert_eq!(
-        get([10, 0, 0, 9], "GET", "?consistency=linearizable").await,
-        shown
-    );
-    assert_eq!(get(own, "HEAD", "").await.0, 200);
-    assert_eq!(
-        get(own, "GET", "").await,
-        (200, "password: root opened\n".to_owned())
-    );
-    let (status, reason) = get(own, "GET", "").await;
-    assert!(status == 403 && reason.contains("given already"), "{reason}");
-}
-
 /// Sends a request to one router, as clients of one node do, and lets it record the progress.
 async fn ask(router: &Router, uri: &str, from: [u8; 4], browser: bool) -> StatusCode {
     let request = Request::get(uri).header(header::HOST, "boot.test:7400");
@@ -548,7 +488,7 @@ async fn strangers_do_not_fill_the_log() {
     site.accept(Command::System(system::Command::RaiseFeatureLevel { level }))
         .await;
     let mut context = site.0.context();
-    context.secrets = Some(Arc::new(Opened));
+    context.secrets = Some(Arc::new(secrets::Opened));
     let router = router(context.clone());
     let revision = || context.reader.stamp().applied.0;
     let before = revision();
