@@ -3,3 +3,4 @@
 
 pub mod apps;
 pub mod machines;
+pub(crate) mod uploads;

@@ -2,26 +2,22 @@
 
 use super::routes::name;
 use super::{store, wire};
+use crate::compat::uploads::wait_for_level;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::params::query;
-use crate::server::problem::{BODY_INVALID, Coded, Problem, UPLOAD_SIZE, not_proposed};
+use crate::server::problem::{BODY_INVALID, Coded, Problem, UPLOAD_SIZE};
 use crate::server::request::{Conditional, Fresh, Json, Params, sent_as_it_is};
 use axum::body::Body;
 use http::{HeaderMap, Uri, header};
 use http_body_util::BodyExt;
-use onward_node::{FileStore, ProposeError, Upload, UploadHeader};
-use onward_statemachine::files::{self, Digest, FEATURE_LEVEL};
-use onward_statemachine::{Command, Fault, Revision, Stop, View, system};
+use onward_node::{FileStore, Upload, UploadHeader};
+use onward_statemachine::files::{self, Digest};
+use onward_statemachine::{Command, Fault, Revision, Stop, View};
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
 
 /// How long a client may send nothing before its upload is broken off; it can be resumed.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-
-/// How long an upload waits for its feature level, as commands do.
-const LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
-const LEVEL_PAUSE: Duration = Duration::from_millis(20);
 
 query! {
     Put {
@@ -38,23 +34,6 @@ struct PutRequest<'a> {
     digest: Option<Digest>,
     size: Option<u64>,
     expect: Option<Revision>,
-}
-
-/// Waits a moment for the feature level that files need, which a cluster that was just formed has yet to raise.
-async fn wait_for_level(app: &App) -> Result<(), Problem> {
-    let reader = &app.dependencies.reader;
-    let level = || reader.read(system::gate).feature_level;
-    let raised = async {
-        while level() < FEATURE_LEVEL {
-            sleep(LEVEL_PAUSE).await;
-        }
-    };
-    timeout(LEVEL_TIMEOUT, raised).await.map_err(|_| {
-        not_proposed(&ProposeError::TooNew {
-            needed: FEATURE_LEVEL,
-            current: level(),
-        })
-    })
 }
 
 /// Refuses early what the log would refuse after the upload. Returns whether the file has this content already.

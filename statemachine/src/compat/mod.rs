@@ -7,7 +7,9 @@ pub(crate) mod app_spec;
 pub(crate) mod copies;
 mod env_value;
 mod recipe;
+mod registration;
 pub(crate) mod replies;
 mod source;
+mod storage_key;
 
 pub use source::Source;

@@ -4,8 +4,7 @@ use super::command::refuse;
 use super::types::*;
 use super::{Event, Refusal, Reply, Tid, vote};
 use crate::core::{
-    Accepted, Context, Decision, Fault, Key, Millis, Order, Range, Revision, Stop, Table, Txn, View,
-    check_length,
+    Accepted, Context, Decision, Fault, Key, Millis, Order, Revision, Stop, Table, Txn, View, check_length,
 };
 use serde::{Deserialize, Serialize};
 use std::ops::ControlFlow;
@@ -17,44 +16,9 @@ pub struct Storage(pub u64);
 /// The name of the storage that is always there.
 pub const FIRST_NAME: &str = "1";
 
-/// Marks the number of a storage in a key.
-const MARK: u64 = 1 << 63;
-
 impl Storage {
     pub const FIRST: Storage = Storage(0);
-
-    /// All keys of a table that begin with this storage.
-    pub(super) fn range(self) -> Range {
-        match self {
-            Storage::FIRST => Range::all().below(&MARK),
-            storage => Range::within(&storage),
-        }
-    }
 }
-
-/// Nothing for the first storage, and 8 bytes for others, whose first bit no oid, tid or revision has: so the rows of the first
-/// one lie where they were when there was no other.
-impl Key for Storage {
-    fn encode(&self, out: &mut Vec<u8>) {
-        if *self != Storage::FIRST {
-            (self.0 | MARK).encode(out);
-        }
-    }
-    fn decode(bytes: &mut &[u8]) -> Result<Self, Fault> {
-        match bytes.first() {
-            Some(first) if first >> 7 == 1 => Ok(Storage(u64::decode(bytes)? ^ MARK)),
-            _ => Ok(Storage::FIRST),
-        }
-    }
-    fn text(&self) -> String {
-        match *self {
-            Storage::FIRST => FIRST_NAME.to_owned(),
-            Storage(revision) => format!("@{revision}"),
-        }
-    }
-}
-
-const _: () = assert!(OID_MAX.0 < MARK && Tid::MAX.0 < MARK);
 
 /// The row of a storage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

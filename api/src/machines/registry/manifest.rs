@@ -1,6 +1,6 @@
 //! Machines in manifests.
 
-use super::wire::{Spec, declare, register};
+use super::wire::Spec;
 use crate::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
 use crate::wire::Invalid;
@@ -48,10 +48,10 @@ impl Kind for Spec {
         let new: Vec<_> = new.into_iter().map(|(wanted, _)| wanted).collect();
         let register = new
             .chunks(REGISTER_MAX)
-            .map(|machines| register(machines.to_vec()));
+            .map(|machines| registry::Command::register(machines.to_vec()));
         let declare = changed
             .into_iter()
-            .map(|(wanted, modified)| declare(wanted, Some(modified)));
+            .map(|(wanted, modified)| registry::Command::declare(wanted, Some(modified)));
         register.chain(declare).map(Command::Registry).collect()
     }
     fn all(view: &dyn View, _prefix: &[u8]) -> Result<Result<Vec<Self>, TooMuch>, Fault> {

@@ -1,8 +1,6 @@
 //! `/v1/machines`.
 
-use super::wire::{
-    Labels, Machine, Placement, Placements, Reason, Register, Spec, StateChange, declare as declaration,
-};
+use super::wire::{Labels, Machine, Placement, Placements, Reason, Register, Spec, StateChange};
 use crate::endpoint::endpoints;
 use crate::machines::same_name;
 use crate::server::access::Kind;
@@ -184,7 +182,7 @@ async fn declare(
     Json(spec): Json<Spec>,
 ) -> Answer {
     same_name("serial", &serial, &spec.serial)?;
-    let command = declaration(spec.parts()?, expect);
+    let command = registry::Command::declare(spec.parts()?, expect);
     app.propose(call, AnyCommand::Registry(command)).await?.answer()
 }
 

@@ -260,40 +260,7 @@ impl TryFrom<Register> for registry::Command {
             })
         });
         let machines: Vec<_> = machines.collect::<Result<_, _>>()?;
-        Ok(self::register(machines))
-    }
-}
-
-/// Registers these machines. Members of earlier releases know the command for machines without notes.
-pub(crate) fn register(machines: Vec<(registry::Spec, Option<registry::Notes>)>) -> registry::Command {
-    let noted = |notes: &Option<registry::Notes>| notes.as_ref().is_some_and(|notes| !notes.is_empty());
-    if !machines.iter().any(|(_, notes)| noted(notes)) {
-        let machines = machines.into_iter().map(|(spec, _)| spec).collect();
-        return registry::Command::Register { machines };
-    }
-    let machines = machines.into_iter().map(|(spec, notes)| registry::SpecWithNotes {
-        spec,
-        notes: notes.unwrap_or_default(),
-    });
-    registry::Command::RegisterWithNotes {
-        machines: machines.collect(),
-    }
-}
-
-/// Creates or updates this machine. Without notes, it keeps its current ones.
-pub(crate) fn declare(
-    (spec, notes): (registry::Spec, Option<registry::Notes>),
-    expect: Option<Revision>,
-) -> registry::Command {
-    match notes {
-        None => registry::Command::Declare {
-            machine: spec,
-            expect,
-        },
-        Some(notes) => registry::Command::DeclareWithNotes {
-            machine: registry::SpecWithNotes { spec, notes },
-            expect,
-        },
+        Ok(registry::Command::register(machines))
     }
 }
 
@@ -349,7 +316,7 @@ impl TryFrom<Declare> for registry::Command {
     type Error = Invalid;
     fn try_from(declare: Declare) -> Result<Self, Invalid> {
         let expect = declare.expect_revision.map(Revision);
-        Ok(self::declare(declare.machine.parts()?, expect))
+        Ok(registry::Command::declare(declare.machine.parts()?, expect))
     }
 }
 
