@@ -77,7 +77,7 @@ async fn site_with(logs: Arc<dyn Logs>) -> Site {
     let app = apps::Name("hello".to_owned());
     for number in [1, 2] {
         let inputs = builds::Inputs {
-            commit: apps::Commit::parse(&number.to_string().repeat(40)).expect("a commit"),
+            commit: apps::SourceId::parse(&number.to_string().repeat(40)).expect("a commit"),
             recipe: builds::Recipe::Tree,
             env: Default::default(),
         };

@@ -122,84 +122,19 @@ impl Bound {
         stop: CancellationToken,
     ) -> Result<Handle, StartError> {
         let Bound { config, ingress } = self;
-        let unusable = |folder: &Path| {
-            let folder = folder.to_owned();
-            move |error| StartError::Folder { folder, error }
-        };
-        let folder = config::folder(&config.data_dir);
-        let folder = std::path::absolute(&folder).map_err(unusable(&folder))?;
-        std::fs::create_dir_all(&folder).map_err(unusable(&folder))?;
-        let data = config.apps_data_dir();
-        let data = data::Store::new(std::path::absolute(&data).map_err(unusable(&data))?);
-        let address = ingress.local_addr().map_err(unusable(&folder))?;
-        let status = context.cluster.status();
-        let (cluster_id, node) = (status.cluster_id, status.node);
-        let runs = config.apps.driver.unwrap_or_default();
-        let engine = match runs {
-            DriverKind::Process => Engine::none(),
-            DriverKind::Auto | DriverKind::Docker => Engine::new(config.apps.docker_host.clone()),
-        };
-        let (instances, scope) = (instances_folder(&folder), format!("{cluster_id}/{node}/"));
-        let containers = ContainerDriver::new(engine.clone(), instances.clone(), data.clone(), scope);
-        let listen = config.instance_address();
-        let driver: Arc<dyn Driver> = Arc::new(Drivers {
-            processes: ProcessDriver::new(instances, data.clone(), listen, cluster_id, node),
-            containers: containers.clone(),
-            sites: SiteDriver::new(instances_folder(&folder), listen),
-        });
-        let builds = || build::Builds::new(folder.join("builds"), format!("{cluster_id}/{node}"));
-        let logs = Arc::new(logs::LocalLogs {
-            driver: Arc::clone(&driver),
-            builds: builds(),
-            folder: folder.clone(),
-        });
-        let (logins, ssh) = git_credentials(config.git.clone(), context.secrets.clone())?;
-        let registries = match config.apps.registries_secret.clone() {
-            None => None,
-            Some(name) => Some(Logins::Secret {
-                setting: "apps.registries_secret",
-                name,
-                secrets: context.secrets.clone().ok_or(StartError::NoSecrets)?,
-            }),
-        };
-        let images = Images::new(engine, cluster_id, registries);
-        let exchange = Exchange::new(Arc::clone(&members), builds(), images.clone());
-        let reach = Reach::new(node, members, Arc::clone(&context.reader));
+        let address = ingress.local_addr().map_err(unusable(&config.data_dir))?;
+        let (worker, containers) = worker(&config, &context, members, files)?;
+        let router = worker.ingress.clone();
         let published = published::Published {
             address: address.ip(),
             allowed: config.published_ports(),
             reader: Arc::clone(&context.reader),
-            reach: reach.clone(),
+            reach: router.reach(),
         };
-        let router = Ingress::new(config.ingress_settings(), Arc::clone(&context.reader), reach);
-        let lost_after_s = config.apps.lost_after_s.unwrap_or(config::LOST_AFTER_S);
-        let users = user::Users::new(
-            config.apps.user.clone(),
-            folder.clone(),
-            Arc::clone(&context.reader),
-        );
-        let worker = Arc::new(rollout::Worker {
-            node,
-            actor: Actor::new(&format!("applier:deployments@{node}")),
-            domain: Some(config.domain()),
-            git: git::Git::new(folder.join("git"), logins, ssh).read_by(users.clone()),
-            builds: builds(),
-            images,
-            exchange,
-            driver,
-            data,
-            shown: config.ingress.instance_address.is_some(),
-            lost_after_ms: lost_after_s * 1000,
-            runs,
-            leases: lease::Leases::new(folder.clone(), Duration::from_secs(lost_after_s), config.guard),
-            users,
-            folder,
-            ingress: router.clone(),
-            proposer: context.proposer.clone(),
-            reader: context.reader.clone(),
-            cluster: context.cluster.clone(),
-            files,
-            secrets: context.secrets.clone(),
+        let logs = Arc::new(logs::LocalLogs {
+            driver: Arc::clone(&worker.driver),
+            builds: builds(&worker.folder, &context),
+            folder: worker.folder.clone(),
         });
         let commands = Arc::new(commands::Starter(Arc::clone(&worker)));
         let drain = Drain::default();
@@ -225,6 +160,96 @@ impl Bound {
             commands,
         })
     }
+}
+
+/// The builds of this node, below the folder of deployments.
+fn builds(folder: &Path, context: &NodeContext) -> build::Builds {
+    let status = context.cluster.status();
+    build::Builds::new(
+        folder.join("builds"),
+        format!("{}/{}", status.cluster_id, status.node),
+    )
+}
+
+fn unusable(folder: &Path) -> impl FnOnce(std::io::Error) -> StartError + use<> {
+    let folder = folder.to_owned();
+    move |error| StartError::Folder { folder, error }
+}
+
+/// Puts together what carries out the actions of this node, and its driver of containers.
+fn worker(
+    config: &Config,
+    context: &NodeContext,
+    members: Arc<dyn Members>,
+    files: Arc<dyn Files>,
+) -> Result<(Arc<rollout::Worker>, ContainerDriver), StartError> {
+    let folder = config::folder(&config.data_dir);
+    let folder = std::path::absolute(&folder).map_err(unusable(&folder))?;
+    std::fs::create_dir_all(&folder).map_err(unusable(&folder))?;
+    let data = config.apps_data_dir();
+    let data = data::Store::new(std::path::absolute(&data).map_err(unusable(&data))?);
+    let status = context.cluster.status();
+    let (cluster_id, node) = (status.cluster_id, status.node);
+    let runs = config.apps.driver.unwrap_or_default();
+    let engine = match runs {
+        DriverKind::Process => Engine::none(),
+        DriverKind::Auto | DriverKind::Docker => Engine::new(config.apps.docker_host.clone()),
+    };
+    let (instances, scope) = (instances_folder(&folder), format!("{cluster_id}/{node}/"));
+    let containers = ContainerDriver::new(engine.clone(), instances.clone(), data.clone(), scope);
+    let listen = config.instance_address();
+    let driver: Arc<dyn Driver> = Arc::new(Drivers {
+        processes: ProcessDriver::new(instances, data.clone(), listen, cluster_id, node),
+        containers: containers.clone(),
+        sites: SiteDriver::new(instances_folder(&folder), listen),
+    });
+    let (logins, ssh) = git_credentials(config.git.clone(), context.secrets.clone())?;
+    let registries = match config.apps.registries_secret.clone() {
+        None => None,
+        Some(name) => Some(Logins::Secret {
+            setting: "apps.registries_secret",
+            name,
+            secrets: context.secrets.clone().ok_or(StartError::NoSecrets)?,
+        }),
+    };
+    let images = Images::new(engine, cluster_id, registries);
+    let exchange = Exchange::new(Arc::clone(&members), builds(&folder, context), images.clone());
+    let reach = Reach::new(node, members, Arc::clone(&context.reader));
+    let router = Ingress::new(config.ingress_settings(), Arc::clone(&context.reader), reach);
+    let lost_after_s = config.apps.lost_after_s.unwrap_or(config::LOST_AFTER_S);
+    let users = user::Users::new(
+        config.apps.user.clone(),
+        folder.clone(),
+        Arc::clone(&context.reader),
+    );
+    let worker = rollout::Worker {
+        node,
+        actor: Actor::new(&format!("applier:deployments@{node}")),
+        domain: Some(config.domain()),
+        git: git::Git::new(folder.join("git"), logins, ssh).read_by(users.clone()),
+        builds: builds(&folder, context),
+        images,
+        exchange,
+        driver,
+        data,
+        shown: config.ingress.instance_address.is_some(),
+        lost_after_ms: lost_after_s * 1000,
+        runs,
+        leases: lease::Leases::new(
+            folder.clone(),
+            Duration::from_secs(lost_after_s),
+            config.guard.clone(),
+        ),
+        users,
+        folder,
+        ingress: router,
+        proposer: context.proposer.clone(),
+        reader: context.reader.clone(),
+        cluster: context.cluster.clone(),
+        files,
+        secrets: context.secrets.clone(),
+    };
+    Ok((Arc::new(worker), containers))
 }
 
 /// Where git finds logins for https, and keys for ssh.

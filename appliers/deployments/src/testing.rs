@@ -1,10 +1,12 @@
 //! Shared helpers for the tests of this crate.
 
 use crate::driver::procfs;
+use crate::rollout::Worker;
 use crate::{Config, Handle, config};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper_util::rt::TokioIo;
+use onward_node::applier::{Applier, Pass};
 use onward_node::membership::{Change, ChangeError, Changed};
 use onward_node::testing::{Alone, SingleNode};
 use onward_node::{
@@ -12,7 +14,7 @@ use onward_node::{
     Proposer, Reader, Tasks,
 };
 use onward_statemachine::deployments::apps::{
-    self, Commit, Health, Name, Probe, Protocol, Route, Source, Spec,
+    self, Health, Name, Probe, Protocol, Route, Source, SourceId, Spec,
 };
 use onward_statemachine::deployments::instances::{
     self, Instance, Reply as InstancesReply, Rollout, RolloutNumber, Serving, Step,
@@ -150,9 +152,9 @@ fn real_time() -> Millis {
     Millis(since.as_millis() as u64)
 }
 
-struct Applier(Arc<Log>);
+struct BedProposer(Arc<Log>);
 
-impl Proposer for Applier {
+impl Proposer for BedProposer {
     fn propose(&self, proposal: Proposal, _deadline_ms: u64) -> BoxFuture<'_, Result<Outcome, ProposeError>> {
         Box::pin(self.0.run(proposal))
     }
@@ -273,8 +275,8 @@ impl Bed {
         Arc::new(Archives(self.path("files")))
     }
 
-    pub(crate) async fn start(&self) -> Node {
-        let config = Config {
+    fn config(&self) -> Config {
+        Config {
             ingress: config::Ingress::default(),
             git: config::Git::default(),
             apps: config::Apps::default(),
@@ -282,20 +284,44 @@ impl Bed {
             address: "127.0.0.1".parse().unwrap(),
             zone: "test".into(),
             guard: None,
-        };
-        let log = &self.log;
-        let ingress = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let ingress_addr = ingress.local_addr().unwrap();
-        let context = NodeContext {
-            proposer: Arc::new(Applier(Arc::clone(log))),
+        }
+    }
+
+    fn context(&self) -> NodeContext {
+        NodeContext {
+            proposer: Arc::new(BedProposer(Arc::clone(&self.log))),
             reader: self.reader(),
-            cluster: Arc::clone(log) as Arc<dyn Cluster>,
+            cluster: Arc::clone(&self.log) as Arc<dyn Cluster>,
             tasks: Arc::clone(&self.tasks),
             secrets: None,
-        };
-        let bound = crate::bind(config, ingress).unwrap();
+        }
+    }
+
+    /// The worker of a node on which nothing runs by itself.
+    pub(crate) fn worker(&self) -> Arc<Worker> {
+        crate::worker(&self.config(), &self.context(), Arc::new(Alone), self.files())
+            .unwrap()
+            .0
+    }
+
+    /// A pass for an applier, on a node that leads.
+    pub(crate) fn pass<A: Applier>(&self) -> Pass {
+        let mut pass = Arc::new(SingleNode::new()).pass::<A>();
+        (pass.context, pass.status) = (self.context(), self.log.status());
+        pass
+    }
+
+    pub(crate) async fn start(&self) -> Node {
+        let ingress = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let ingress_addr = ingress.local_addr().unwrap();
+        let bound = crate::bind(self.config(), ingress).unwrap();
         let handle = bound
-            .run(context, Arc::new(Alone), self.files(), CancellationToken::new())
+            .run(
+                self.context(),
+                Arc::new(Alone),
+                self.files(),
+                CancellationToken::new(),
+            )
             .unwrap();
         Node { ingress_addr, handle }
     }
@@ -487,7 +513,7 @@ impl Repository {
     }
 
     /// Writes files and commits them.
-    pub(crate) fn commit(&self, files: &[(&str, &str)]) -> Commit {
+    pub(crate) fn commit(&self, files: &[(&str, &str)]) -> SourceId {
         for (name, content) in files {
             let path = self.folder.join(name);
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -495,6 +521,6 @@ impl Repository {
         }
         self.git(&["add", "--all"]);
         self.git(&["commit", "--quiet", "--message", "change"]);
-        Commit::parse(&self.git(&["rev-parse", "HEAD"])).unwrap()
+        SourceId::parse(&self.git(&["rev-parse", "HEAD"])).unwrap()
     }
 }

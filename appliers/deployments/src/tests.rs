@@ -22,7 +22,7 @@ fn text(version: &str) -> [(&'static str, String); 2] {
     [("server.py", SERVER.to_owned()), ("version", version.to_owned())]
 }
 
-fn commit(repository: &Repository, version: &str) -> apps::Commit {
+fn commit(repository: &Repository, version: &str) -> apps::SourceId {
     let files = text(version);
     let files: Vec<(&str, &str)> = files.iter().map(|(name, text)| (*name, text.as_str())).collect();
     repository.commit(&files)

@@ -118,6 +118,11 @@ impl Ingress {
         }
     }
 
+    /// The way to instances that this ingress takes.
+    pub fn reach(&self) -> Reach {
+        self.shared.reach.clone()
+    }
+
     fn known(&self) -> MutexGuard<'_, HashMap<Key, Arc<Upstream>>> {
         self.shared.known.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -57,7 +57,7 @@ impl PartialEq for Recipe {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::deployments::apps::{Commit, EnvValue, Site};
+    use crate::deployments::apps::{EnvValue, Site, SourceId};
     use crate::deployments::builds::Inputs;
 
     #[test]
@@ -81,7 +81,7 @@ mod tests {
     fn inputs_keep_their_json() {
         let commit = "0".repeat(40);
         let inputs = Inputs {
-            commit: Commit::parse(&commit).expect("40 digits"),
+            commit: SourceId::parse(&commit).expect("40 digits"),
             recipe: Recipe::Dockerfile { path: "D".into() },
             env: [("A".to_owned(), EnvValue::Secret("db".into()))].into(),
         };

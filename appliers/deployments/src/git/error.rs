@@ -1,7 +1,7 @@
 //! Helpful errors for fetching source: all that git and ssh said, without secrets, and the remedy.
 
 use crate::user::UserError;
-use onward_statemachine::deployments::apps::Commit;
+use onward_statemachine::deployments::apps::SourceId;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ pub enum GitError {
     NoSuchCommit {
         /// Where it was looked for.
         repository: String,
-        commit: Commit,
+        commit: SourceId,
         message: String,
     },
     /// A repository by its path that belongs to the server itself.

@@ -26,7 +26,7 @@ pub(crate) use ssh::Ssh;
 
 use crate::user::Users;
 use command::Runner;
-use onward_statemachine::deployments::apps::Commit;
+use onward_statemachine::deployments::apps::SourceId;
 use resolve::full_names;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeSet, HashMap};
@@ -63,7 +63,7 @@ pub struct Git {
 struct Tree {
     repository: String,
     cache: PathBuf,
-    commit: Commit,
+    commit: SourceId,
     path: PathBuf,
     depth: usize,
 }
@@ -126,14 +126,14 @@ impl Git {
     }
 
     /// Brings a commit into the cache. `reference` is where it was found, for servers that hand out nothing else.
-    pub async fn fetch(&self, repository: &str, commit: &Commit, reference: &str) -> Result<(), GitError> {
+    pub async fn fetch(&self, repository: &str, commit: &SourceId, reference: &str) -> Result<(), GitError> {
         let _alone = self.alone(&name(repository)).await;
         self.fetch_into(&self.cache(repository, commit), repository, commit, reference)
             .await
     }
 
     /// Writes the tree of a fetched commit into `folder`, which must be empty, with its submodules and Git LFS files.
-    pub async fn export(&self, repository: &str, commit: &Commit, folder: &Path) -> Result<(), GitError> {
+    pub async fn export(&self, repository: &str, commit: &SourceId, folder: &Path) -> Result<(), GitError> {
         let _alone = self.alone(&name(repository)).await;
         let index = folder.with_extension("index");
         let result = self.export_all(repository, commit, folder, &index).await;
@@ -144,7 +144,7 @@ impl Git {
     async fn export_all(
         &self,
         repository: &str,
-        commit: &Commit,
+        commit: &SourceId,
         folder: &Path,
         index: &Path,
     ) -> Result<(), GitError> {
@@ -195,7 +195,7 @@ impl Git {
         tree: &Tree,
         folder: &Path,
         index: &Path,
-    ) -> Result<Vec<(PathBuf, String, Commit)>, GitError> {
+    ) -> Result<Vec<(PathBuf, String, SourceId)>, GitError> {
         // The app's own commit was fetched before, unless its cache was begun anew since. Submodules are fetched here.
         self.fetch_into(&tree.cache, &tree.repository, &tree.commit, tree.commit.as_str())
             .await?;
@@ -243,7 +243,7 @@ impl Git {
                      it should be none"
                 )),
             };
-            let commit = Commit::parse(&id).ok_or_else(|| format!("`{id}` is no commit"));
+            let commit = SourceId::parse(&id).ok_or_else(|| format!("`{id}` is no commit"));
             match address.and_then(|address| Ok((address, commit?))) {
                 Ok((address, commit)) => found.push((path, address, commit)),
                 Err(rule) => {
@@ -339,7 +339,7 @@ impl Git {
             .map(|_| ())
     }
 
-    fn cache(&self, repository: &str, commit: &Commit) -> PathBuf {
+    fn cache(&self, repository: &str, commit: &SourceId) -> PathBuf {
         self.folder.join(cache_name(repository, commit))
     }
 
@@ -350,7 +350,7 @@ impl Git {
         command
     }
 
-    async fn has(&self, cache: &Path, commit: &Commit) -> bool {
+    async fn has(&self, cache: &Path, commit: &SourceId) -> bool {
         if !cache.join("HEAD").exists() {
             return false;
         }
@@ -373,7 +373,7 @@ impl Git {
         &self,
         cache: &Path,
         repository: &str,
-        commit: &Commit,
+        commit: &SourceId,
         reference: &str,
     ) -> Result<(), GitError> {
         self.runner.prepare().await?;
@@ -426,12 +426,12 @@ impl Git {
         &self,
         cache: &Path,
         repository: &str,
-        commit: &Commit,
+        commit: &SourceId,
         reference: &str,
     ) -> Result<(), GitError> {
         // A server may not hand out commits by their id; the ref is where it was found.
         let mut first = None;
-        let names = match Commit::parse(reference) {
+        let names = match SourceId::parse(reference) {
             None => full_names(reference),
             Some(_) => Vec::new(),
         };
@@ -513,7 +513,7 @@ fn cache_names(repository: &str) -> [String; 2] {
 }
 
 /// The folder for a commit.
-fn cache_name(repository: &str, commit: &Commit) -> String {
+fn cache_name(repository: &str, commit: &SourceId) -> String {
     let [short, long] = cache_names(repository);
     if commit.as_str().len() == 64 { long } else { short }
 }

@@ -4,7 +4,7 @@
 //! node has fetched, and those at the end of a branch or tag.
 
 use super::{Git, GitError, RESOLVE, cache_names};
-use onward_statemachine::deployments::apps::Commit;
+use onward_statemachine::deployments::apps::SourceId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The fewest digits that stand for a commit, as git has it.
@@ -14,9 +14,9 @@ const NAMED_MAX: usize = 5;
 
 impl Git {
     /// The commit that a ref means now.
-    pub async fn resolve(&self, repository: &str, reference: &str) -> Result<Commit, GitError> {
+    pub async fn resolve(&self, repository: &str, reference: &str) -> Result<SourceId, GitError> {
         let digits = reference.to_ascii_lowercase();
-        if let Some(commit) = Commit::parse(&digits) {
+        if let Some(commit) = SourceId::parse(&digits) {
             return Ok(commit);
         }
         self.runner.prepare().await?;
@@ -32,7 +32,7 @@ impl Git {
                 .find(|(id, listed)| listed == name && !id.starts_with("ref:"))
                 .map(|(id, _)| id)
         };
-        if let Some(commit) = names.iter().find_map(found).and_then(Commit::parse) {
+        if let Some(commit) = names.iter().find_map(found).and_then(SourceId::parse) {
             return Ok(commit);
         }
         let there = ["HEAD", "refs/heads/*", "refs/tags/*"].map(str::to_owned);
@@ -49,7 +49,7 @@ impl Git {
                     commits: ids.join(", "),
                 });
             }
-            if let Some(commit) = ids.first().and_then(|id| Commit::parse(id)) {
+            if let Some(commit) = ids.first().and_then(|id| SourceId::parse(id)) {
                 return Ok(commit);
             }
         }

@@ -2,7 +2,7 @@
 
 use super::act::{ActError, Failure, Worker};
 use crate::build::BuildError;
-use onward_statemachine::deployments::apps::{self, Commit, Name};
+use onward_statemachine::deployments::apps::{self, Name, SourceId};
 use onward_statemachine::deployments::{instances, releases};
 use onward_statemachine::files::{self, Digest};
 use onward_statemachine::{Command, Fault, View};
@@ -22,7 +22,12 @@ impl Worker {
     }
 
     /// Ensures that an archive stays for as long as a release may need it.
-    pub(super) async fn keep_archive(&self, app: &Name, name: &str, commit: &Commit) -> Result<(), Failure> {
+    pub(super) async fn keep_archive(
+        &self,
+        app: &Name,
+        name: &str,
+        commit: &SourceId,
+    ) -> Result<(), Failure> {
         let digest = self.archived(app, name, commit.as_str())?;
         let content = self.reader.read(|view| files::content(view, &digest));
         // The archive may have been removed just now; then the next attempt reports that.
@@ -49,17 +54,14 @@ impl Worker {
         &self,
         app: &Name,
         name: &str,
-        commit: &Commit,
+        commit: &SourceId,
     ) -> Result<PathBuf, BuildError> {
         let digest = self.archived(app, name, commit.as_str())?;
         Ok(self.files.path(digest).await?)
     }
 
-    /// Releases the archives that no release needs any more; one node does it for all.
-    pub(super) async fn let_go_of_archives(&self) -> Result<(), ActError> {
-        if self.cluster.status().leader != Some(self.node) {
-            return Ok(());
-        }
+    /// Releases the archives that no release needs any more.
+    pub(super) async fn release_archives(&self) -> Result<(), ActError> {
         for holder in self.reader.read(unneeded) {
             self.propose(Command::Files(files::Command::Release { holder }))
                 .await?;

@@ -5,7 +5,7 @@ use crate::build::{BuildError, Builds, Origin};
 use crate::driver::container::Dockerfile;
 use crate::driver::site::folder_in;
 use crate::driver::{self, Program};
-use onward_statemachine::deployments::apps::{self, Commit, Name, Protocol, Site, Source};
+use onward_statemachine::deployments::apps::{self, Name, Protocol, Site, Source, SourceId};
 use onward_statemachine::deployments::builds::{self, Inputs, Recipe};
 use onward_statemachine::deployments::instances::{Kind, Progress, Rollout, RolloutNumber};
 use onward_statemachine::deployments::releases::{self, Release};
@@ -190,10 +190,10 @@ impl Worker {
     }
 
     /// Resolves a ref of a source to its current commit.
-    async fn resolve(&self, app: &Name, source: &Source, reference: &str) -> Result<Commit, Failure> {
+    async fn resolve(&self, app: &Name, source: &Source, reference: &str) -> Result<SourceId, Failure> {
         match source {
             Source::Image { name, .. } => Ok(self.images.resolve(name, reference).await?),
-            Source::Archive { file, .. } => Ok(apps::commit_of(self.archived(app, file, reference)?)),
+            Source::Archive { file, .. } => Ok(apps::archive_id(self.archived(app, file, reference)?)),
             Source::Repository { url, .. } => Ok(self.git.resolve(url, reference).await?),
         }
     }
@@ -203,7 +203,7 @@ impl Worker {
         &self,
         app: &Name,
         source: &Source,
-        commit: &Commit,
+        commit: &SourceId,
         reference: &str,
     ) -> Result<(), Failure> {
         match source {

@@ -59,7 +59,9 @@ impl Applier for Cleanup {
         worker.git.keep_only(&repositories.collect()).await;
         worker.builds.keep_only(|| pass.read(needed)).await;
         worker.forget_runs().await;
-        if let Err(error) = worker.let_go_of_archives().await {
+        if pass.leads()
+            && let Err(error) = worker.release_archives().await
+        {
             pass.failed(format_args!(
                 "archives that nothing needs stay until the next look: {error}"
             ));
@@ -100,4 +102,66 @@ pub(crate) fn needed(view: &dyn View) -> Result<NeededBuilds, Fault> {
         }
     }
     Ok(needed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rollout::Rollouts;
+    use crate::testing::{Bed, SERVER, spec};
+    use onward_statemachine::deployments::instances::Step;
+
+    /// Makes passes of the rollouts until `holds`.
+    async fn roll_until(bed: &Bed, rollouts: &mut Rollouts, holds: impl Fn() -> bool) {
+        let passes = async {
+            while !holds() {
+                rollouts.run_once(&bed.pass::<Rollouts>()).await.unwrap();
+                let _ = tokio::time::timeout(Duration::from_millis(50), rollouts.woken()).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), passes)
+            .await
+            .expect("the rollouts get there");
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn passes_deploy_an_app_and_remove_its_source_once_it_is_deleted() {
+        let bed = Bed::new();
+        let (repository, worker) = (bed.repository(), bed.worker());
+        repository.commit(&[("server.py", SERVER), ("version", "one")]);
+        bed.declare("web", spec(&repository)).await;
+        let mut rollouts = Rollouts::new(Arc::clone(&worker));
+        let follows = tokio::spawn(worker.ingress.clone().follow(Default::default()));
+        let number = bed.deploy("web").await;
+        roll_until(&bed, &mut rollouts, || {
+            bed.rollout("web", number).step == Step::Done
+        })
+        .await;
+        assert_eq!(bed.instances_running(), 1);
+
+        let caches_after_cleanup = async || {
+            let (worker, remove_at) = (Arc::clone(&worker), Instant::now());
+            Cleanup { worker, remove_at }
+                .run_once(&bed.pass::<Cleanup>())
+                .await
+                .unwrap();
+            let entries = std::fs::read_dir(bed.path("node/apps/git")).unwrap().flatten();
+            entries
+                .filter(|entry| entry.path().extension().is_some_and(|end| end == "git"))
+                .count()
+        };
+        assert_eq!(caches_after_cleanup().await, 1);
+        let name = apps::Name("web".into());
+        bed.apps(apps::Command::Delete {
+            name: name.clone(),
+            expect: None,
+        })
+        .await;
+        roll_until(&bed, &mut rollouts, || {
+            bed.read(|view| apps::get(view, &name)).is_none()
+        })
+        .await;
+        assert_eq!((bed.instances_running(), caches_after_cleanup().await), (0, 0));
+        follows.abort();
+    }
 }

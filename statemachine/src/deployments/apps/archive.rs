@@ -1,7 +1,7 @@
 //! Apps whose source is an archive among the files of the cluster, which needs no repository.
 
 use super::source::LATEST;
-use super::{Commit, Name, Refusal};
+use super::{Name, Refusal, SourceId};
 use crate::core::{Fault, View};
 use crate::files::{self, Digest};
 
@@ -35,7 +35,7 @@ pub fn archived(view: &dyn View, app: &Name, name: &str, reference: &str) -> Res
     Ok(is_kept.then_some(digest))
 }
 
-/// The digest of an archive as the commit of a release.
-pub fn commit_of(digest: Digest) -> Commit {
-    Commit::parse(&digest.to_string()).expect("a digest has 64 digits")
+/// The id of the archive with this digest.
+pub fn archive_id(digest: Digest) -> SourceId {
+    SourceId::parse(&digest.to_string()).expect("a digest has 64 digits")
 }

@@ -1,7 +1,7 @@
 //! Apps that run in containers: of an image from a registry, or of one that a Dockerfile in their source makes.
 
 use super::types::{PATH_BYTES_MAX, PORTS_MAX, Spec};
-use super::{Commit, Refusal, Source};
+use super::{Refusal, Source, SourceId};
 use crate::core::{check_label, check_length};
 use crate::deployments::builds::{Inputs, Recipe};
 use serde::{Deserialize, Serialize};
@@ -64,7 +64,7 @@ impl Spec {
     }
 
     /// The inputs of its build at a commit.
-    pub fn inputs(&self, commit: Commit) -> Inputs {
+    pub fn inputs(&self, commit: SourceId) -> Inputs {
         let Container {
             base_image,
             dockerfile,
@@ -88,13 +88,13 @@ pub fn at(name: &str, reference: &str) -> String {
     format!("{name}{mark}{reference}")
 }
 
-/// An image digest as the log stores it, as a commit.
-pub fn digest(reference: &str) -> Option<Commit> {
-    Commit::parse(reference.strip_prefix(DIGEST)?).filter(|commit| commit.as_str().len() == 64)
+/// The id of the image with this digest.
+pub fn digest(reference: &str) -> Option<SourceId> {
+    SourceId::parse(reference.strip_prefix(DIGEST)?).filter(|commit| commit.as_str().len() == 64)
 }
 
 /// The digest that [`digest`] was made of.
-pub fn digest_of(commit: &Commit) -> String {
+pub fn digest_of(commit: &SourceId) -> String {
     format!("{DIGEST}{commit}")
 }
 

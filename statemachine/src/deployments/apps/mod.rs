@@ -21,7 +21,7 @@ mod source;
 mod types;
 mod validate;
 
-pub use archive::{ARCHIVE_HOLDERS, archive_holder, archived, commit_of};
+pub use archive::{ARCHIVE_HOLDERS, archive_holder, archive_id, archived};
 pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use container::{Container, at as image_at, digest, digest_of};

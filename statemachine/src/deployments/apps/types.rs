@@ -230,15 +230,16 @@ pub const STOP_GRACE_MS_DEFAULT: u64 = 10_000;
 /// The default of [`Spec::drain_ms`].
 pub const DRAIN_MS_DEFAULT: u64 = 30_000;
 
-/// The full id of a git commit: 40 or 64 lower-case hexadecimal digits.
+/// Identifies the exact content of a source: a commit of git, or the SHA-256 digest of an image or an archive. 40 or 64
+/// lower-case hexadecimal digits; rows and wire types have it in fields named `commit`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Commit(String);
+pub struct SourceId(String);
 
-impl Commit {
-    /// A commit from its id; `None` for anything else.
+impl SourceId {
+    /// The id with these digits; `None` for anything else.
     pub fn parse(text: &str) -> Option<Self> {
         let hex = |b: u8| b.is_ascii_digit() || (b'a'..=b'f').contains(&b);
-        (matches!(text.len(), 40 | 64) && text.bytes().all(hex)).then(|| Commit(text.to_owned()))
+        (matches!(text.len(), 40 | 64) && text.bytes().all(hex)).then(|| SourceId(text.to_owned()))
     }
 
     /// The digits.
@@ -248,11 +249,11 @@ impl Commit {
 
     /// Whether this value obeys the rule, for one that was decoded and not parsed.
     pub fn is_valid(&self) -> bool {
-        Commit::parse(&self.0).is_some()
+        SourceId::parse(&self.0).is_some()
     }
 }
 
-impl fmt::Display for Commit {
+impl fmt::Display for SourceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }

@@ -1,6 +1,6 @@
 use super::Recipe;
 use crate::core::{Millis, NodeId, Revision, Table, Tables};
-use crate::deployments::apps::{Commit, Env, Name};
+use crate::deployments::apps::{Env, Name, SourceId};
 use crate::keys;
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +18,7 @@ crate::deployments::number!(
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inputs {
     /// The source, at this commit.
-    pub commit: Commit,
+    pub commit: SourceId,
     #[serde(rename = "command")]
     pub recipe: Recipe,
     /// The environment of the build.

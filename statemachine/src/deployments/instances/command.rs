@@ -2,7 +2,7 @@ use super::types::*;
 use super::{Event, report, request, switch};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Context, Decision, DiskEffect, NodeId, Properties, Stop, View};
-use crate::deployments::apps::{self, Commit, Name};
+use crate::deployments::apps::{self, Name, SourceId};
 use crate::deployments::{self, builds, releases};
 use crate::log::system::FEATURE_LEVEL_OLDEST;
 use serde::{Deserialize, Serialize};
@@ -152,7 +152,7 @@ pub enum Progress {
     /// Fetching is done: the ref meant this commit, and this is its build.
     Fetched {
         /// The commit.
-        commit: Commit,
+        commit: SourceId,
         /// The build of it ([`builds::Command::Queue`]).
         build: builds::Number,
     },

@@ -1,6 +1,6 @@
 use super::types::*;
 use crate::core::{Context, Fault, Generation, Millis, NodeId, Range, Txn};
-use crate::deployments::apps::{Commit, Name};
+use crate::deployments::apps::{Name, SourceId};
 use crate::deployments::{builds, releases};
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +16,7 @@ pub enum Event {
         generation: Generation,
         /// The release, where that is known from the start.
         release: Option<releases::Number>,
-        commit: Option<Commit>,
+        commit: Option<SourceId>,
         build: Option<builds::Number>,
         /// When it begins at the earliest.
         not_before: Millis,
@@ -31,7 +31,7 @@ pub enum Event {
     Fetched {
         app: Name,
         rollout: RolloutNumber,
-        commit: Commit,
+        commit: SourceId,
         /// The build of it.
         build: builds::Number,
     },

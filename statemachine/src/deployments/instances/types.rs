@@ -1,6 +1,6 @@
 use crate::compat::copies;
 use crate::core::{Actor, Generation, Millis, NodeId, Revision, Table, Tables};
-use crate::deployments::apps::{Commit, Name, Protocol, Route, Spec};
+use crate::deployments::apps::{Name, Protocol, Route, SourceId, Spec};
 use crate::deployments::{builds, releases};
 use crate::keys;
 use serde::{Deserialize, Serialize};
@@ -75,7 +75,7 @@ pub struct Rollout {
     /// The generation of the app when it was asked for.
     pub generation: Generation,
     /// The commit, once it is known.
-    pub commit: Option<Commit>,
+    pub commit: Option<SourceId>,
     /// The build, once it is known.
     pub build: Option<builds::Number>,
     /// The release, once there is one.

@@ -1,6 +1,6 @@
 use super::types::*;
 use crate::core::{Context, Fault, Generation, Range, Txn};
-use crate::deployments::apps::{Commit, Name, Spec};
+use crate::deployments::apps::{Name, SourceId, Spec};
 use crate::deployments::{builds, instances};
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ pub enum Event {
         /// The build whose files it runs.
         build: builds::Number,
         /// The commit that was built.
-        commit: Commit,
+        commit: SourceId,
         /// The ref that was asked for.
         reference: String,
         /// The app's declaration.

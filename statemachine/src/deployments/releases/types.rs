@@ -1,5 +1,5 @@
 use crate::core::{Generation, Millis, Revision, Table, Tables};
-use crate::deployments::apps::{Commit, Name, Spec};
+use crate::deployments::apps::{Name, SourceId, Spec};
 use crate::deployments::{builds, instances};
 use crate::keys;
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ pub struct Release {
     /// The build whose files it runs.
     pub build: builds::Number,
     /// The commit that was built.
-    pub commit: Commit,
+    pub commit: SourceId,
     /// The ref that was asked for, and meant that commit then.
     pub reference: String,
     /// The app's declaration when the rollout was requested.

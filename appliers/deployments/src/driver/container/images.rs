@@ -16,7 +16,7 @@ use bollard::query_parameters::{
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::{SinkExt, Stream, StreamExt};
-use onward_statemachine::deployments::apps::{Commit, digest, digest_of, image_at};
+use onward_statemachine::deployments::apps::{SourceId, digest, digest_of, image_at};
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::Path;
@@ -81,7 +81,7 @@ impl Images {
     }
 
     /// The current digest of an image name: from its registry, or from the local image if the registry has none.
-    pub(crate) async fn resolve(&self, name: &str, reference: &str) -> Result<Commit, BuildError> {
+    pub(crate) async fn resolve(&self, name: &str, reference: &str) -> Result<SourceId, BuildError> {
         if let Some(digest) = digest(reference) {
             return Ok(digest);
         }
@@ -113,7 +113,7 @@ impl Images {
     }
 
     /// The id of an image that is here.
-    pub(crate) async fn find(&self, name: &str, commit: &Commit) -> Result<Option<String>, EngineError> {
+    pub(crate) async fn find(&self, name: &str, commit: &SourceId) -> Result<Option<String>, EngineError> {
         let digest = digest_of(commit);
         for image in [image_at(name, &digest), digest] {
             if let Some(found) = self.inspect(&image).await? {
@@ -127,7 +127,7 @@ impl Images {
     pub(crate) async fn fetch(
         &self,
         name: &str,
-        commit: &Commit,
+        commit: &SourceId,
         build: &str,
         log: &Path,
     ) -> Result<String, BuildError> {
@@ -146,7 +146,7 @@ impl Images {
         Ok(id)
     }
 
-    async fn pull(&self, name: &str, commit: &Commit, log: &Path) -> Result<String, BuildError> {
+    async fn pull(&self, name: &str, commit: &SourceId, log: &Path) -> Result<String, BuildError> {
         let image = image_at(name, &digest_of(commit));
         let login = self.login(name).await?;
         begin(log).map_err(BuildError::io("writing the log of a build"))?;
@@ -327,7 +327,7 @@ impl Images {
 }
 
 /// The identity of a local image: its digest in a registry, or its own id.
-fn known(found: &ImageInspect, name: &str) -> Option<Commit> {
+fn known(found: &ImageInspect, name: &str) -> Option<SourceId> {
     let digests = || found.repo_digests.iter().flatten();
     let of_name = digests().find(|image| image.split('@').next() == Some(name));
     let chosen = of_name

@@ -35,7 +35,7 @@ impl Bed {
     }
 
     /// Fetches and exports into a new folder, as a build does.
-    async fn source(&self, url: &str, commit: &Commit, reference: &str) -> Result<PathBuf, GitError> {
+    async fn source(&self, url: &str, commit: &SourceId, reference: &str) -> Result<PathBuf, GitError> {
         self.git.fetch(url, commit, reference).await?;
         let tree = self.path(&uuid::Uuid::new_v4().to_string());
         std::fs::create_dir(&tree).unwrap();

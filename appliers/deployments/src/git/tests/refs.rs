@@ -28,7 +28,7 @@ async fn resolves_fetches_and_exports() {
         assert_eq!((read(&tree, "a"), read(&tree, "sub/b")), ("1".into(), "2".into()));
         assert!(!tree.join(".git").exists() && !tree.with_extension("index").exists());
     }
-    let unknown = Commit::parse(&"0123456789".repeat(4)).unwrap();
+    let unknown = SourceId::parse(&"0123456789".repeat(4)).unwrap();
     let error = bed.git.fetch(&url, &unknown, "main").await.unwrap_err();
     assert!(matches!(error, GitError::NoSuchCommit { .. }), "{error}");
     let nowhere = bed
@@ -80,7 +80,7 @@ async fn the_first_digits_of_a_commit_will_do_where_it_is_known() {
     bed.deploy(&url, "main").await.unwrap();
     let unknown = repository.commit(&[("a", "2")]);
     let last = repository.commit(&[("a", "3")]);
-    let resolve = async |commit: &Commit| bed.git.resolve(&url, &commit.as_str()[..12]).await;
+    let resolve = async |commit: &SourceId| bed.git.resolve(&url, &commit.as_str()[..12]).await;
     assert_eq!(resolve(&fetched).await.unwrap(), fetched);
     assert_eq!(resolve(&last).await.unwrap(), last);
     let error = resolve(&unknown).await.unwrap_err().to_string();
