@@ -1,7 +1,7 @@
 //! The configuration of one server: a TOML file, flags on top of it, defaults under it.
 
 #[cfg(test)]
-mod packaged;
+pub mod packaged;
 pub mod template;
 
 use crate::http::tls;
@@ -72,6 +72,11 @@ pub struct Flags {
 }
 
 impl Flags {
+    /// The settings that the flags give, of those that the site has a say in.
+    pub fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.dns.names().chain(self.ingress.names())
+    }
+
     /// Nothing but this configuration file.
     pub fn file(path: PathBuf) -> Flags {
         Flags {
@@ -125,6 +130,11 @@ pub struct Config {
     pub join: Option<String>,
     /// The id of the member that this node replaces when it joins.
     pub replaces: Option<u64>,
+    /// The address at which this server has the ports of the site.
+    pub address: Option<IpAddr>,
+    /// Whether settings of the site that the file has at their defaults are left to the site.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lists_defaults: bool,
     /// The settings of the HTTP API.
     pub http: Http,
     /// The settings of the connections between members.
@@ -241,6 +251,8 @@ impl Default for Config {
             data_dir: PathBuf::from("onward-data"),
             join: None,
             replaces: None,
+            address: None,
+            lists_defaults: false,
             http: Http::default(),
             peer: Peer::default(),
             boot: Boot::default(),
@@ -392,8 +404,6 @@ impl Config {
             self.peer.proposals_max >= 1,
             "peer.proposals_max: takes at least 1"
         );
-        self.deployments().check().map_err(Error::msg)?;
-        self.dns.check().map_err(Error::msg)?;
         for (field, listen, advertised) in [
             ("peer.advertise", self.peer.listen, self.peer.advertise.is_some()),
             ("http.advertise", self.http.listen, self.http.advertise.is_some()),
@@ -410,6 +420,14 @@ impl Config {
         if let Some(name) = self.http.names.iter().find(|name| !tls::is_name(name)) {
             bail!("http.names: `{name}` is neither a DNS name nor an IP address");
         }
+        self.check_servers()
+    }
+
+    /// The rules that the settings of the site take part in.
+    pub fn check_servers(&self) -> anyhow::Result<()> {
+        self.deployments().check().map_err(Error::msg)?;
+        self.dns.check().map_err(Error::msg)?;
+        self.dhcp.check()?;
         let silent_s = self.boot.silent_after_s;
         ensure!(
             silent_s == 0 || silent_s >= 120,

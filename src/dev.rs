@@ -299,6 +299,7 @@ fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, Option<PortR
         let mut config = Config {
             cluster: "dev".to_owned(),
             node_id: Some(id),
+            lists_defaults: true,
             data_dir: dir.join(format!("node{id}")).join("data"),
             ..Config::default()
         };

@@ -58,6 +58,7 @@ fn is_alone(config: &Config) -> bool {
     PORTS
         .iter()
         .all(|port| (port.setting)(&mut listens).ip().is_loopback())
+        && config.address.is_none_or(|address| address.is_loopback())
         && advertised
             .into_iter()
             .flatten()

@@ -115,8 +115,7 @@ pub fn listen_on(address: IpAddr) -> anyhow::Result<Vec<(&'static str, String)>>
     Ok(vec![
         at("http.listen", default.http.listen),
         at("peer.listen", default.peer.listen),
-        at("dns.listen", default.dns.listen),
-        at("ingress.listen", default.ingress.listen),
+        ("address", address.to_string()),
     ])
 }
 
@@ -185,6 +184,9 @@ fn text(made: &InitOutput, serves: bool) -> String {
          onward --server unix:{data_dir}/onward.sock token create admin --role admin\n  \
          onward login {server} --authority {authority}\n\n\
          For each further server, print the line to paste there:\n  \
-         onward --server unix:{data_dir}/onward.sock cluster invite\n"
+         onward --server unix:{data_dir}/onward.sock cluster invite\n\n\
+         See how the site is and what to do first, and choose what it serves, for all servers at once:\n  \
+         onward status\n  \
+         onward settings\n"
     )
 }

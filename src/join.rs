@@ -241,6 +241,7 @@ fn take_over(
     let found: BTreeSet<IpAddr> = PORTS
         .iter()
         .map(|port| (port.setting)(&mut listens).ip())
+        .chain(config.address)
         .collect();
     let (mut text, mut changed) = (config::text_of(path)?, Vec::new());
     for there in found.into_iter().filter(|there| !is_own(*there)) {

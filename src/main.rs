@@ -20,6 +20,7 @@ mod secrets;
 mod secure;
 mod serve;
 mod servers;
+mod settings;
 mod verify;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};

@@ -4,8 +4,9 @@
 //! refused: those that it opened itself (a socket unit), and those that the node handed it (`FileDescriptorStoreMax=`).
 //! It gives them back by `sd_listen_fds(3)`, and gets the node's state by `sd_notify(3)`.
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use sd_notify::NotifyState;
+use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::AsFd;
 use std::time::Duration;
@@ -50,16 +51,14 @@ impl InheritedSockets {
     }
 
     /// Listens on an address: by the socket that was kept for it, or by a new one, which the manager is given to keep.
-    pub fn listen(&mut self, setting: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
+    pub fn listen(&mut self, setting: &str, address: SocketAddr) -> io::Result<TcpListener> {
         if let Some(place) = self.0.iter().position(|socket| same(socket.address, address)) {
             let listener = self.0.swap_remove(place).listener;
             listener.set_nonblocking(true)?;
-            return Ok(TcpListener::from_std(listener)?);
+            return TcpListener::from_std(listener);
         }
-        // Any socket kept for this setting has another address.
-        self.0.retain(|socket| socket.name != setting);
-        tell(&[NotifyState::FdStoreRemove, NotifyState::FdName(setting)]);
-        let listener = listen(setting, address)?;
+        self.release(setting);
+        let listener = bind(address)?;
         let states = [NotifyState::FdStore, NotifyState::FdName(setting)];
         if let Err(error) = sd_notify::notify_with_fds(&states, &[listener.as_fd()]) {
             tracing::warn!(%error, setting, "the service manager cannot keep the socket over a restart");
@@ -67,8 +66,14 @@ impl InheritedSockets {
         Ok(listener)
     }
 
+    /// Has the manager close the socket that it kept for a setting.
+    pub fn release(&mut self, setting: &str) {
+        self.0.retain(|socket| socket.name != setting);
+        tell(&[NotifyState::FdStoreRemove, NotifyState::FdName(setting)]);
+    }
+
     /// Refuses a socket that no server of this node uses: its clients would wait for ever.
-    pub fn none_left(self) -> anyhow::Result<()> {
+    pub fn none_left(&self) -> anyhow::Result<()> {
         match self.0.first() {
             None => Ok(()),
             Some(Socket { name, address, .. }) => bail!(
@@ -79,20 +84,31 @@ impl InheritedSockets {
     }
 }
 
-/// Listens on the address of a setting.
-pub fn listen(setting: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
-    let listen = || {
-        let socket = match address {
-            SocketAddr::V4(_) => TcpSocket::new_v4(),
-            SocketAddr::V6(_) => TcpSocket::new_v6(),
-        }?;
-        socket.set_reuseaddr(true)?;
-        socket.bind(address)?;
-        socket.listen(BACKLOG)
+/// Listens on a TCP port.
+pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4(),
+        SocketAddr::V6(_) => TcpSocket::new_v6(),
+    }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
+/// Says why the address of a setting cannot be listened on, and what to do.
+pub fn not_bound(setting: &str, address: SocketAddr, error: &io::Error) -> anyhow::Error {
+    let why = match error.kind() {
+        ErrorKind::AddrInUse => format!(
+            "the port is in use, and `ss -lnptu sport = {}` shows by whom",
+            address.port()
+        ),
+        ErrorKind::AddrNotAvailable => "it is not an address of this machine".to_owned(),
+        ErrorKind::PermissionDenied => {
+            "a port below 1024 takes the capability CAP_NET_BIND_SERVICE".to_owned()
+        }
+        _ => error.to_string(),
     };
-    listen().with_context(|| {
-        format!("{setting}: cannot listen on {address}; another process has it, or it is not an address of this machine")
-    })
+    anyhow!("{setting}: cannot listen on {address}: {why}")
 }
 
 /// Whether a socket with the address `has` is what `wanted` asks for. One on all IPv6 addresses has those of IPv4, too.

@@ -7,29 +7,29 @@ use onward_statemachine::secrets::{Command, SERVERS_FEATURE_LEVEL, of_servers};
 use onward_statemachine::{Command as AnyCommand, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use toml::{Table, Value};
 
 /// The time between two passes once the log is up to date.
 const IDLE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The secrets that settings name: those that end with `_secret`, and the keys for ssh.
-pub fn named(config: &Config) -> Result<BTreeSet<String>, toml::ser::Error> {
-    let mut found = BTreeSet::new();
-    collect(&Table::try_from(config)?, &mut found);
-    Ok(found)
-}
-
-fn collect(settings: &Table, found: &mut BTreeSet<String>) {
-    for (setting, value) in settings {
-        match value {
-            Value::String(name) if setting.ends_with("_secret") => drop(found.insert(name.clone())),
-            Value::Table(keys) if setting == "ssh_keys" => {
-                found.extend(keys.values().filter_map(Value::as_str).map(str::to_owned));
-            }
-            Value::Table(section) => collect(section, found),
-            _ => {}
-        }
-    }
+/// The secrets that settings name.
+pub fn named(config: &Config) -> BTreeSet<String> {
+    let Config {
+        bmc,
+        apps,
+        git,
+        backup,
+        ..
+    } = config;
+    let of_store = backup.s3.iter().flat_map(|s3| &s3.credentials_secret);
+    let names = [&apps.registries_secret, &git.credentials_secret]
+        .into_iter()
+        .flatten();
+    names
+        .chain([&bmc.accounts_secret])
+        .chain(git.ssh_keys.values())
+        .chain(of_store)
+        .cloned()
+        .collect()
 }
 
 /// Keeps the log in step with the secrets that this server names; the leader removes the entries of servers that left.
@@ -108,11 +108,17 @@ mod tests {
             bucket = "b"
             credentials_secret = "store"
         "#;
-        let found = |config: &Config| named(config).expect("settings are TOML");
-        let names = found(&toml::from_str(settings).expect("settings"));
+        let catalog = onward_node::settings::OF_THE_SITE.iter();
+        let of_secrets = catalog.filter(|setting| setting.name.ends_with("_secret"));
+        assert_eq!(
+            of_secrets.count(),
+            settings.matches("_secret").count(),
+            "a new one needs a line here"
+        );
+        let names = named(&toml::from_str(settings).expect("settings"));
         let expected = ["controllers", "deploy-key", "git", "registries", "store"];
         assert_eq!(names, expected.map(str::to_owned).into());
-        assert_eq!(found(&Config::default()), BTreeSet::from(["bmc".to_owned()]));
+        assert_eq!(named(&Config::default()), BTreeSet::from(["bmc".to_owned()]));
     }
 
     #[test]

@@ -9,11 +9,12 @@ use crate::join::Admission;
 use crate::manager::{self, InheritedSockets};
 use crate::members::ByStreams;
 use crate::servers::{self, Bound};
+use crate::settings::Layers;
 use crate::{founding, private};
 use anyhow::Context;
 use onward_access::{KeyRing, Opener, Required};
 use onward_appliers_deployments::stop_instances;
-use onward_node::{NodeContext, Secrets, Task, Tasks};
+use onward_node::{Live, NodeContext, Secrets, Task, Tasks};
 use onward_raft::{InitialMember, Join, Node, PeerTls, SnapshotPolicy, StartError, Timings};
 use onward_servers_ingress::Drain;
 use onward_statemachine::NodeId;
@@ -38,11 +39,11 @@ pub async fn run(flags: Flags, inherited: InheritedSockets) -> anyhow::Result<()
     }
     #[cfg(feature = "mutants")]
     crate::mutants::plant()?;
-    let config = Config::load(&flags)?;
-    founding::permit(&flags, &config)?;
-    private::close_data(&config);
-    let data_dir = config.data_dir.clone();
-    let mut start = Box::pin(Server::start(config, inherited));
+    let layers = Layers::load(&flags)?;
+    founding::permit(&flags, &layers.own)?;
+    private::close_data(&layers.own);
+    let data_dir = layers.own.data_dir.clone();
+    let mut start = Box::pin(Server::start(layers, inherited));
     let started = tokio::select! {
         started = &mut start => started,
         // A node that joins may wait long for its cluster.
@@ -108,12 +109,15 @@ struct Server {
 }
 
 impl Server {
-    async fn start(config: Config, mut inherited: InheritedSockets) -> anyhow::Result<Server> {
+    async fn start(layers: Layers, inherited: InheritedSockets) -> anyhow::Result<Server> {
+        let config = layers.own.clone();
         let keys = KeyRing::load(&config.data_dir)?;
         let shown = ServerCertificates::of(&config, keys.as_ref())?;
-        let bound = Bound::new(&config, &mut inherited, shown.as_ref())?;
-        inherited.none_left()?;
-        let peers = manager::listen("peer.listen", config.peer.listen)?.into_std()?;
+        let bound = Bound::new(&layers, inherited, shown.as_ref())?;
+        let peers = manager::bind(config.peer.listen);
+        let peers = peers
+            .map_err(|error| manager::not_bound("peer.listen", config.peer.listen, &error))?
+            .into_std()?;
         let peer_address = peers.local_addr()?;
         let required = Required::at_start(&config.data_dir)?;
         let mut raft = raft_config(&config, peers);
@@ -131,7 +135,8 @@ impl Server {
         let peers = context.tasks.add("peer", vec![peer_address]);
         peers.set("serves");
         let starting = servers::Node {
-            config,
+            layers,
+            config: Live::new(config.clone()),
             context,
             members: Arc::new(ByStreams(node.streams())),
             backups: node.backups(),
@@ -141,12 +146,7 @@ impl Server {
             stop: CancellationToken::new(),
         };
         let started = bound.start(&starting);
-        let servers::Node {
-            config,
-            running,
-            stop,
-            ..
-        } = starting;
+        let servers::Node { running, stop, .. } = starting;
         let ingress = match started {
             Ok(ingress) => ingress,
             Err(error) => {

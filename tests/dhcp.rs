@@ -11,7 +11,7 @@ use std::time::Duration;
 const NONE: Ipv4Addr = Ipv4Addr::UNSPECIFIED;
 
 /// A relay that asks for clients of one subnet.
-struct Relay {
+pub struct Relay {
     socket: UdpSocket,
     place: Ipv4Addr,
 }
@@ -23,7 +23,7 @@ fn mac(number: u16) -> [u8; 6] {
 }
 
 impl Relay {
-    fn new(place: [u8; 4]) -> Relay {
+    pub fn new(place: [u8; 4]) -> Relay {
         let socket = UdpSocket::bind(("127.0.0.1", 0)).expect("a free port");
         let patience = Some(Duration::from_secs(2));
         socket.set_read_timeout(patience).expect("a time");
@@ -79,7 +79,7 @@ impl Relay {
     }
 
     /// The address that a client gets in the end, as often as it has to ask.
-    fn lease(&self, nodes: &[&Node], client: u16) -> Ipv4Addr {
+    pub fn lease(&self, nodes: &[&Node], client: u16) -> Ipv4Addr {
         let mut found = None;
         eventually("the client has an address", || {
             let node = |shift: usize| nodes[(usize::from(client) + shift) % nodes.len()];

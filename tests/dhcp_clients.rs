@@ -144,6 +144,12 @@ fn the_clients_of_machines_get_addresses_and_files() {
     assert!(said.matches("drops: 0").count() >= 2, "{said}");
     let said = many("200");
     assert!(said.matches("drops: 0").count() < 2, "{said}");
-    let status = site.ok(1, &["cluster", "status", "-o", "json"]);
+    let status = site.onward(1, &["cluster", "status", "-o", "json"]);
+    assert_eq!(status.status.code(), Some(5), "{status:?}");
+    let status = String::from_utf8_lossy(&status.stdout);
+    assert!(
+        status.contains("the DHCP pool 10.72.9.100-10.72.9.179 is"),
+        "{status}"
+    );
     assert!(status.contains("the pools of its subnet are full"), "{status}");
 }

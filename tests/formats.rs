@@ -88,7 +88,10 @@ fn a_node_goes_on_where_an_earlier_release_stopped() {
         assert_eq!(ask(&["object", "get", "1"]), "ninety");
         ask(&["kv", "put", "site/name", "tokyo-3"]);
         assert_eq!(ask(&["kv", "get", "site/name"]), "tokyo-3");
-        let (status, well) = json(&["cluster", "status", "--server", &socket]);
-        assert!(well && status["healthy"] == true, "{status}");
+        // The recorded site has a machine that is unhealthy, which is an alarm.
+        let (status, _) = json(&["status", "--server", &socket]);
+        let mut alarms = status["alarms"].as_array().expect("a list").iter();
+        let is_well = alarms.all(|alarm| alarm["topic"] != "members");
+        assert!(is_well && status["servers"]["healthy"] == true, "{status}");
     }
 }

@@ -45,6 +45,7 @@ mod schedule;
 mod secrets;
 mod secure;
 mod services;
+mod settings;
 mod single;
 mod site;
 mod sites;

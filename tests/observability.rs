@@ -1,6 +1,7 @@
 //! Observability: one write followed through the logs of all nodes, its steps in the metrics, and a dashboard that
 //! queries only metrics that exist.
 
+use crate::support::peers::{path, told};
 use crate::support::{Cluster, Node, ONWARD, eventually};
 use std::collections::BTreeSet;
 
@@ -234,12 +235,30 @@ fn the_dashboard_asks_for_metrics_that_there_are() {
     assert!(asked.len() >= 20, "the dashboard has {} queries", asked.len());
 
     let place = tempfile::tempdir().expect("a directory");
-    let section = format!(
-        "\n[backup]\ninterval_s = 3600\ndirectory = '{}'\n",
-        place.path().display()
+    let (certificate, key) = (place.path().join("zeo.pem"), place.path().join("zeo.key"));
+    let request = [
+        "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=zeo", "-days", "90",
+    ];
+    let (is_made, said) = told(
+        "openssl",
+        &[&request[..], &["-out", path(&certificate), "-keyout", path(&key)]].concat(),
     );
-    let cluster = crate::schedule::start(3, &section);
-    cluster.ok(&["kv", "put", "seen", "x"]);
+    assert!(is_made, "{said}");
+    let zeo = format!("[zeo]\ncertificate = {certificate:?}\nkey = {key:?}\n");
+    let cluster = Cluster::start(3).restart_with(|text| text.replace("[zeo]\n", &zeo));
+    // One of everything that has series of its own.
+    let directory = format!("backup.directory={}", place.path().display());
+    cluster.ok(&[
+        "settings",
+        "set",
+        &directory,
+        "backup.interval_s=3600",
+        "dhcp.pools=10.9.0.5-10.9.0.9",
+        "files.quota_mib=9",
+    ]);
+    cluster.ok(&["object", "storage", "set", "main", "--quota-mib", "9"]);
+    cluster.ok(&["app", "set", "page", "--archive", "page.tar.gz", "--static", "."]);
+    cluster.ok(&["deploy", "page", "--from", "examples/hello-site"]);
     let there: BTreeSet<String> = cluster
         .nodes
         .iter()

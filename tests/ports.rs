@@ -72,6 +72,10 @@ fn connections_reach_a_copy_and_outlast_a_deploy() {
     });
     assert!(deploy.status.success());
 
+    cluster.ok(&["settings", "set", "ingress.ports="]);
+    eventually("the site lets no app have a port", || connect(address).is_err());
+    cluster.ok(&["settings", "reset", "ingress.ports"]);
+
     let taken = cluster.cli(&[
         "app",
         "set",

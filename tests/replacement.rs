@@ -16,7 +16,7 @@ fn status(machine: &Machine) -> Value {
 }
 
 /// Waits until these alone are members, and all of them vote.
-fn until_members_are(machine: &Machine, ids: &[u64]) {
+pub fn until_members_are(machine: &Machine, ids: &[u64]) {
     eventually("the members are the ones that are wanted", || {
         let status = status(machine);
         let members = status["members"].as_array().map_or(&[][..], Vec::as_slice);
@@ -45,7 +45,7 @@ fn pasted(line: &str) -> (String, Vec<String>) {
 }
 
 /// Runs such a line on a machine, and goes on as the server that it makes.
-fn paste(machine: &Machine, line: &str) -> Process {
+pub fn paste(machine: &Machine, line: &str) -> Process {
     let (secret, command) = pasted(line);
     let known = ["--serve", "--address", &machine.address];
     let command: Vec<&str> = command

@@ -2,6 +2,7 @@
 
 use crate::support::command::said;
 use crate::support::machine::{Machine, onward};
+use crate::support::peers::told;
 use crate::support::{Process, eventually, signal};
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -71,6 +72,11 @@ fn a_cluster_with_access_is_upgraded_while_it_serves() {
         let join = ["join", &text("url"), "--authority", &text("authority")];
         servers.push(machine.serve(&join, &text("secret")));
         until_all_vote(machine, count);
+    }
+    for machine in &machines {
+        let text = fs::read_to_string(machine.path("onward.toml")).expect("readable");
+        let text = text.replace("#zone = \"onward.internal\"", "zone = \"north.test\"");
+        fs::write(machine.path("onward.toml"), text).expect("writable");
     }
     let settings = machines
         .each_ref()
@@ -151,4 +157,28 @@ fn a_cluster_with_access_is_upgraded_while_it_serves() {
             .map(level)
             .all(|(now, most)| now == most && now.is_u64())
     });
+    said(&client(&[
+        "service",
+        "register",
+        "ntp",
+        "a",
+        "--address",
+        "10.0.0.123",
+        "--port",
+        "123",
+    ]));
+    let changed = client(&["settings", "set", "dns.rate_limit=100"]);
+    assert!(
+        String::from_utf8_lossy(&changed.stderr).contains("taken by 3 servers"),
+        "{changed:?}"
+    );
+    let listed: Value = serde_json::from_str(&said(&client(&["settings", "-o", "json"]))).expect("JSON");
+    assert_eq!(listed["alarms"], Value::from(Vec::<Value>::new()));
+    for machine in &machines {
+        let server = format!("@{}", machine.address);
+        let answer = || told("dig", &[&server, "-p", "7453", "+short", "ntp.svc.north.test"]).1;
+        eventually("the zone is that of the files", || {
+            answer().trim() == "10.0.0.123"
+        });
+    }
 }

@@ -13,7 +13,8 @@ use crate::server::routes::Routes;
 use crate::services::{catalog, kv};
 use crate::wire::Expect;
 use crate::{
-    access, batch, cluster, compat, deployments, files, history, journal, manifest, objects, secrets, system,
+    access, batch, cluster, compat, deployments, files, history, journal, manifest, objects, secrets,
+    settings, summary, system,
 };
 use onward_statemachine as log;
 use serde_json::Value;
@@ -61,10 +62,12 @@ areas! {
     Assets "assets" = Assets: machines::assets;
     /// An event of a DNS zone.
     Zones "zones" = Zones: dns::zones;
+    /// To the settings of the site.
+    Settings "settings" = Settings: settings;
 }
 
 /// The routes that belong to no area of the log, or to several.
-const OTHER_ROUTES: [fn(Routes) -> Routes; 12] = [
+const OTHER_ROUTES: [fn(Routes) -> Routes; 13] = [
     cluster::backups::routes,
     cluster::members::routes,
     cluster::status::routes,
@@ -77,6 +80,7 @@ const OTHER_ROUTES: [fn(Routes) -> Routes; 12] = [
     history::routes,
     journal::routes,
     manifest::routes,
+    summary::routes,
 ];
 
 commands! {
@@ -186,6 +190,8 @@ commands! {
     ZoneReplace(zones::wire::Replace): Zones;
     /// Changes records of a zone.
     ZoneChange(zones::wire::Change): Zones;
+    /// Sets and resets settings of the site.
+    SettingsChange(settings::wire::Change): Settings;
 }
 
 /// A command's reply, as its own route would return it.
@@ -231,6 +237,8 @@ subjects! {
 
 // In the order in which they are applied: dependencies come first.
 kinds! {
+    /// The settings of the site.
+    Settings "settings": settings::wire::Spec;
     /// The address plan.
     AddressPlan "address_plan": ipam::wire::AddressPlan;
     /// A machine.

@@ -35,6 +35,8 @@ mod router;
 mod secrets;
 mod server;
 mod services;
+mod settings;
+mod summary;
 mod system;
 #[cfg(test)]
 mod tests;

@@ -1,11 +1,11 @@
 //! Puts the routes of all areas together.
 
-use crate::areas;
 use crate::server::access::{Allow, Gate, Kind, Verb};
 use crate::server::app::{App, Dependencies};
 use crate::server::metrics::Metrics;
 use crate::server::problem::{METHOD_NOT_ALLOWED, Problem, ROUTE_NOT_FOUND};
 use crate::server::routes::Routes;
+use crate::{areas, settings};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
@@ -21,7 +21,7 @@ pub fn router(dependencies: Dependencies) -> Router {
         routes: routes.stats.clone(),
         ..Metrics::default()
     };
-    let app = App::new(dependencies, metrics);
+    let app = App::new(dependencies, metrics, settings::check);
     routes
         .into_router(&app)
         .fallback(no_route)
@@ -31,7 +31,7 @@ pub fn router(dependencies: Dependencies) -> Router {
 
 /// The files below `boot/`, which machines load without credentials: `GET /boot/v1/files/NAME`, whole or in part.
 pub fn boot_files(dependencies: Dependencies) -> Router {
-    let app = App::new(dependencies, Metrics::default());
+    let app = App::new(dependencies, Metrics::default(), settings::check);
     Router::new()
         .route("/boot/v1/files/{*name}", get(crate::files::for_machines))
         .with_state(app)
@@ -40,7 +40,7 @@ pub fn boot_files(dependencies: Dependencies) -> Router {
 /// Restricts earlier boot documents (`?at=`) to callers who may read boot templates. A password that was taken out of a
 /// template is still in them, and an earlier state costs the node disk and time.
 pub fn guard_past_documents(dependencies: Dependencies, documents: Router) -> Router {
-    let app = App::new(dependencies, Metrics::default());
+    let app = App::new(dependencies, Metrics::default(), settings::check);
     let gate = Gate::new(app, "", Allow::All(Verb::Read, Kind::BootTemplate));
     let guard = async |State(gate): State<Gate>, mut request: Request, next: Next| {
         let query = request.uri().query().unwrap_or_default();

@@ -18,6 +18,7 @@ mod manifest;
 mod objects;
 mod services;
 mod shell;
+mod site;
 #[cfg(test)]
 mod tests;
 
@@ -39,6 +40,17 @@ use std::time::Duration;
 commands! {
     /// The commands that talk to a cluster.
     Online by run_online {
+        /// Show how the whole site is, the worst first
+        #[command(after_help = examples!["status", "status -o wide   every alarm and pool", "status --at 1200 -o json"])]
+        Status(()) => site::status::status,
+        /// Show, explain and change the settings of the site
+        #[command(after_help = examples![
+            "settings",
+            "settings set dns.port=53 dhcp.port=67",
+            "settings explain dhcp.pools",
+            "settings adopt",
+        ])]
+        Settings(site::settings::Arguments) => site::settings::run,
         /// Show the cluster, and manage its members, its leader and its backups
         #[command(subcommand, after_help = examples!["cluster status", "cluster add 10.0.0.4:7401", "cluster backup north.backup"])]
         Cluster(cluster::Command) => cluster::run,

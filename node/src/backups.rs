@@ -74,5 +74,6 @@ pub struct ScheduleStatus {
 
 /// Reports the state of scheduled backups.
 pub trait Schedule: Send + Sync + 'static {
-    fn status(&self) -> ScheduleStatus;
+    /// `None` while no backups are scheduled.
+    fn status(&self) -> Option<ScheduleStatus>;
 }

@@ -8,6 +8,7 @@ mod commands;
 mod controllers;
 mod files;
 mod listen;
+mod live;
 mod logs;
 mod members;
 pub mod membership;
@@ -18,6 +19,7 @@ mod programs;
 mod propose;
 mod read;
 mod secrets;
+pub mod settings;
 mod tasks;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -29,7 +31,8 @@ pub use commands::{
 };
 pub use controllers::{Controllers, Hardware, Sensor};
 pub use files::{FilePieces, FileStore, Files, FilesError, Upload, UploadHeader};
-pub use listen::is_default_taken;
+pub use listen::{Address, Listener};
+pub use live::Live;
 pub use logs::{LogPosition, Logs, Output, Piece, Start};
 pub use members::{Connection, Members, Serve, Stream};
 pub use membership::{Change, ChangeError, ChangeRefusal, Changed, JoinStep, UnderWay};

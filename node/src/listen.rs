@@ -1,10 +1,80 @@
-//! The rule for ports that servers share.
+//! The sockets of servers, which settings open, move and close while a node runs.
 
+use crate::Live;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::net::{TcpListener, TcpStream};
 
-/// Whether a bind failed because another program has the default address. Nobody chose that address, so the node starts
-/// without the server.
-pub fn is_default_taken(error: &io::Error, listen: SocketAddr, default: SocketAddr) -> bool {
-    error.kind() == io::ErrorKind::AddrInUse && listen == default
+/// Where a server listens now; `None` while it is closed.
+pub type Address = Live<Option<SocketAddr>>;
+
+/// The socket of a server, if it has one now. Clones share it.
+pub struct Listener<S> {
+    socket: Live<Option<Arc<S>>>,
+    address: Address,
+}
+
+impl<S> Listener<S> {
+    /// A listener that has this socket at first.
+    pub fn of(address: SocketAddr, socket: S) -> Self {
+        let listener = Listener::default();
+        listener.open(address, socket);
+        listener
+    }
+
+    /// Puts a socket in the place of the present one.
+    pub fn open(&self, address: SocketAddr, socket: S) {
+        self.socket.set(Some(Arc::new(socket)));
+        self.address.set(Some(address));
+    }
+
+    /// Closes the socket, as soon as its server has noticed.
+    pub fn close(&self) {
+        self.socket.set(None);
+        self.address.set(None);
+    }
+
+    pub fn address(&self) -> Address {
+        self.address.clone()
+    }
+
+    /// Does `work` on the socket, and begins it anew on each next one. Waits while there is none.
+    pub async fn with<F: Future>(&self, mut work: impl FnMut(Arc<S>) -> F) -> F::Output {
+        let on_socket = |socket: Arc<Option<Arc<S>>>| {
+            let working = Option::clone(&socket).map(&mut work);
+            async {
+                match working {
+                    Some(working) => working.await,
+                    None => std::future::pending().await,
+                }
+            }
+        };
+        self.socket.with(on_socket).await
+    }
+}
+
+impl Listener<TcpListener> {
+    /// The next connection, at whichever address. Connections outlive the socket that accepted them.
+    pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
+        self.with(|socket| async move { socket.accept().await }).await
+    }
+}
+
+impl<S> Default for Listener<S> {
+    fn default() -> Self {
+        Listener {
+            socket: Live::default(),
+            address: Live::default(),
+        }
+    }
+}
+
+impl<S> Clone for Listener<S> {
+    fn clone(&self) -> Self {
+        Listener {
+            socket: self.socket.clone(),
+            address: self.address.clone(),
+        }
+    }
 }

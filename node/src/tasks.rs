@@ -1,8 +1,9 @@
 //! The servers and loops of a node: each reports its state, which an operator can query.
 
+use crate::{Address, Live};
 use std::fmt::Display;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 /// The longest description of an error that is kept, in characters.
@@ -13,17 +14,17 @@ const REPEAT_AFTER: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct Tasks {
     clock: fn() -> Instant,
-    all: Mutex<Vec<Arc<Shared>>>,
+    all: Mutex<Vec<Weak<Shared>>>,
 }
 
-/// A server or loop, which has ended once this is dropped.
+/// A server or loop, which leaves the list once this is dropped.
 #[derive(Debug)]
 pub struct Task(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
     name: &'static str,
-    listens: Vec<SocketAddr>,
+    listens: Vec<Address>,
     clock: fn() -> Instant,
     now: Mutex<Now>,
 }
@@ -67,6 +68,11 @@ impl Tasks {
 
     /// Adds a task that is about to begin.
     pub fn add(&self, name: &'static str, listens: Vec<SocketAddr>) -> Task {
+        self.add_server(name, listens.into_iter().map(Some).map(Live::new).collect())
+    }
+
+    /// The same for a server whose addresses may change. It takes the place of an earlier task of this name.
+    pub fn add_server(&self, name: &'static str, listens: Vec<Address>) -> Task {
         let now = Now {
             state: "starts".to_owned(),
             since: (self.clock)(),
@@ -79,16 +85,21 @@ impl Tasks {
             clock: self.clock,
             now: Mutex::new(now),
         });
-        self.all().push(Arc::clone(&task));
+        let mut all = self.all();
+        all.retain(|other| other.upgrade().is_some_and(|other| other.name != name));
+        all.push(Arc::downgrade(&task));
         Task(task)
     }
 
     /// The status of each task, in the order in which they were added.
     pub fn status(&self) -> Vec<TaskStatus> {
-        self.all().iter().map(|task| task.status()).collect()
+        self.all()
+            .iter()
+            .filter_map(|task| Some(task.upgrade()?.status()))
+            .collect()
     }
 
-    fn all(&self) -> MutexGuard<'_, Vec<Arc<Shared>>> {
+    fn all(&self) -> MutexGuard<'_, Vec<Weak<Shared>>> {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -119,8 +130,12 @@ impl Task {
 }
 
 impl Drop for Task {
+    /// A task that panicked stays in the list, for operators to see.
     fn drop(&mut self) {
-        self.0.set("has ended");
+        if std::thread::panicking() {
+            self.0.set("has ended");
+            std::mem::forget(Arc::clone(&self.0));
+        }
     }
 }
 
@@ -141,10 +156,12 @@ impl Shared {
         let now = self.now();
         let at = (self.clock)();
         let age_ms = |since: Instant| at.saturating_duration_since(since).as_millis() as u64;
+        let listens: Vec<_> = self.listens.iter().filter_map(|address| *address.get()).collect();
+        let is_closed = listens.is_empty() && !self.listens.is_empty();
         TaskStatus {
             name: self.name,
-            listens: self.listens.clone(),
-            state: now.state.clone(),
+            listens,
+            state: if is_closed { "is not served" } else { &now.state }.to_owned(),
             state_ms: age_ms(now.since),
             error: now.error.as_ref().map(|(text, since)| TaskError {
                 text: text.clone(),
@@ -179,6 +196,15 @@ mod tests {
         let error = status.error.as_ref().expect("it failed");
         assert_eq!((error.text.as_str(), error.age_ms), ("no\u{e9}", 1000));
         drop(task);
+        assert_eq!(tasks.status(), []);
+    }
+
+    #[test]
+    fn a_task_that_panicked_stays_in_the_list() {
+        let tasks = Tasks::new(Instant::now);
+        let task = tasks.add("loop", Vec::new());
+        let ended = std::thread::spawn(move || panic!("{task:?}")).join();
+        assert!(ended.is_err());
         assert_eq!(tasks.status()[0].state, "has ended");
     }
 }

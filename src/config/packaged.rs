@@ -5,7 +5,7 @@ use super::template::PACKAGED;
 use serde_json::Value;
 
 /// The file with every commented-out setting enabled. Remarks have a space after the `#`.
-fn uncommented() -> String {
+pub fn uncommented() -> String {
     let setting = |line: &'static str| {
         let behind = line.strip_prefix('#')?;
         (!behind.is_empty() && !behind.starts_with(' ')).then_some(behind)

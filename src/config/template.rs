@@ -41,10 +41,12 @@ pub fn is_of_init(text: &str) -> bool {
         let section = settings.get(section).and_then(toml::Value::as_table);
         section.is_some_and(|section| section.contains_key("listen"))
     };
-    let sections = ["http", "peer", "dns", "ingress"];
     of_template
         && text.parse().is_ok_and(|settings: toml::Table| {
-            settings.contains_key("cluster") && sections.iter().all(|section| is_set(&settings, section))
+            let listen = |sections: [&str; 2]| sections.iter().all(|section| is_set(&settings, section));
+            // Earlier releases wrote the address into each section.
+            let has_address = settings.contains_key("address") || listen(["dns", "ingress"]);
+            settings.contains_key("cluster") && listen(["http", "peer"]) && has_address
         })
 }
 

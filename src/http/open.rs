@@ -1,33 +1,28 @@
 //! The routes that take no credentials: boot documents, boot files, and DNS over HTTPS. Their clients are told apart by address.
 
 use super::doh;
+use crate::config::Config;
 use axum::Router;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::{self, Next};
 use axum::response::IntoResponse;
-use onward_access::Networks;
 use onward_api::{Dependencies, Peer};
-use onward_node::NodeContext;
+use onward_node::{Live, NodeContext};
 use onward_servers_boot as boot;
 use onward_servers_dns::Queries;
 
-/// All of these routes; those for machines answer the clients in `boot_networks` only.
-pub fn router(
-    context: &NodeContext,
-    api: &Dependencies,
-    boot_networks: Networks,
-    queries: Queries,
-) -> Router {
+/// All of these routes; those for machines answer the clients in `boot.networks` only.
+pub fn router(context: &NodeContext, api: &Dependencies, config: Live<Config>, queries: Queries) -> Router {
     let documents = onward_api::guard_past_documents(api.clone(), boot::router(context.clone()));
     let machines = documents.merge(onward_api::boot_files(api.clone()));
-    open_to(boot_networks, machines).merge(doh::router(queries))
+    open_to(config, machines).merge(doh::router(queries))
 }
 
-fn open_to(networks: Networks, router: Router) -> Router {
+fn open_to(config: Live<Config>, router: Router) -> Router {
     let check = move |mut request: Request, next: Next| {
         let address = request.extensions().get::<Peer>().and_then(Peer::address);
-        let is_allowed = address.is_none_or(|address| networks.allow(address));
+        let is_allowed = address.is_none_or(|address| config.get().boot.networks.allow(address));
         if let Some(address) = address {
             request.extensions_mut().insert(boot::Client(address));
         }

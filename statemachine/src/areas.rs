@@ -61,6 +61,8 @@ areas! {
     Assets: machines::assets;
     /// Zones of DNS.
     Zones: dns::zones;
+    /// The settings of the site.
+    Settings: settings;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

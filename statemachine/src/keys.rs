@@ -11,6 +11,11 @@ pub const REPLIES: u8 = 0x03;
 /// Marks in the journal: revision -> how much of it lies before.
 pub const JOURNAL_MARKS: u8 = 0x04;
 
+/// The settings of the site, one row.
+pub const SITE_SETTINGS: u8 = 0x08;
+/// How each server stands to them, by node.
+pub const SETTINGS_REPORTS: u8 = 0x09;
+
 /// Machines by serial.
 pub const MACHINES: u8 = 0x10;
 /// Serial by NIC hardware address.

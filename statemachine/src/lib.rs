@@ -32,6 +32,7 @@ pub mod objects;
 pub mod prefetch;
 pub mod secrets;
 pub mod services;
+pub mod settings;
 #[cfg(feature = "testing")]
 pub mod testing;
 

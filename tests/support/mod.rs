@@ -28,7 +28,7 @@ pub const ONWARD: &str = env!("CARGO_BIN_EXE_onward");
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One node of the cluster, as `onward dev --json` announces it.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 pub struct Node {
     pub id: u64,
     pub pid: u32,

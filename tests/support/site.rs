@@ -70,8 +70,17 @@ impl Site {
         eventually("the servers are a cluster", || {
             let status = site.onward(1, &["cluster", "status", "-o", "json"]);
             let status: serde_json::Value = serde_json::from_slice(&status.stdout).unwrap_or_default();
-            status["feature_level"].as_u64().is_some_and(|level| level >= 5)
+            status["feature_level"].as_u64().is_some_and(|level| level >= 7)
         });
+        site.ok(
+            1,
+            &[
+                "settings",
+                "set",
+                "dhcp.port=67",
+                "dhcp.pools=10.72.9.100-10.72.9.179",
+            ],
+        );
         site
     }
 
@@ -97,8 +106,8 @@ impl Site {
     fn serve(&mut self, id: u64, members: &str) {
         let (folder, at) = (self.folder(id), format!("10.72.9.{}", 240 + id));
         let settings = format!(
-            "node_id = {id}\ndata_dir = {:?}\n[http]\nlisten = \"{at}:7400\"\n[peer]\nlisten = \"{at}:7401\"\n[dhcp]\nlisten = \
-             \"0.0.0.0:67\"\npools = [\"10.72.9.100-10.72.9.179\"]\n[tftp]\nlisten = \"0.0.0.0:69\"\n{members}",
+            "node_id = {id}\ndata_dir = {:?}\n[http]\nlisten = \"{at}:7400\"\n[peer]\nlisten = \"{at}:7401\"\n\
+             [tftp]\nlisten = \"0.0.0.0:69\"\n{members}",
             folder.join("data")
         );
         fs::write(folder.join("onward.toml"), settings).expect("writable");

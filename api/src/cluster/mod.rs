@@ -3,4 +3,4 @@
 pub(crate) mod backups;
 pub(crate) mod members;
 pub(crate) mod status;
-mod view;
+pub(crate) mod view;

@@ -9,7 +9,7 @@ use onward_statemachine::{NodeId, Revision};
 use serde::de::DeserializeOwned;
 
 /// Another member's answer to a GET of `path`; `None` if it does not answer, or not with a `T`.
-pub(super) async fn answer_of<T: DeserializeOwned>(
+pub(crate) async fn answer_of<T: DeserializeOwned>(
     app: &App,
     node: NodeId,
     path: &str,

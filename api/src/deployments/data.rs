@@ -11,6 +11,7 @@ use crate::wire::{Time, time};
 use onward_statemachine::Command as AnyCommand;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data;
+use onward_statemachine::{Fault, View};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -87,10 +88,10 @@ async fn give_up(app: App, Path(name): Path<String>, call: Call) -> Answer {
 }
 
 /// The apps that cannot run because the node that has their data is out of contact, each with what to do.
-pub(crate) fn alarms(app: &App) -> Vec<String> {
-    let data = app.dependencies.reader.read(data::list);
+pub(crate) fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
+    let data = data::list(view)?;
     let waiting = data.iter().filter(|(_, data)| data.waiting_since.is_some());
-    waiting
+    Ok(waiting
         .map(|(app, data)| {
             format!(
                 "app `{app}` waits for node {}, which has its data: start that node; or, if it is lost for good, \
@@ -98,7 +99,7 @@ pub(crate) fn alarms(app: &App) -> Vec<String> {
                 data.node
             )
         })
-        .collect()
+        .collect())
 }
 
 impl Client {

@@ -19,7 +19,7 @@ use onward_node::{
 };
 use onward_statemachine::machines::netboot;
 use onward_statemachine::machines::registry::Machine;
-use onward_statemachine::{Command, Fault, Outcome, Reply, View, idempotency, journal};
+use onward_statemachine::{Command, Fault, Outcome, Reply, View, idempotency, journal, settings};
 use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -68,6 +68,8 @@ pub struct Dependencies {
     /// Validates a command beyond the state machine's checks: rules that need more than state, such as that a template
     /// parses. The text says which object breaks which rule.
     pub check: fn(&Command) -> Result<(), String>,
+    /// The rule that the settings of a site break, with the name of the setting.
+    pub check_settings: fn(&settings::Values) -> Result<(), String>,
     /// The error of the named boot template for an existing machine, if any: not a refusal, but a warning for its
     /// author.
     pub try_boot_template: fn(&dyn View, &str) -> Result<Option<String>, Fault>,
@@ -106,6 +108,7 @@ impl Dependencies {
             keys: None,
             renewal: None,
             check: |_| Ok(()),
+            check_settings: |_| Ok(()),
             try_boot_template: |_, _| Ok(None),
             boot_document: |_, _, _| Ok(Ok(String::new())),
             limits: Limits::default(),
@@ -159,7 +162,12 @@ pub(crate) const LIST_BYTES_MAX: usize = 4 << 20;
 pub(crate) struct App {
     inner: Arc<Inner>,
     pub(crate) session: Session,
+    /// The authority that a `POST` was sent to.
+    authority: Option<String>,
 }
+
+/// Checks the commands of one proposal by rules of areas that the state machine does not know.
+pub(crate) type Rules = fn(&App, &[Command]) -> Result<(), Problem>;
 
 pub(crate) struct Inner {
     pub(crate) dependencies: Dependencies,
@@ -167,6 +175,7 @@ pub(crate) struct Inner {
     pub(crate) receiving: Receiving,
     pub(crate) members: Members,
     pub(crate) questions: Questions,
+    rules: Rules,
     streams: Arc<Semaphore>,
 }
 
@@ -183,26 +192,45 @@ impl FromRequestParts<App> for App {
         Ok(App {
             inner: Arc::clone(&app.inner),
             session: access::session(app, &parts.extensions),
+            authority: authority(parts)
+                .filter(|_| parts.method == http::Method::POST)
+                .map(str::to_owned),
         })
     }
 }
 
+fn authority(parts: &Parts) -> Option<&str> {
+    let header = || parts.headers.get(http::header::HOST)?.to_str().ok();
+    parts
+        .uri
+        .authority()
+        .map(http::uri::Authority::as_str)
+        .or_else(header)
+}
+
 impl App {
-    pub(crate) fn new(dependencies: Dependencies, metrics: Metrics) -> Self {
+    pub(crate) fn new(dependencies: Dependencies, metrics: Metrics, rules: Rules) -> Self {
         let streams = Arc::new(Semaphore::new(dependencies.limits.streams));
         let receiving = Receiving::new(dependencies.limits.receiving_bytes);
         let members = Members::new(dependencies.keys.clone());
         App {
             session: Session::trusted(dependencies.proposer.clone(), dependencies.reader.clone()),
+            authority: None,
             inner: Arc::new(Inner {
                 dependencies,
                 metrics,
                 receiving,
                 members,
                 questions: Questions::default(),
+                rules,
                 streams,
             }),
         }
+    }
+
+    /// The name or address under which the caller of a `POST` reached this node.
+    pub(crate) fn host(&self) -> Option<&str> {
+        Some(super::hosts::host_and_port(self.authority.as_deref()?).0)
     }
 
     /// This context with the server's own rights, for a caller who is authorized by other means.
@@ -273,7 +301,8 @@ impl App {
         };
         each.iter().try_for_each(|command| {
             (self.dependencies.check)(command).map_err(|rule| CONTENT_INVALID.because(rule))
-        })
+        })?;
+        (self.rules)(self, each)
     }
 
     /// Waits until this replica is as fresh as asked, then reads one consistent view of it, or of what it was, as far as the

@@ -120,7 +120,7 @@ fn authority<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<Cow<'a, str>> {
 }
 
 /// The host in an authority, and what is said of the port.
-fn host_and_port(authority: &str) -> (&str, Option<&str>) {
+pub(super) fn host_and_port(authority: &str) -> (&str, Option<&str>) {
     let authority = authority.trim();
     let site = authority.rsplit_once('@').map_or(authority, |(_, site)| site);
     let in_brackets = site.rfind(']').map_or(0, |end| end + 1);

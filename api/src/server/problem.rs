@@ -84,6 +84,10 @@ edge_codes! {
     BODY_INVALID = 400 "body_invalid";
     /// A field is JSON of the right shape, but its value is invalid.
     FIELD_INVALID = 400 "field_invalid";
+    /// Servers could not go by the settings after a change.
+    SETTINGS_INVALID = 400 "settings_invalid";
+    /// A change of the settings may end the name under which the caller reaches the cluster.
+    SETTINGS_CUT_OFF = 409 "settings_cut_off";
     /// A query parameter is unknown or invalid.
     QUERY_INVALID = 400 "query_invalid";
     /// A part of the path is invalid.

@@ -8,8 +8,9 @@ use crate::areas::Subject;
 use crate::history::{AffectedObjects, HistoryObject, Life};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
+use crate::settings::{parsed, sections};
 use onward_statemachine::system::{self, Event as Happening};
-use onward_statemachine::{Event as Logged, Fault, Revision, View, retention};
+use onward_statemachine::{Event as Logged, Fault, Revision, View, retention, settings};
 pub(crate) use routes::routes;
 use serde_json::{Value, json};
 use std::borrow::Cow;
@@ -67,15 +68,25 @@ impl HistoryObject for Settings {
         (Kind::Settings, Cow::Borrowed(b""))
     }
     fn is_affected_by(&self, event: &Logged) -> bool {
-        matches!(event, Logged::System(event) if is_setting(event))
+        match event {
+            Logged::System(event) => is_setting(event),
+            Logged::Settings(event) => !matches!(event, settings::Event::Reported { .. }),
+            _ => false,
+        }
     }
     fn lifetime(&self, _view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(Some((Revision(0), None)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        Ok(Some(json!({
-            "feature_level": system::gate(view)?.feature_level,
-            "journal_retention": wire::Retention::from(retention::settings(view)?),
-        })))
+        let mut all = sections(parsed(&settings::site(view)?.values));
+        all.insert(
+            "feature_level".to_owned(),
+            system::gate(view)?.feature_level.into(),
+        );
+        all.insert(
+            "journal_retention".to_owned(),
+            json!(wire::Retention::from(retention::settings(view)?)),
+        );
+        Ok(Some(all.into()))
     }
 }

@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 87] = [
+const RESERVED: [(&str, &str); 89] = [
+    ("Settings.Revert", "a node that cannot take a change"),
+    ("Settings.Report", "each node, of itself"),
     (
         "System.RaiseFeatureLevel",
         "the leader, once every member knows the level",
@@ -189,6 +191,7 @@ fn samples() -> Value {
     let names = json!([
         {"zone_replace": {"zone": "example.org", "text": "@ SOA ns1 admin 1 2 3 4 5"}},
         {"zone_change": {"zone": "example.org", "records": [{"name": "www", "type": "A", "data": ["10.0.0.1"]}]}},
+        {"settings_change": {"set": {"dns.port": 53}}},
     ]);
     let all = samples.as_array_mut().expect("a list");
     all.extend(names.as_array().expect("a list").iter().cloned());

@@ -36,6 +36,15 @@ async fn a_certificate_that_ends_soon_is_an_alarm_and_a_metric() {
         file.display()
     );
     assert_eq!(status["alarms"], serde_json::json!([alarm]));
+    let summary = site.get("/v1/summary").await.ok();
+    assert_eq!(
+        summary["alarms"],
+        serde_json::json!([{"topic": "certificates", "text": alarm}])
+    );
+    assert_eq!(
+        summary["servers"]["certificates"][0]["setting"],
+        "http.certificate"
+    );
 
     let answer = site.raw("GET", "/metrics", &[], "").await;
     let body = http_body_util::BodyExt::collect(answer.into_body()).await;

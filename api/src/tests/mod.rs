@@ -16,8 +16,10 @@ mod logs;
 mod manifests;
 mod roles;
 mod routes;
+mod settings;
 mod strangers;
 mod streams;
+mod summary;
 mod writes;
 
 use crate::{Dependencies, Limits, router};

@@ -147,3 +147,42 @@ async fn a_key_of_dns_tells_no_secret_that_its_author_may_not_read() {
     let refused = site.as_token("onward_dev", "PUT", "/v1/apps/web", &taken).await;
     refused.problem(403, "forbidden", &["read secret/tsig"]);
 }
+
+#[tokio::test]
+async fn a_setting_takes_the_permission_for_what_it_opens() {
+    let site = site().await;
+    site.role("names", &["read,write settings", "write zone", "write app"])
+        .await;
+    site.token("names", "onward_names", "names").await;
+    site.token("ops", "onward_ops", "operator").await;
+    let set = async |token: &str, set: &Value| {
+        site.as_token(token, "POST", "/v1/settings", &json!({"set": set}))
+            .await
+    };
+    set("onward_dev", &json!({"dns.port": 53}))
+        .await
+        .problem(403, "forbidden", &["write settings"]);
+    for (change, missing) in [
+        (json!({"backup.keep": 1}), "read backup"),
+        (json!({"zeo.networks": ["0.0.0.0/0"]}), "write storage/*"),
+        (json!({"git.credentials_secret": "bmc"}), "write secret/*"),
+    ] {
+        set("onward_names", &change)
+            .await
+            .problem(403, "forbidden", &[missing]);
+        set("onward_ops", &change).await.ok();
+    }
+    // A manifest has all settings, and takes the permissions for those that it changes.
+    let mut manifest = site
+        .as_token("onward_names", "GET", "/v1/export?kind=settings", &Value::Null)
+        .await
+        .ok();
+    manifest["objects"][0]["dns"] = json!({"port": 53});
+    let manifest = json!({"objects": manifest["objects"]});
+    assert_eq!(
+        site.as_token("onward_names", "POST", "/v1/apply", &manifest)
+            .await
+            .ok()["update"],
+        1
+    );
+}

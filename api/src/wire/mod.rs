@@ -27,6 +27,8 @@ pub use crate::objects::storages::wire as storages;
 pub use crate::objects::wire as objects;
 pub use crate::secrets::wire as secrets;
 pub use crate::services::{catalog::wire as catalog, kv::wire as kv};
+pub use crate::settings::wire as settings;
+pub use crate::summary::wire as summary;
 pub use crate::system::wire::SystemEvent;
 pub use batch::{Batch, Expect, Results};
 pub use event::{Entry, JournalPage};

@@ -63,7 +63,7 @@ impl Backup {
         let destinations = usize::from(self.directory.is_some()) + usize::from(self.s3.is_some());
         ensure!(
             destinations == usize::from(self.interval_s > 0) || (destinations == 1 && self.interval_s == 0),
-            "backup: scheduled backups go to one place: name `backup.directory` or `[backup.s3]`, not both"
+            "backup: scheduled backups go to one place: name `backup.directory` or `backup.s3.endpoint`, not both"
         );
         if let Some(s3) = &self.s3 {
             let host = ["http://", "https://"]

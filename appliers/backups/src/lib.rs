@@ -17,16 +17,17 @@ mod files;
 mod s3;
 mod schedule_state;
 mod scheduler;
+mod service;
 
 use anyhow::Result;
 pub use destination::Destination;
 use destination::{Name, of_cluster, surplus};
 use onward_node::applier::Pass;
-use onward_node::{Backups, FileStore, Freshness, NodeContext, Schedule, ScheduleStatus, ScheduledBackup};
+use onward_node::{Backups, FileStore, Freshness, NodeContext, ScheduleStatus, ScheduledBackup};
 use onward_statemachine::backup::{Part, Reader, Summary};
 use onward_statemachine::{Millis, Revision};
 use schedule_state::{ScheduleState, horizon_ms};
-pub use scheduler::Scheduler;
+pub use service::Service;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -38,7 +39,7 @@ const RETRY_MAX: Duration = Duration::from_secs(60);
 const PIECE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The schedule of one node.
-pub struct Scheduled {
+struct Scheduled {
     context: NodeContext,
     /// Takes the backups.
     backups: Arc<dyn Backups>,
@@ -51,7 +52,7 @@ pub struct Scheduled {
 }
 
 impl Scheduled {
-    pub fn new(
+    fn new(
         config: &config::Backup,
         destination: Destination,
         context: NodeContext,
@@ -60,7 +61,6 @@ impl Scheduled {
         Arc::new(Scheduled {
             backups,
             files,
-
             context,
             destination,
             interval: Duration::from_secs(config.interval_s),
@@ -181,9 +181,7 @@ impl Scheduled {
             }
         }
     }
-}
 
-impl Schedule for Scheduled {
     fn status(&self) -> ScheduleStatus {
         let now = self.now();
         let state = self.state();

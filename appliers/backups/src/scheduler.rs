@@ -10,7 +10,7 @@ use tokio::time::Instant;
 const LOOK: Duration = Duration::from_secs(60);
 
 /// Keeps to a schedule: lists its destination, and on the leader takes the backups that are due.
-pub struct Scheduler {
+pub(crate) struct Scheduler {
     schedule: Arc<Scheduled>,
     /// Whether this node led a healthy cluster at the last pass.
     led: bool,
@@ -22,7 +22,7 @@ pub struct Scheduler {
 }
 
 impl Scheduler {
-    pub fn new(schedule: Arc<Scheduled>) -> Self {
+    pub(crate) fn new(schedule: Arc<Scheduled>) -> Self {
         Scheduler {
             schedule,
             led: false,
@@ -96,7 +96,6 @@ impl Applier for Scheduler {
 mod tests {
     use super::*;
     use crate::{Destination, config};
-    use onward_node::Schedule;
     use onward_node::testing::{Alone, SingleNode};
 
     #[tokio::test]

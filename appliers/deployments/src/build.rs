@@ -452,7 +452,6 @@ async fn keep_output(reader: std::io::PipeReader, log: PathBuf) -> std::io::Resu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::git::Ssh;
     use crate::testing::Repository;
 
     #[tokio::test]
@@ -460,7 +459,7 @@ mod tests {
         let scratch = tempfile::tempdir().unwrap();
         let repository = Repository::new(scratch.path().join("source"));
         let commit = repository.commit(&[("a", "1")]);
-        let git = Git::new(scratch.path().join("cache"), None, Ssh::default());
+        let git = Git::new(scratch.path().join("cache"));
         git.fetch(&repository.url(), &commit, "main").await.unwrap();
         let builds = Builds::new(
             scratch.path().join("builds"),

@@ -2,6 +2,7 @@
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use onward_access::Networks;
+use onward_servers_ingress::published::Permitted;
 use onward_servers_ingress::{Settings, loopback};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -13,7 +14,7 @@ use std::time::Duration;
 /// The most connections that clients of the ingress may have.
 const CONNECTIONS_MAX: usize = 65_536;
 /// The default of [`Apps::lost_after_s`].
-pub(crate) const LOST_AFTER_S: u64 = 15;
+const LOST_AFTER_S: u64 = 15;
 /// The allowed range of that setting: below it, a machine that is busy for a moment would count as lost.
 const LOST_AFTER_S_RANGE: RangeInclusive<u64> = 3..=86_400;
 
@@ -102,7 +103,7 @@ pub struct Flags {
 }
 
 /// The settings of deployments, and the node's other settings that they depend on.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
     pub ingress: Ingress,
     pub git: Git,
@@ -115,6 +116,13 @@ pub struct Config {
     pub zone: String,
     /// The program that guards apps which never run twice, with [`GUARD`](crate::GUARD) as its first argument.
     pub guard: Option<PathBuf>,
+}
+
+impl Flags {
+    /// The settings that the flags give.
+    pub fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.ingress_listen.map(|_| "ingress.listen").into_iter()
+    }
 }
 
 impl Default for Ingress {
@@ -155,8 +163,7 @@ impl Config {
         if self.git.credentials_file.is_some() && self.git.credentials_secret.is_some() {
             return Err("git: take credentials_file or credentials_secret, not both".to_owned());
         }
-        let lost_after_s = self.apps.lost_after_s.unwrap_or(LOST_AFTER_S);
-        if !LOST_AFTER_S_RANGE.contains(&lost_after_s) {
+        if !LOST_AFTER_S_RANGE.contains(&self.lost_after().as_secs()) {
             return Err("apps.lost_after_s: takes 3 to 86400".to_owned());
         }
         if let Some(text) = &self.ingress.ports
@@ -170,12 +177,20 @@ impl Config {
         }
     }
 
-    /// The ports that apps may have on this node.
-    pub(crate) fn published_ports(&self) -> Vec<RangeInclusive<u16>> {
+    /// Where apps may publish ports on this node.
+    pub(crate) fn published_ports(&self) -> Permitted {
         let set = self.ingress.ports.as_deref();
-        set.map_or(vec![1024..=u16::MAX], |text| {
-            port_ranges(text).unwrap_or_default()
-        })
+        Permitted {
+            address: self.ingress.listen.ip(),
+            ports: set.map_or(vec![1024..=u16::MAX], |text| {
+                port_ranges(text).unwrap_or_default()
+            }),
+        }
+    }
+
+    /// How long a node may be silent until it is given up.
+    pub(crate) fn lost_after(&self) -> Duration {
+        Duration::from_secs(self.apps.lost_after_s.unwrap_or(LOST_AFTER_S))
     }
 
     /// Where instances of apps listen.

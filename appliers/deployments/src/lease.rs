@@ -12,6 +12,7 @@ use crate::driver::process::stop_kept;
 use crate::driver::{InstanceId, Status};
 use crate::instances_folder;
 use crate::rollout::Worker;
+use onward_node::Live;
 use onward_node::{Freshness, ReadError};
 use onward_statemachine::deployments::instances::{self, Instance, State};
 use onward_statemachine::deployments::{self, apps, data};
@@ -26,6 +27,7 @@ use std::process::Stdio;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 /// The command of the program that runs [`guard`], with the folder of deployments.
 pub const COMMAND: &str = "guard-apps";
@@ -60,12 +62,19 @@ struct LeaseRecord {
 /// The leases that this node holds.
 pub(crate) struct Leases {
     folder: PathBuf,
-    /// The duration of a lease.
-    term: Duration,
+    lost_after: Live<LostAfter>,
     /// The program that has [`COMMAND`]; without it there is no guard.
     program: Option<PathBuf>,
     /// Held while the file is written; the last change to deployments at which there was nothing to lease.
     idle: Mutex<Option<Revision>>,
+}
+
+/// How long a node may be silent until it is given up. A lease lasts half of that.
+#[derive(Debug, Clone, Copy)]
+struct LostAfter {
+    span: Duration,
+    /// The longer span before a change, and until when leases may run that were taken under it.
+    longer: Option<(Duration, Instant)>,
 }
 
 /// The lease state of an instance of this node.
@@ -84,19 +93,40 @@ impl Leases {
     pub(crate) fn new(folder: PathBuf, lost_after: Duration, program: Option<PathBuf>) -> Self {
         Leases {
             folder,
-            term: lost_after / 2,
+            lost_after: Live::new(LostAfter {
+                span: lost_after,
+                longer: None,
+            }),
             program,
             idle: Mutex::default(),
+        }
+    }
+
+    /// The silence after which the leader gives a node up. A node that is cut off has not heard of a shorter one.
+    pub(crate) fn lost_after(&self) -> Duration {
+        let LostAfter { span, longer } = *self.lost_after.get();
+        longer
+            .filter(|(_, until)| Instant::now() < *until)
+            .map_or(span, |(longer, _)| longer)
+    }
+
+    pub(crate) fn set_lost_after(&self, span: Duration) {
+        if span != self.lost_after.get().span {
+            let before = self.lost_after();
+            let longer = (before > span).then(|| (before, Instant::now() + before));
+            self.lost_after.set(LostAfter { span, longer });
         }
     }
 
     /// Renews leases for as long as it is polled.
     pub(crate) async fn keep(&self, worker: &Worker) {
         loop {
+            let span = self.lost_after.get().span;
             if let Err(error) = self.renew(worker).await {
                 tracing::debug!(%error, "leases were not renewed");
             }
-            tokio::time::sleep(self.term / 4).await;
+            // Four times in the term of a lease.
+            let _ = tokio::time::timeout(span / 8, self.lost_after.until(|now| now.span != span)).await;
         }
     }
 
@@ -114,14 +144,15 @@ impl Leases {
             *idle = Some(changed);
             return Ok(());
         }
-        let until = since_boot_ms() + self.term.as_millis() as u64;
+        let term_ms = self.lost_after.get().span.as_millis() as u64 / 2;
+        let until = since_boot_ms() + term_ms;
         worker.reader.barrier(Freshness::Linearizable).await?;
         let (revision, claims) = worker
             .reader
             .read(|view| Ok((system::clock(view)?.revision, claims(view)?)));
         worker.reader.confirm_state(revision).await?;
         let mut held = LeaseRecord {
-            grace_ms: self.term.as_millis() as u64 / 2,
+            grace_ms: term_ms / 2,
             until: BTreeMap::new(),
         };
         for (id, claim) in claims {
@@ -287,5 +318,20 @@ async fn end(instances: PathBuf, id: InstanceId, grace: Duration) {
     }
     while stop_kept(&instances, vec![id.clone()], grace).await.is_err() {
         tokio::time::sleep(AGAIN).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_is_given_up_sooner_only_once_its_longer_leases_have_run_out() {
+        let leases = Leases::new(PathBuf::new(), Duration::from_secs(15), None);
+        for (set_s, wait_s, expected_s) in [(60, 0, 60), (30, 10, 60), (5, 59, 60), (5, 1, 5)] {
+            leases.set_lost_after(Duration::from_secs(set_s));
+            tokio::time::sleep(Duration::from_secs(wait_s)).await;
+            assert_eq!(leases.lost_after().as_secs(), expected_s, "{set_s} s");
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Rolls deployments forward onto processes: git, builds, the process driver, the ingress, and the loop of plan, act
 //! and report that ties them together.
 //!
-//! [`bind`] and [`Bound::run`] have all of it on one node. It never decides what should run: it reads that from the log,
+//! [`Deployments`] has all of it on one node. It never decides what should run: it reads that from the log,
 //! works towards it and reports. Everything on disk is below `apps` in the node's directory: git caches, built trees, and a
 //! folder for each instance with its handle and log; but for the data of apps, which belong to the machine.
 
@@ -36,9 +36,10 @@ use exchange::Exchange;
 use git::{GitError, Logins, Ssh};
 pub use lease::{COMMAND as GUARD, guard};
 use onward_node::applier::drive;
-use onward_node::{Commands, Files, Logs, Members, NodeContext, Secrets};
+use onward_node::{Commands, Files, Listener, Live, Logs, Members, NodeContext, Secrets};
+use onward_servers_ingress::published::{Permitted, Published};
 use onward_servers_ingress::reach::Reach;
-use onward_servers_ingress::{Drain, Ingress, published};
+use onward_servers_ingress::{Drain, Ingress};
 use onward_statemachine::Actor;
 pub use passage::close;
 use std::path::{Path, PathBuf};
@@ -58,90 +59,103 @@ pub enum StartError {
     #[error(transparent)]
     Credentials(#[from] GitError),
     #[error(
-        "`credentials_secret` and `ssh_keys` in [git], and `registries_secret` in [apps], name secrets, which this server has no \
-         keys to open; git takes `credentials_file`, and for ssh the keys in `~/.ssh`"
+        "git.credentials_secret, git.ssh_keys and apps.registries_secret name secrets, which this server has no keys to open: \
+         `onward secure` makes them. Without keys, git takes `git.credentials_file`, and for ssh the keys in `~/.ssh`"
     )]
     NoSecrets,
 }
 
-/// Deployments of a node whose ingress has its port.
-pub struct Bound {
-    config: Config,
-    ingress: TcpListener,
-}
-
-/// Checks what can be checked before the node runs. `ingress` is the socket of `ingress.listen`, which a service manager
-/// may have kept.
-pub fn bind(config: Config, ingress: TcpListener) -> Result<Bound, StartError> {
+/// Checks what can be checked before the node runs.
+pub fn check(config: &Config) -> Result<(), StartError> {
     if let Some(file) = &config.git.credentials_file {
         git::check_credentials(file)?;
     }
-    Ok(Bound { config, ingress })
+    Ok(())
 }
 
-/// Deployments as they run on this node.
-pub struct Handle {
-    tasks: Vec<JoinHandle<()>>,
-    drain: Drain,
-    logs: Arc<dyn Logs>,
-    commands: Arc<dyn Commands>,
+/// Deployments on this node.
+pub struct Deployments {
+    context: NodeContext,
+    worker: Arc<rollout::Worker>,
+    containers: ContainerDriver,
+    permitted: Live<Permitted>,
 }
 
-impl Handle {
-    /// Drains the ingress, before all of it is stopped.
-    pub fn drain(&self) -> Drain {
-        self.drain.clone()
+impl Deployments {
+    /// Prepares the folders and drivers. Nothing runs yet.
+    pub fn new(
+        config: &Config,
+        context: NodeContext,
+        members: Arc<dyn Members>,
+        files: Arc<dyn Files>,
+    ) -> Result<Self, StartError> {
+        let (worker, containers) = worker(config, &context, members, files)?;
+        let permitted = Live::new(config.published_ports());
+        let deployments = Deployments {
+            context,
+            worker,
+            containers,
+            permitted,
+        };
+        deployments.configure(config)?;
+        Ok(deployments)
     }
 
-    /// The output of this node's instances and builds.
+    /// Puts the settings of the site in force; with an error, none of them. Folders, users and drivers stay as they are.
+    pub fn configure(&self, config: &Config) -> Result<(), StartError> {
+        let secrets = &self.context.secrets;
+        let (logins, ssh) = git_credentials(config.git.clone(), secrets.clone())?;
+        let registries = match config.apps.registries_secret.clone() {
+            None => None,
+            Some(name) => Some(Logins::Secret {
+                setting: "apps.registries_secret",
+                name,
+                secrets: secrets.clone().ok_or(StartError::NoSecrets)?,
+            }),
+        };
+        self.worker.git.log_in_with(logins, ssh);
+        self.worker.images.logins.set(registries);
+        self.worker.leases.set_lost_after(config.lost_after());
+        self.worker.ingress.configure(config.ingress_settings());
+        self.permitted.set(config.published_ports());
+        Ok(())
+    }
+
+    /// The output of the instances and builds of this node.
     pub fn logs(&self) -> Arc<dyn Logs> {
-        Arc::clone(&self.logs)
+        Arc::new(logs::LocalLogs {
+            driver: Arc::clone(&self.worker.driver),
+            builds: builds(&self.worker.folder, &self.context),
+            folder: self.worker.folder.clone(),
+        })
     }
 
     /// Runs commands in the apps of this node.
     pub fn commands(&self) -> Arc<dyn Commands> {
-        Arc::clone(&self.commands)
+        Arc::new(commands::Starter(Arc::clone(&self.worker)))
     }
 
-    /// Waits until all of it has ended, after the token was cancelled. Instances go on running.
-    pub async fn ended(self) {
-        for task in self.tasks {
-            // A task that panicked was logged where it happened.
-            let _ = task.await;
-        }
-    }
-}
-
-impl Bound {
-    /// Starts the ingress and the loops, which end at `stop`.
-    pub fn run(
-        self,
-        context: NodeContext,
-        members: Arc<dyn Members>,
-        files: Arc<dyn Files>,
+    /// Starts the ingress and the loops, which end at `stop`; instances go on running. The ingress is to be drained before.
+    pub fn start(
+        &self,
+        ingress: Listener<TcpListener>,
+        drain: Drain,
         stop: CancellationToken,
-    ) -> Result<Handle, StartError> {
-        let Bound { config, ingress } = self;
-        let address = ingress.local_addr().map_err(unusable(&config.data_dir))?;
-        let (worker, containers) = worker(&config, &context, members, files)?;
-        let router = worker.ingress.clone();
-        let published = published::Published {
-            address: address.ip(),
-            allowed: config.published_ports(),
+    ) -> [JoinHandle<()>; 2] {
+        let (context, worker, containers) = (
+            self.context.clone(),
+            Arc::clone(&self.worker),
+            self.containers.clone(),
+        );
+        let published = Published {
+            permitted: self.permitted.clone(),
             reader: Arc::clone(&context.reader),
-            reach: router.reach(),
+            reach: worker.ingress.reach(),
         };
-        let logs = Arc::new(logs::LocalLogs {
-            driver: Arc::clone(&worker.driver),
-            builds: builds(&worker.folder, &context),
-            folder: worker.folder.clone(),
-        });
-        let commands = Arc::new(commands::Starter(Arc::clone(&worker)));
-        let drain = Drain::default();
-        let serves = context.tasks.add("ingress", vec![address]);
+        let serves = context.tasks.add_server("ingress", vec![ingress.address()]);
         let publishes = context.tasks.add("published ports", Vec::new());
-        let tasks = vec![
-            tokio::spawn(router.serve(ingress, drain.clone(), serves, stop.clone())),
+        [
+            tokio::spawn(worker.ingress.clone().serve(ingress, drain, serves, stop.clone())),
             tokio::spawn(async move {
                 tokio::select! {
                     () = stop.cancelled() => {}
@@ -152,13 +166,7 @@ impl Bound {
                     () = drive(rollout::Cleanup::new(Arc::clone(&worker)), context) => {}
                 }
             }),
-        ];
-        Ok(Handle {
-            tasks,
-            drain,
-            logs,
-            commands,
-        })
+        ]
     }
 }
 
@@ -203,20 +211,10 @@ fn worker(
         containers: containers.clone(),
         sites: SiteDriver::new(instances_folder(&folder), listen),
     });
-    let (logins, ssh) = git_credentials(config.git.clone(), context.secrets.clone())?;
-    let registries = match config.apps.registries_secret.clone() {
-        None => None,
-        Some(name) => Some(Logins::Secret {
-            setting: "apps.registries_secret",
-            name,
-            secrets: context.secrets.clone().ok_or(StartError::NoSecrets)?,
-        }),
-    };
-    let images = Images::new(engine, cluster_id, registries);
+    let images = Images::new(engine, cluster_id);
     let exchange = Exchange::new(Arc::clone(&members), builds(&folder, context), images.clone());
     let reach = Reach::new(node, members, Arc::clone(&context.reader));
     let router = Ingress::new(config.ingress_settings(), Arc::clone(&context.reader), reach);
-    let lost_after_s = config.apps.lost_after_s.unwrap_or(config::LOST_AFTER_S);
     let users = user::Users::new(
         config.apps.user.clone(),
         folder.clone(),
@@ -225,21 +223,15 @@ fn worker(
     let worker = rollout::Worker {
         node,
         actor: Actor::new(&format!("applier:deployments@{node}")),
-        domain: Some(config.domain()),
-        git: git::Git::new(folder.join("git"), logins, ssh).read_by(users.clone()),
+        git: git::Git::new(folder.join("git")).read_by(users.clone()),
         builds: builds(&folder, context),
         images,
         exchange,
         driver,
         data,
         shown: config.ingress.instance_address.is_some(),
-        lost_after_ms: lost_after_s * 1000,
         runs,
-        leases: lease::Leases::new(
-            folder.clone(),
-            Duration::from_secs(lost_after_s),
-            config.guard.clone(),
-        ),
+        leases: lease::Leases::new(folder.clone(), config.lost_after(), config.guard.clone()),
         users,
         folder,
         ingress: router,

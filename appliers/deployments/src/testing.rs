@@ -2,7 +2,7 @@
 
 use crate::driver::procfs;
 use crate::rollout::Worker;
-use crate::{Config, Handle, config};
+use crate::{Config, Deployments, Drain, config};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper_util::rt::TokioIo;
@@ -243,7 +243,7 @@ pub(crate) struct Bed {
 /// A running node.
 pub(crate) struct Node {
     pub(crate) ingress_addr: SocketAddr,
-    handle: Handle,
+    tasks: [tokio::task::JoinHandle<()>; 2],
 }
 
 impl Bed {
@@ -314,24 +314,21 @@ impl Bed {
     pub(crate) async fn start(&self) -> Node {
         let ingress = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let ingress_addr = ingress.local_addr().unwrap();
-        let bound = crate::bind(self.config(), ingress).unwrap();
-        let handle = bound
-            .run(
-                self.context(),
-                Arc::new(Alone),
-                self.files(),
-                CancellationToken::new(),
-            )
-            .unwrap();
-        Node { ingress_addr, handle }
+        let deployments =
+            Deployments::new(&self.config(), self.context(), Arc::new(Alone), self.files()).unwrap();
+        let ingress = onward_node::Listener::of(ingress_addr, ingress);
+        let tasks = deployments.start(ingress, Drain::default(), CancellationToken::new());
+        Node { ingress_addr, tasks }
     }
 
     /// Ends all of a node's work at once, as if it had been killed.
     pub(crate) async fn crash(&self, node: Node) {
-        for task in &node.handle.tasks {
+        for task in &node.tasks {
             task.abort();
         }
-        node.handle.ended().await;
+        for task in node.tasks {
+            let _ = task.await;
+        }
         // A killed process does nothing any more; a cancelled task does until it is next asked.
         self.until("the node's tasks are gone", || Arc::strong_count(&self.log) == 1)
             .await;

@@ -42,7 +42,12 @@ async fn what_is_done_is_served_at_once() {
     let address = listener.local_addr().unwrap();
     let token = CancellationToken::new();
     let task = bed.tasks.add("another ingress", Vec::new());
-    tokio::spawn(ingress.serve(listener, crate::Drain::default(), task, token.clone()));
+    tokio::spawn(ingress.serve(
+        onward_node::Listener::of(address, listener),
+        crate::Drain::default(),
+        task,
+        token.clone(),
+    ));
     assert_eq!(get(address, "web.test", "/").await.unwrap().0, 503);
     let first = bed.deploy("web").await;
     bed.until_step("web", first, Step::Done).await;

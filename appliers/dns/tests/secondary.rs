@@ -2,13 +2,13 @@
 
 use onward_access::{DnsSeed, ED25519, KeyRing, Keys, Networks};
 use onward_appliers_dns::SecondaryZones;
+use onward_node::Listener;
 use onward_node::testing::SingleNode;
 use onward_node::testing::zones::{changes, everything, name, put, replace};
 use onward_servers_dns::{Config, Queries, bind};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use tokio_util::sync::CancellationToken;
 
 use onward_node::{BoxFuture, Secrets, Unsealed};
 use onward_statemachine::dns::zones::{
@@ -40,15 +40,19 @@ fn serve(node: &Arc<SingleNode>) -> (SocketAddr, Queries) {
         transfers: Networks::from(["127.0.0.1/32".parse().expect("a network")]),
         ..Config::default()
     };
-    let bound = bind(&config).expect("any port will do");
+    let (address, sockets) = bind(any).expect("any port will do");
     let keys = KeyRing::fixed(Keys::new().expect("keys are made")).expect("are whole");
     let tls = keys
         .api_tls(vec!["127.0.0.1".to_owned()], None)
         .expect("a certificate is issued");
-    let (address, mut context) = (bound.address(), node.context());
+    let mut context = node.context();
     context.secrets = Some(Arc::new(Seed));
-    let (running, queries) = bound.start(context, tls.server, CancellationToken::new());
-    tokio::spawn(running);
+    let queries = Queries::new(&config, context).expect("the zone is one");
+    tokio::spawn(
+        queries
+            .clone()
+            .serve(Listener::of(address, sockets), Listener::default(), tls.server),
+    );
     (address, queries)
 }
 

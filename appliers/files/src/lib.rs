@@ -23,7 +23,7 @@ pub use import::{digest, import};
 use incoming::{Incoming, blocking};
 pub use keep::Replication;
 use onward_node::{
-    BoxFuture, Cluster, FilePieces, FileStore, Files, FilesError, Members, Metric, NodeContext, Reader,
+    BoxFuture, Cluster, FilePieces, FileStore, Files, FilesError, Live, Members, Metric, NodeContext, Reader,
     Reading, Upload, UploadHeader,
 };
 use onward_statemachine::NodeId;
@@ -65,7 +65,7 @@ pub struct Content {
     members: Arc<dyn Members>,
     reader: Arc<dyn Reader>,
     cluster: Arc<dyn Cluster>,
-    quota: Option<u64>,
+    config: Live<Config>,
     /// The number of files whose content is not here yet.
     missing: AtomicU64,
     /// A reference to this value, for the uploads and readers that it hands out.
@@ -77,7 +77,7 @@ pub struct Content {
 /// # Errors
 /// Where the folder cannot be made or read.
 pub fn open(
-    config: &Config,
+    config: &Live<Config>,
     data_dir: &Path,
     context: &NodeContext,
     members: Arc<dyn Members>,
@@ -93,7 +93,7 @@ pub fn open(
         members,
         reader: Arc::clone(&context.reader),
         cluster: Arc::clone(&context.cluster),
-        quota: config.quota_mib.map(|mib| mib.saturating_mul(1 << 20)),
+        config: config.clone(),
         missing: AtomicU64::new(0),
         itself: itself.clone(),
     });
@@ -273,7 +273,7 @@ impl FileStore for Content {
     }
 
     fn quota(&self) -> Option<u64> {
-        self.quota
+        self.config.get().quota_mib.map(|mib| mib.saturating_mul(1 << 20))
     }
 
     fn metrics(&self) -> Vec<Metric> {

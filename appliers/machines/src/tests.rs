@@ -27,11 +27,7 @@ fn site() -> Arc<SingleNode> {
 
 fn controllers(node: &Arc<SingleNode>) -> Arc<Controllers> {
     onward_access::use_ring();
-    let config = Config {
-        silent_after_s: 60,
-        ..Config::default()
-    };
-    Arc::new(Controllers::new(config, node.context()))
+    Arc::new(Controllers::new(Config::default(), node.context()))
 }
 
 fn order(node: &SingleNode, serial: &str) -> Option<Order> {
@@ -111,7 +107,7 @@ async fn a_retiring_machine_is_switched_off_once() {
 #[tokio::test(start_paused = true)]
 async fn a_controller_has_its_whole_time_with_each_leader() {
     let node = site();
-    let mut watch = SilentControllers::new(controllers(&node));
+    let mut watch = SilentControllers::new(controllers(&node), Duration::from_secs(60));
     for (steps_down, state) in [
         (true, State::Healthy),
         (false, State::Healthy),

@@ -125,7 +125,7 @@ pub(crate) async fn show(session: &mut Session<'_>, (): ()) -> Result {
             Some(KnownTo { node, .. }) => format!("node {node}, which does not lead, and takes none"),
         };
         match &answer.value.schedule {
-            None => format!("no backups are scheduled on {whose}: see `[backup]` in docs/operations.md\n"),
+            None => format!("no backups are scheduled on {whose}: see `onward settings explain backup`\n"),
             Some(schedule) => scheduled(schedule, now).field("as known to", whose).render(color),
         }
     })

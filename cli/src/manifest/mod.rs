@@ -8,10 +8,11 @@ mod objects;
 
 use crate::deployments::{Wait, deploy_all};
 use crate::shell::{Failure, Result, Session, count, yaml};
+use crate::site;
 use clap::Args;
 use objects::{Object, located, read, refused, values};
 use onward_api::wire::Stamped;
-use onward_api::wire::manifest::{Declaration, KINDS, Manifest, Plan as Planned};
+use onward_api::wire::manifest::{Action, Declaration, KINDS, Manifest, Plan as Planned, Step};
 use std::path::PathBuf;
 
 /// The description of manifests in `apply --help`.
@@ -23,6 +24,7 @@ pub(crate) const FORMAT_HELP: &str = "Examples:
   onward apply -f rack-3.csv       the machines of a table, new and changed ones: `onward machine import --help`
 
 A manifest is YAML of one or many documents, or JSON. Each document is an object with `kind`:
+  kind: settings             all settings of the site, in sections: dns, dhcp, backup, ... (`onward settings`)
   kind: kv                   key, value (or value_base64)
   kind: app                  name, spec
   kind: service_instance     service, instance, spec
@@ -166,6 +168,11 @@ async fn apply_batch(session: &mut Session<'_>, arguments: Apply) -> Result<Plan
             done.revision
         )
     })?;
+    let is_settings = |step: &Step| step.kind == "settings" && step.action != Action::Unchanged;
+    if done.value.steps.iter().any(is_settings) {
+        let followed = site::settings::follow(session, done.revision).await;
+        followed.map_err(|failure| failure.and("; other objects of the manifests stay applied"))?;
+    }
     Ok(done.value)
 }
 

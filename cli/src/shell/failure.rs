@@ -11,7 +11,7 @@ pub const EXIT_CODES: &str = "Exit codes:
   2  wrong usage, or an invalid file
   3  the cluster could not be reached, or has no majority: nothing was done
   4  outcome unknown: the command may have been done; the message says how to find out
-  5  of `cluster status`: the cluster serves, and something is wrong that an operator has to see to";
+  5  of `status` and `cluster status`: the cluster serves, and something is wrong that an operator has to see to";
 
 /// Why a command did not do what was asked.
 #[derive(Debug)]

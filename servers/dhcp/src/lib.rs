@@ -26,7 +26,7 @@ use dhcproto::v4::relay::RelayCode;
 use dhcproto::v4::{DhcpOption, Flags, Message, MessageType, Opcode, OptionCode};
 use link::{Interfaces, Link};
 use offers::Offers;
-use onward_node::{NodeContext, Proposal, Task, is_default_taken};
+use onward_node::{Listener, NodeContext, Proposal, Task};
 use onward_servers_boot::allowance::{Allowance, Bucket};
 use onward_servers_boot::progress::{Observation, note};
 use onward_servers_boot::uuids::Uuids;
@@ -37,13 +37,13 @@ use onward_statemachine::{Actor, Outcome, Stop};
 use pools::Pool;
 use request::Request;
 use serde::{Deserialize, Serialize};
-use socket::{PacketInfo, Socket};
+use socket::PacketInfo;
+pub use socket::Socket;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio_util::sync::CancellationToken;
 
 /// The most requests under way.
 const REQUESTS_MAX: usize = 4096;
@@ -69,6 +69,7 @@ pub struct Config {
     pub listen: SocketAddr,
     /// The names of the network interfaces to serve; all by default.
     pub interfaces: Vec<String>,
+    /// Whether addresses are given, or only what to load.
     pub mode: Mode,
     /// The address ranges leased to unregistered machines, such as `10.0.0.100-10.0.0.200`. Append `/24 via 10.0.0.1`
     /// if the address plan does not give the subnet and router.
@@ -112,81 +113,62 @@ pub enum DhcpError {
     Lease,
     #[error("dhcp.listen: takes an IPv4 address and a port, such as 0.0.0.0:67")]
     Family,
-    #[error("dhcp.listen: cannot listen on {listen}: {source}")]
-    Bind { listen: SocketAddrV4, source: io::Error },
 }
 
-/// A server that has bound its ports and does not answer yet.
-pub struct Bound {
-    config: Config,
-    pools: Vec<Pool>,
-    sockets: Vec<(SocketAddrV4, Socket)>,
-}
-
-/// Binds the ports; `None` if another server on this machine has the default port. To be called within a tokio runtime.
-pub fn bind(config: &Config) -> Result<Option<Bound>, DhcpError> {
-    let pools = config.pools.iter().map(|pool| pool.parse());
-    let pools = pools
-        .collect::<Result<Vec<Pool>, String>>()
-        .map_err(DhcpError::Pool)?;
-    if !(60..=2_592_000).contains(&config.lease_s) {
-        return Err(DhcpError::Lease);
-    }
-    let SocketAddr::V4(listen) = config.listen else {
-        return Err(DhcpError::Family);
-    };
-    let proxy = SocketAddrV4::new(*listen.ip(), PROXY_PORT);
-    let all = [Some(listen), (config.mode == Mode::Proxy).then_some(proxy)];
-    let bind = |listen| match Socket::bind(listen) {
-        Ok(socket) => Ok((listen, socket)),
-        Err(source) => Err(DhcpError::Bind { listen, source }),
-    };
-    let sockets = match all.into_iter().flatten().map(bind).collect::<Result<_, _>>() {
-        Ok(sockets) => sockets,
-        Err(DhcpError::Bind { source, .. })
-            if is_default_taken(&source, config.listen, Config::default().listen) =>
-        {
-            return Ok(None);
+impl Config {
+    /// The rule that a setting breaks, if one does.
+    pub fn check(&self) -> Result<(), DhcpError> {
+        for pool in &self.pools {
+            pool.parse::<Pool>().map_err(DhcpError::Pool)?;
         }
-        Err(error) => return Err(error),
-    };
-    Ok(Some(Bound {
-        config: config.clone(),
-        pools,
-        sockets,
-    }))
+        if !(60..=2_592_000).contains(&self.lease_s) {
+            return Err(DhcpError::Lease);
+        }
+        self.listen.is_ipv4().then_some(()).ok_or(DhcpError::Family)
+    }
+
+    /// Where firmware asks a proxy again; `None` for a server.
+    pub fn proxy_listen(&self) -> Option<SocketAddr> {
+        (self.mode == Mode::Proxy).then(|| SocketAddr::new(self.listen.ip(), PROXY_PORT))
+    }
 }
 
-impl Bound {
-    /// Answers until `stop`. `http_port` is where this node serves what firmware loads over HTTP.
-    pub async fn run(self, context: NodeContext, http_port: u16, loaders: Loaders, stop: CancellationToken) {
-        let listens = self
-            .sockets
-            .iter()
-            .map(|(listen, _)| SocketAddr::V4(*listen))
-            .collect();
-        let task = context.tasks.add("dhcp", listens);
-        task.set("answers");
-        let server = Arc::new(Server {
-            actor: Actor::new("applier:dhcp"),
-            config: self.config,
-            pools: self.pools,
-            context,
-            http_port,
-            loaders,
-            interfaces: Interfaces::default(),
-            offers: Offers::default(),
-            uuids: Uuids::default(),
-            slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
-            allowance: Allowance::default(),
-            task,
-        });
-        let serve = self
-            .sockets
-            .into_iter()
-            .map(|(_, socket)| Arc::clone(&server).serve(Arc::new(socket)));
-        stop.run_until_cancelled(futures::future::join_all(serve)).await;
+/// Takes a port. To be called within a tokio runtime.
+pub fn bind(listen: SocketAddr) -> io::Result<Socket> {
+    match listen {
+        SocketAddr::V4(listen) => Socket::bind(listen),
+        SocketAddr::V6(_) => Err(io::Error::other(DhcpError::Family)),
     }
+}
+
+/// Answers by settings that were checked, for as long as it is polled. `http_port` is where this node serves what firmware
+/// loads over HTTP.
+pub async fn serve(
+    listeners: [Listener<Socket>; 2],
+    (config, loaders): (Config, Loaders),
+    http_port: u16,
+    context: NodeContext,
+) {
+    let task = context
+        .tasks
+        .add_server("dhcp", listeners.iter().map(Listener::address).collect());
+    task.set("answers");
+    let server = Arc::new(Server {
+        actor: Actor::new("applier:dhcp"),
+        pools: config.pools.iter().filter_map(|pool| pool.parse().ok()).collect(),
+        config,
+        context,
+        http_port,
+        loaders,
+        interfaces: Interfaces::default(),
+        offers: Offers::default(),
+        uuids: Uuids::default(),
+        slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
+        allowance: Allowance::default(),
+        task,
+    });
+    let serve = |socket| Arc::clone(&server).serve(socket);
+    futures::future::join_all(listeners.iter().map(|listener| listener.with(serve))).await;
 }
 
 struct Server {

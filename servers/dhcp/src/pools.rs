@@ -1,6 +1,7 @@
 //! Address pools for unregistered machines.
 
 use ipnet::Ipv4Net;
+use onward_node::settings::pool_range;
 use onward_statemachine::machines::ipam::AddressPlan;
 use std::net::Ipv4Addr;
 use std::str::FromStr;
@@ -74,19 +75,16 @@ impl FromStr for Pool {
             Some((range, router)) => (range, Some(router.trim().parse().map_err(|_| wrong())?)),
             None => (text, None),
         };
-        let (range, bits) = match range.split_once('/') {
-            Some((range, bits)) => (range, Some(bits.trim().parse().map_err(|_| wrong())?)),
-            None => (range, None),
-        };
-        let (first, last) = range.split_once('-').ok_or_else(wrong)?;
-        let address = |text: &str| text.trim().parse::<Ipv4Addr>().map_err(|_| wrong());
+        let bits = range.split_once('/').map(|(_, bits)| bits.trim().parse());
+        let bits = bits.transpose().map_err(|_| wrong())?;
+        let (first, last) = pool_range(text).ok_or_else(wrong)?.into_inner();
         let pool = Pool {
-            first: address(first)?,
-            last: address(last)?,
+            first,
+            last,
             bits,
             router,
         };
-        if pool.first > pool.last || bits.is_some_and(|bits| !(8..=30).contains(&bits)) {
+        if bits.is_some_and(|bits| !(8..=30).contains(&bits)) {
             return Err(wrong());
         }
         if u32::from(pool.last) - u32::from(pool.first) >= ADDRESSES_MAX {

@@ -14,7 +14,7 @@ use tokio::net::UdpSocket;
 const RECEIVE_BYTES: usize = 16 << 20;
 
 #[derive(Debug)]
-pub(crate) struct Socket(UdpSocket);
+pub struct Socket(UdpSocket);
 
 /// The interface and addresses by which a request arrived.
 #[derive(Debug, Clone, Copy)]

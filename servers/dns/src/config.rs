@@ -1,5 +1,6 @@
 //! The section `[dns]` of a node's settings, and its flags.
 
+use crate::zone::Zone;
 use onward_access::Networks;
 use onward_statemachine::dns::zones::Name;
 use serde::de::Error;
@@ -80,6 +81,16 @@ pub struct Flags {
     dns_zone: Option<String>,
 }
 
+impl Flags {
+    /// The settings that the flags give.
+    pub fn names(&self) -> impl Iterator<Item = &'static str> {
+        let listen = self.dns_listen.map(|_| "dns.listen");
+        listen
+            .into_iter()
+            .chain(self.dns_zone.as_ref().map(|_| "dns.zone"))
+    }
+}
+
 impl Default for Config {
     fn default() -> Self {
         Config {
@@ -110,6 +121,7 @@ impl Config {
 
     /// The rule that a setting breaks, if one does.
     pub fn check(&self) -> Result<(), String> {
+        Zone::new(self).map_err(|error| format!("dns.zone: {error}"))?;
         if self.addresses.iter().any(IpAddr::is_unspecified) {
             return Err("dns.addresses: takes addresses that others reach, as 10.0.0.1".to_owned());
         }

@@ -3,7 +3,7 @@
 
 use crate::responder::{Reply, Responder, Transport};
 use crate::socket::{BATCH, PacketInfo, QUERY_BYTES_MAX, Socket};
-use onward_node::Task;
+use onward_node::{Live, Task};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::{self, JoinHandle};
@@ -20,8 +20,8 @@ const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The state that the threads share.
 struct Shared {
-    socket: Socket,
-    responder: Arc<Responder>,
+    socket: Arc<Socket>,
+    responder: Live<Responder>,
     slots: Arc<Semaphore>,
     task: Arc<Task>,
     is_over: AtomicBool,
@@ -36,7 +36,7 @@ pub(crate) struct Datagrams {
 
 impl Datagrams {
     /// To be called within a tokio runtime.
-    pub(crate) fn start(socket: Socket, responder: Arc<Responder>, task: Arc<Task>) -> Self {
+    pub(crate) fn start(socket: Arc<Socket>, responder: Live<Responder>, task: Arc<Task>) -> Self {
         let shared = Arc::new(Shared {
             socket,
             responder,
@@ -95,11 +95,9 @@ fn answer_all(shared: &Arc<Shared>) {
                 continue;
             }
         };
+        let responder = shared.responder.get();
         for (query, (length, packet_info)) in queries.iter().zip(received) {
-            match shared
-                .responder
-                .respond(&query[..length], Transport::Udp, packet_info.ends())
-            {
+            match responder.respond(&query[..length], Transport::Udp, packet_info.ends()) {
                 Reply::None => {}
                 Reply::Now(answer) => answers.push((answer, packet_info)),
                 Reply::Later(work) => {

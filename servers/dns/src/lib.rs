@@ -49,7 +49,7 @@ mod zone_index;
 pub use answer::{domain, one, ttl_of_signature};
 pub use config::{Config, Flags, Server};
 pub use notifications::Notifications;
-use onward_node::{BoxFuture, Metric, Names, NodeContext, QueryTrace, RecentQuery, is_default_taken};
+use onward_node::{BoxFuture, Listener, Live, Metric, Names, NodeContext, QueryTrace, RecentQuery};
 use onward_statemachine::dns::zones::Name;
 use responder::{Ends, Reply, Responder, Transport};
 use rustls::ServerConfig;
@@ -61,7 +61,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
-use tokio_util::sync::CancellationToken;
 pub use updates::{data_of, name_of};
 use zone::Zone;
 
@@ -78,114 +77,87 @@ pub const ZONE_BYTES_MAX: usize = 120;
 /// How long resolvers may cache an answer, positive or negative, in seconds.
 pub const TTL_SECONDS: u32 = 5;
 
-/// Why DNS is not served.
+/// Why a zone cannot have the names of services and machines.
 #[derive(Debug, thiserror::Error)]
-pub enum ServeError {
-    /// The zone is not a valid domain name.
-    #[error("DNS zone `{zone}` is not served: {reason}")]
-    Zone {
-        zone: String,
-        /// Why the name is invalid.
-        reason: String,
-    },
-    /// The address cannot be listened on.
-    #[error("DNS cannot listen on {listen} over {transport}: {source}")]
-    Bind {
-        listen: SocketAddr,
-        /// UDP or TCP.
-        transport: &'static str,
-        /// The operating system's error.
-        source: io::Error,
-    },
+#[error("DNS zone `{zone}` is not served: {reason}")]
+pub struct ZoneError {
+    zone: String,
+    reason: String,
 }
 
-/// A server that has bound its port and does not answer yet.
+/// One port, over UDP and TCP.
 #[derive(Debug)]
-pub struct Bound {
-    zone: Zone,
-    address: SocketAddr,
-    udp: Socket,
+pub struct Sockets {
+    udp: Arc<Socket>,
     tcp: TcpListener,
-    /// `None` if the address is the default and is already in use.
-    tls: Option<TcpListener>,
-    config: Config,
 }
 
-/// Binds the port, so that an invalid zone or address is reported before anything else starts. To be called within a
-/// tokio runtime.
-pub fn bind(config: &Config) -> Result<Bound, ServeError> {
-    let zone = Zone::new(config)?;
-    let (udp, tcp, address) = bind_both(config.listen)?;
-    let udp = Socket::new(udp).map_err(|source| ServeError::Bind {
-        listen: address,
-        transport: "UDP",
-        source,
-    })?;
-    let tls = match bind_tcp(config.listen_tls) {
-        Ok(tls) => Some(tls),
-        Err(error) if is_default_taken(&error, config.listen_tls, Config::default().listen_tls) => None,
-        Err(source) => {
-            return Err(ServeError::Bind {
-                listen: config.listen_tls,
-                transport: "TLS",
-                source,
-            });
+/// Takes a port over UDP and TCP, and returns its address too. To be called within a tokio runtime.
+pub fn bind(listen: SocketAddr) -> io::Result<(SocketAddr, Sockets)> {
+    // A port that is free over UDP may be taken over TCP; where any port will do, another one is tried.
+    const TRIES: usize = 16;
+    let mut tries = if listen.port() == 0 { TRIES } else { 1 };
+    loop {
+        tries -= 1;
+        let udp = UdpSocket::bind(listen)?;
+        let address = udp.local_addr()?;
+        match std::net::TcpListener::bind(address) {
+            Ok(tcp) => {
+                tcp.set_nonblocking(true)?;
+                let (udp, tcp) = (Arc::new(Socket::new(udp)?), TcpListener::from_std(tcp)?);
+                return Ok((address, Sockets { udp, tcp }));
+            }
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse && tries > 0 => {}
+            Err(error) => return Err(error),
         }
-    };
-    Ok(Bound {
-        zone,
-        tls,
-        address,
-        udp,
-        tcp,
-        config: config.clone(),
-    })
-}
-
-impl Bound {
-    /// The address that the server listens on, for UDP and TCP.
-    pub fn address(&self) -> SocketAddr {
-        self.address
-    }
-
-    /// Serves until `stop`. Returns the future to run, and a handle for queries that arrive another way. `tls` has the
-    /// certificate shown to clients.
-    pub fn start(
-        self,
-        context: NodeContext,
-        tls: Arc<ServerConfig>,
-        stop: CancellationToken,
-    ) -> (impl Future<Output = ()> + use<>, Queries) {
-        let over_tls = self.tls.as_ref().and_then(|tls| tls.local_addr().ok());
-        let addresses = [Some(self.address), over_tls].into_iter().flatten();
-        let task = Arc::new(context.tasks.add("dns", addresses.collect()));
-        let responder = Arc::new(Responder::new(self.zone, &self.config, context));
-        let queries = Queries(Arc::clone(&responder));
-        let tls = self.tls.map(|listener| (listener, TlsAcceptor::from(tls)));
-        let answers = transport::run(self.udp, self.tcp, tls, responder, task, stop);
-        (answers, queries)
     }
 }
 
-/// Answers queries that another server of this node received.
+/// Answers queries by the present settings, whoever received them.
 #[derive(Clone)]
-pub struct Queries(Arc<Responder>);
+pub struct Queries(Live<Responder>);
 
 impl Queries {
+    pub fn new(config: &Config, context: NodeContext) -> Result<Self, ZoneError> {
+        Ok(Queries(Live::new(Responder::new(
+            Zone::new(config)?,
+            config,
+            context,
+        ))))
+    }
+
+    /// Answers by these settings from the next query on. Caches begin empty, and counters go on.
+    pub fn configure(&self, config: &Config) -> Result<(), ZoneError> {
+        self.0.set(self.0.get().successor(Zone::new(config)?, config));
+        Ok(())
+    }
+
+    /// Serves the ports for as long as it is polled. `certificate` is what clients over TLS are shown.
+    pub async fn serve(
+        self,
+        plain: Listener<Sockets>,
+        tls: Listener<TcpListener>,
+        certificate: Arc<ServerConfig>,
+    ) {
+        let tasks = Arc::clone(&self.0.get().context.tasks);
+        let task = Arc::new(tasks.add_server("dns", vec![plain.address(), tls.address()]));
+        transport::run(plain, (tls, TlsAcceptor::from(certificate)), self.0, task).await;
+    }
+
     /// The keys that sign requests.
     pub fn keys(&self) -> tsig::Keys {
-        self.0.keys.clone()
+        self.0.get().keys.clone()
     }
 
     /// The zones whose primaries have notified this server of a change.
     pub fn notifications(&self) -> Arc<Notifications> {
-        Arc::clone(&self.0.notifications)
+        Arc::clone(&self.0.get().notifications)
     }
 
     /// The answer to a query over HTTPS, and its TTL in seconds; `None` if the query gets no reply.
     pub async fn answer(&self, query: &[u8], client: Option<IpAddr>) -> Option<(Vec<u8>, u32)> {
         let ends = Ends { here: None, client };
-        let answers = match self.0.respond(query, Transport::Https, ends) {
+        let answers = match self.0.get().respond(query, Transport::Https, ends) {
             Reply::None => return None,
             Reply::Now(answer) => vec![answer],
             Reply::Later(work) => work.await?,
@@ -199,48 +171,18 @@ impl Queries {
 
 impl Names for Queries {
     fn explain(&self, name: Name, kind: u16, client: IpAddr) -> BoxFuture<'_, QueryTrace> {
-        Box::pin(self.0.explain(name, kind, client))
+        Box::pin(async move { self.0.get().explain(name, kind, client).await })
     }
 
     fn own_zone(&self) -> Name {
-        self.0.own_zone()
+        self.0.get().own_zone()
     }
 
     fn seen(&self) -> Vec<RecentQuery> {
-        self.0.tally.seen()
+        self.0.get().tally.seen()
     }
 
     fn metrics(&self) -> Vec<Metric> {
-        self.0.tally.metrics()
+        self.0.get().tally.metrics()
     }
-}
-
-/// Binds both sockets to one port.
-fn bind_both(listen: SocketAddr) -> Result<(UdpSocket, TcpListener, SocketAddr), ServeError> {
-    // A port that is free over UDP may be taken over TCP; where any port will do, another one is tried.
-    const TRIES: usize = 16;
-    let error = |transport| {
-        move |source| ServeError::Bind {
-            listen,
-            transport,
-            source,
-        }
-    };
-    let mut tries = if listen.port() == 0 { TRIES } else { 1 };
-    loop {
-        tries -= 1;
-        let udp = UdpSocket::bind(listen).map_err(error("UDP"))?;
-        let address = udp.local_addr().map_err(error("UDP"))?;
-        match bind_tcp(address) {
-            Ok(tcp) => return Ok((udp, tcp, address)),
-            Err(source) if source.kind() == io::ErrorKind::AddrInUse && tries > 0 => {}
-            Err(source) => return Err(error("TCP")(source)),
-        }
-    }
-}
-
-fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
-    let listener = std::net::TcpListener::bind(address)?;
-    listener.set_nonblocking(true)?;
-    TcpListener::from_std(listener)
 }

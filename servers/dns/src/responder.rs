@@ -78,7 +78,7 @@ pub(crate) struct Responder {
     limits: Limits,
     pub(crate) notifications: Arc<Notifications>,
     resolver: Option<Resolver>,
-    pub(crate) tally: Tally,
+    pub(crate) tally: Arc<Tally>,
 }
 
 /// A parsed request.
@@ -116,8 +116,17 @@ impl Responder {
             cookies: Cookies::new(secret.try_into().expect("16 bytes")),
             limits: Limits::new(config.rate_limit),
             resolver: Resolver::new(config),
-            tally: Tally::default(),
+            tally: Arc::default(),
             context,
+        }
+    }
+
+    /// The responder that takes the place of this one when the settings change.
+    pub(crate) fn successor(&self, zone: Zone, config: &Config) -> Self {
+        Responder {
+            notifications: Arc::clone(&self.notifications),
+            tally: Arc::clone(&self.tally),
+            ..Responder::new(zone, config, self.context.clone())
         }
     }
 

@@ -2,9 +2,8 @@
 
 use crate::datagrams::Datagrams;
 use crate::responder::{Ends, Reply, Responder, Transport};
-use crate::socket::Socket;
-use crate::{TCP_CONNECTIONS_MAX, TCP_IDLE};
-use onward_node::Task;
+use crate::{Sockets, TCP_CONNECTIONS_MAX, TCP_IDLE};
+use onward_node::{Listener, Live, Task};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
@@ -14,43 +13,33 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
-use tokio_util::sync::CancellationToken;
 
 /// The pause after a socket error.
 const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
-/// Answers until `stop`.
+/// Answers for as long as it is polled.
 pub(crate) async fn run(
-    udp: Socket,
-    tcp: TcpListener,
-    tls: Option<(TcpListener, TlsAcceptor)>,
-    responder: Arc<Responder>,
+    plain: Listener<Sockets>,
+    (tls, acceptor): (Listener<TcpListener>, TlsAcceptor),
+    responder: Live<Responder>,
     task: Arc<Task>,
-    stop: CancellationToken,
 ) {
     task.set("answers");
-    let mut tasks = JoinSet::new();
-    let datagrams = Datagrams::start(udp, Arc::clone(&responder), Arc::clone(&task));
-    tasks.spawn(connections(tcp, None, Arc::clone(&responder), Arc::clone(&task)));
-    if let Some((listener, acceptor)) = tls {
-        tasks.spawn(connections(
-            listener,
-            Some(acceptor),
-            responder,
-            Arc::clone(&task),
-        ));
-    }
-    stop.cancelled().await;
-    // They hold nothing but sockets, which are closed once they have ended.
-    drop(datagrams);
-    tasks.shutdown().await;
+    let (responder, task, acceptor) = (&responder, &task, &acceptor);
+    let plain = plain.with(|sockets| async move {
+        let _datagrams = Datagrams::start(Arc::clone(&sockets.udp), responder.clone(), Arc::clone(task));
+        connections(&sockets.tcp, None, responder, task).await;
+    });
+    let tls =
+        tls.with(|listener| async move { connections(&listener, Some(acceptor), responder, task).await });
+    tokio::join!(plain, tls);
 }
 
 async fn connections(
-    listener: TcpListener,
-    tls: Option<TlsAcceptor>,
-    responder: Arc<Responder>,
-    task: Arc<Task>,
+    listener: &TcpListener,
+    tls: Option<&TlsAcceptor>,
+    responder: &Live<Responder>,
+    task: &Task,
 ) {
     let mut connections = JoinSet::new();
     // In the order in which they came; some have ended.
@@ -70,7 +59,7 @@ async fn connections(
                     first.abort();
                 }
                 // How a connection ends is its client's business.
-                open.push_back(connections.spawn(serve(stream, tls.clone(), Arc::clone(&responder))));
+                open.push_back(connections.spawn(serve(stream, tls.cloned(), responder.clone())));
             }
             Err(error) => {
                 tracing::debug!(%error, "DNS over TCP cannot accept");
@@ -81,7 +70,7 @@ async fn connections(
     }
 }
 
-async fn serve(stream: TcpStream, tls: Option<TlsAcceptor>, responder: Arc<Responder>) -> io::Result<()> {
+async fn serve(stream: TcpStream, tls: Option<TlsAcceptor>, responder: Live<Responder>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let ends = Ends {
         here: Some(stream.local_addr()?.ip().to_canonical()),
@@ -101,12 +90,12 @@ async fn converse(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     transport: Transport,
     ends: Ends,
-    responder: Arc<Responder>,
+    responder: Live<Responder>,
 ) -> io::Result<()> {
     let mut message = Vec::new();
     loop {
         timeout(TCP_IDLE, receive(&mut stream, &mut message)).await??;
-        let answers = match responder.respond(&message, transport, ends) {
+        let answers = match responder.get().respond(&message, transport, ends) {
             Reply::None => return Ok(()),
             Reply::Now(answer) => vec![answer],
             Reply::Later(work) => work.await.unwrap_or_default(),

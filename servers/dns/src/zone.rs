@@ -2,7 +2,7 @@
 
 use crate::answer::{Notes, Resolution, Rrset, one};
 use crate::records::everything;
-use crate::{ANSWERS_MAX, Config, ServeError, TTL_SECONDS, ZONE_BYTES_MAX};
+use crate::{ANSWERS_MAX, Config, TTL_SECONDS, ZONE_BYTES_MAX, ZoneError};
 use domain::base::iana::OptRcode;
 use onward_statemachine::deployments::apps;
 use onward_statemachine::dns::zones::{Data, DomainError, Name, Set, kind};
@@ -42,8 +42,8 @@ pub(crate) struct Zone {
 }
 
 impl Zone {
-    pub(crate) fn new(config: &Config) -> Result<Self, ServeError> {
-        let error = |reason: String| ServeError::Zone {
+    pub(crate) fn new(config: &Config) -> Result<Self, ZoneError> {
+        let error = |reason: String| ZoneError {
             zone: config.zone.clone(),
             reason,
         };

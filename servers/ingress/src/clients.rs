@@ -10,7 +10,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use nix::sys::socket::{setsockopt, sockopt};
-use onward_node::Task;
+use onward_node::{Listener, Task};
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -81,12 +81,18 @@ impl Group {
 impl Ingress {
     /// Serves clients of `listener` until `token` is cancelled, and then the requests under way. The table follows the
     /// replica for as long.
-    pub async fn serve(self, listener: TcpListener, drain: Drain, task: Task, token: CancellationToken) {
+    pub async fn serve(
+        self,
+        listener: Listener<TcpListener>,
+        drain: Drain,
+        task: Task,
+        token: CancellationToken,
+    ) {
         let served = CancellationToken::new();
         tokio::spawn(self.clone().follow(served.clone()));
         let _ends = (served.drop_guard(), drain.finished.clone().drop_guard());
         let (mut earlier, mut later) = (Group::default(), Group::default());
-        let places = Arc::new(Semaphore::new(self.shared.settings.connections_max));
+        let places = Arc::new(Semaphore::new(self.shared.settings.get().connections_max));
         let asked = async {
             tokio::select! {
                 () = drain.requested.cancelled() => {}
@@ -101,14 +107,14 @@ impl Ingress {
             token.cancelled().await;
         };
         self.accept(&listener, &places, &mut later, &task, left).await;
-        drop(listener);
+        listener.close();
         later.end_within(SHUTDOWN_LAST).await;
     }
 
     /// Accepts connections until `end`.
     async fn accept(
         &self,
-        listener: &TcpListener,
+        listener: &Listener<TcpListener>,
         places: &Arc<Semaphore>,
         group: &mut Group,
         task: &Task,
@@ -150,7 +156,7 @@ impl Ingress {
                     }
                 },
             };
-            if let Err(error) = prepare(&stream, self.shared.settings.timeout) {
+            if let Err(error) = prepare(&stream, self.shared.settings.get().timeout) {
                 tracing::debug!(%peer, %error, "a client's connection has the kernel's own settings");
             }
             let (watcher, closing) = (group.graceful.watcher(), group.closing.clone());

@@ -29,7 +29,7 @@ pub use clients::Drain;
 pub(crate) use clients::notice_loss;
 use ipnet::Ipv4Net;
 use onward_access::Networks;
-use onward_node::Reader;
+use onward_node::{Live, Reader};
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Ordinal;
@@ -64,7 +64,7 @@ struct Shared {
     /// Every instance that is in the table, or has requests under way.
     known: Mutex<HashMap<Key, Arc<Upstream>>>,
     slots: Arc<Semaphore>,
-    settings: Settings,
+    settings: Live<Settings>,
     /// Cancelled when the node is about to stop: from then on each answer closes its connection.
     draining: CancellationToken,
 }
@@ -101,21 +101,32 @@ pub fn loopback() -> Networks {
 
 impl Ingress {
     /// An ingress that routes by a replica, starting with an empty table.
-    pub fn new(mut settings: Settings, reader: Arc<dyn Reader>, reach: Reach) -> Self {
-        let domain = settings.domain.take();
-        settings.domain = domain.map(|domain| domain.trim_matches('.').to_ascii_lowercase());
+    pub fn new(settings: Settings, reader: Arc<dyn Reader>, reach: Reach) -> Self {
         let shared = Shared {
             reader,
             reach,
             table: watch::Sender::new(Arc::default()),
             known: Mutex::default(),
             slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
-            settings,
+            settings: Live::new(settings),
             draining: CancellationToken::new(),
         };
         Ingress {
             shared: Arc::new(shared),
         }
+    }
+
+    /// Serves by these settings from the next request on, but for the number of connections.
+    pub fn configure(&self, settings: Settings) {
+        let mut known = self.known();
+        self.shared.settings.set(settings);
+        self.swap(&mut known, self.shared.reader.read(instances::routing));
+    }
+
+    /// The domain below which every app is reachable by its name.
+    pub fn domain(&self) -> Option<String> {
+        let settings = self.shared.settings.get();
+        Some(settings.domain.as_ref()?.trim_matches('.').to_ascii_lowercase())
     }
 
     /// The way to instances that this ingress takes.
@@ -159,7 +170,7 @@ impl Ingress {
 
     /// Replaces the table with that of a routing.
     fn swap(&self, known: &mut HashMap<Key, Arc<Upstream>>, routing: instances::Routing) {
-        let table = Arc::new(Table::new(routing, self.shared.settings.domain.clone(), known));
+        let table = Arc::new(Table::new(routing, self.domain(), known));
         self.shared.table.send_replace(Arc::clone(&table));
         let mut kept: HashMap<Key, Arc<Upstream>> = table
             .upstreams()

@@ -131,7 +131,7 @@ impl Ingress {
         let address = peer.ip().to_canonical();
         Sender {
             address,
-            trusted: self.shared.settings.trusted_proxies.contain(address),
+            trusted: self.shared.settings.get().trusted_proxies.contain(address),
         }
     }
 
@@ -184,7 +184,7 @@ impl Ingress {
                 upstream: &upstream,
                 reach: &self.shared.reach,
                 upload,
-                timeout: self.shared.settings.timeout,
+                timeout: self.shared.settings.get().timeout,
             };
             match attempt.run(request).await {
                 Ok((response, connection)) => return Ok((response, connection, counted)),

@@ -6,7 +6,7 @@
 
 use crate::reach::Reach;
 use crate::{deployments_changed, notice_loss};
-use onward_node::{Reader, Task};
+use onward_node::{Live, Reader, Task};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances::{self, Active};
 use onward_statemachine::{Fault, View, deployments};
@@ -33,16 +33,29 @@ const AGAIN: Duration = Duration::from_secs(5);
 /// The target of a published port: an app, and a port of its container or else its own port.
 type Target = (Name, Option<u16>);
 
+/// Where apps may publish ports on this node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Permitted {
+    pub address: IpAddr,
+    pub ports: Vec<RangeInclusive<u16>>,
+}
+
 /// The published ports of this node.
 pub struct Published {
-    pub address: IpAddr,
-    /// The ports that apps may have here.
-    pub allowed: Vec<RangeInclusive<u16>>,
+    pub permitted: Live<Permitted>,
     pub reader: Arc<dyn Reader>,
     pub reach: Reach,
 }
 
+impl Permitted {
+    fn address_of(&self, port: u16) -> Option<SocketAddr> {
+        let is_permitted = self.ports.iter().any(|range| range.contains(&port));
+        is_permitted.then(|| SocketAddr::new(self.address, port))
+    }
+}
+
 struct Open {
+    address: SocketAddr,
     target: Target,
     stop: CancellationToken,
 }
@@ -67,13 +80,16 @@ impl Published {
                 seen = Some(changed);
                 wanted = self.reader.read(self::wanted);
             }
-            open.retain(|port, open| wanted.get(port) == Some(&open.target));
+            let permitted = self.permitted.get();
+            open.retain(|port, open| {
+                wanted.get(port) == Some(&open.target) && permitted.address_of(*port) == Some(open.address)
+            });
             let mut missing = Vec::new();
             for (port, target) in &wanted {
                 if open.contains_key(port) {
                     continue;
                 }
-                match self.listen(*port, target, &places).await {
+                match self.listen(permitted.address_of(*port), target, &places).await {
                     Ok(listening) => {
                         open.insert(*port, listening);
                     }
@@ -94,17 +110,20 @@ impl Published {
             tokio::select! {
                 () = deployments_changed(&*self.reader, stamp, seen) => {}
                 () = again => {}
+                () = self.permitted.until(|now| *now != *permitted) => {}
             }
         }
     }
 
-    async fn listen(&self, port: u16, target: &Target, places: &Arc<Semaphore>) -> io::Result<Open> {
-        if !self.allowed.iter().any(|range| range.contains(&port)) {
-            return Err(io::Error::other(
-                "`ports` in [ingress] does not let apps have it here",
-            ));
-        }
-        let listener = TcpListener::bind(SocketAddr::new(self.address, port)).await?;
+    async fn listen(
+        &self,
+        address: Option<SocketAddr>,
+        target: &Target,
+        places: &Arc<Semaphore>,
+    ) -> io::Result<Open> {
+        let address =
+            address.ok_or_else(|| io::Error::other("`ingress.ports` does not let apps have it here"))?;
+        let listener = TcpListener::bind(address).await?;
         let stop = CancellationToken::new();
         let accepts = accept(
             listener,
@@ -121,6 +140,7 @@ impl Published {
             }
         });
         Ok(Open {
+            address,
             target: target.clone(),
             stop,
         })

@@ -40,11 +40,12 @@ impl Bed {
         let token = CancellationToken::new();
         let drain = Drain::default();
         let task = Tasks::new(std::time::Instant::now).add("ingress", Vec::new());
-        tokio::spawn(
-            ingress
-                .clone()
-                .serve(listener, drain.clone(), task, token.clone()),
-        );
+        tokio::spawn(ingress.clone().serve(
+            onward_node::Listener::of(address, listener),
+            drain.clone(),
+            task,
+            token.clone(),
+        ));
         Bed {
             ingress,
             address,

@@ -9,7 +9,7 @@ mod packet;
 mod transfer;
 
 use onward_access::Networks;
-use onward_node::{Files, NodeContext, Task, is_default_taken};
+use onward_node::{Files, Listener, NodeContext, Task};
 use onward_servers_boot::allowance::Allowance;
 use onward_servers_boot::progress::{Observation, note};
 use onward_statemachine::files;
@@ -22,7 +22,6 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::net::UdpSocket;
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 
 /// The folder of the files that machines load without credentials.
 pub const FOLDER: &str = "boot/";
@@ -48,56 +47,46 @@ impl Default for Config {
     }
 }
 
-/// A server that has bound its port and does not answer yet.
-pub struct Bound(UdpSocket);
-
-/// Binds the port; `None` if another server on this machine has the default port. To be called within a tokio runtime.
-pub fn bind(config: &Config) -> io::Result<Option<Bound>> {
-    let socket = match std::net::UdpSocket::bind(config.listen) {
-        Ok(socket) => socket,
-        Err(error) if is_default_taken(&error, config.listen, Config::default().listen) => return Ok(None),
-        Err(error) => return Err(error),
-    };
+/// Takes a port. To be called within a tokio runtime.
+pub fn bind(listen: SocketAddr) -> io::Result<UdpSocket> {
+    let socket = std::net::UdpSocket::bind(listen)?;
     socket.set_nonblocking(true)?;
-    Ok(Some(Bound(UdpSocket::from_std(socket)?)))
+    UdpSocket::from_std(socket)
 }
 
-impl Bound {
-    /// Serves the clients in `networks` until `stop`.
-    pub async fn run(
-        self,
-        context: NodeContext,
-        files: Arc<dyn Files>,
-        networks: Networks,
-        stop: CancellationToken,
-    ) {
-        let listen = self.0.local_addr().ok();
-        let task = context.tasks.add("tftp", listen.into_iter().collect());
-        task.set("answers");
-        let server = Arc::new(Server {
-            context,
-            files,
-            address: listen.map_or(IpAddr::from(Ipv4Addr::UNSPECIFIED), |listen| listen.ip()),
-            task,
-            networks,
-            allowance: Allowance::default(),
-        });
-        stop.run_until_cancelled(server.serve(&self.0)).await;
-    }
+/// Serves the clients in `networks` for as long as it is polled. Transfers that are under way go on after that.
+pub async fn serve(
+    listener: Listener<UdpSocket>,
+    networks: Networks,
+    files: Arc<dyn Files>,
+    context: NodeContext,
+) {
+    let task = context.tasks.add_server("tftp", vec![listener.address()]);
+    task.set("answers");
+    let server = Arc::new(Server {
+        context,
+        files,
+        task,
+        networks,
+        allowance: Allowance::default(),
+    });
+    listener.with(|socket| Arc::clone(&server).serve(socket)).await;
 }
 
 struct Server {
     context: NodeContext,
     files: Arc<dyn Files>,
-    /// The local address that transfers are sent from.
-    address: IpAddr,
     task: Task,
     networks: Networks,
     allowance: Allowance,
 }
 
 impl Server {
-    async fn serve(self: Arc<Self>, socket: &UdpSocket) {
+    async fn serve(self: Arc<Self>, socket: Arc<UdpSocket>) {
+        let socket = &*socket;
+        let here = socket
+            .local_addr()
+            .map_or(Ipv4Addr::UNSPECIFIED.into(), |here| here.ip());
         let mut bytes = [0; 2048];
         let mut transfers = Transfers::default();
         loop {
@@ -130,7 +119,7 @@ impl Server {
             }
             let server = Arc::clone(&self);
             let transfer = tokio::spawn(async move {
-                match server.transfer(client, &file, &options).await {
+                match server.transfer(here, client, &file, &options).await {
                     Ok(size) => tracing::info!(%client, file, size, "TFTP: sent"),
                     Err(why) => tracing::warn!(%client, file, why, "TFTP: not sent"),
                 }
@@ -140,10 +129,16 @@ impl Server {
     }
 
     /// Sends a file, and returns its size.
-    async fn transfer(&self, client: SocketAddr, file: &str, options: &Options) -> Result<u64, String> {
+    async fn transfer(
+        &self,
+        here: IpAddr,
+        client: SocketAddr,
+        file: &str,
+        options: &Options,
+    ) -> Result<u64, String> {
         let text = |error: io::Error| error.to_string();
         // A new port, which identifies the transfer.
-        let socket = UdpSocket::bind((self.address, 0)).await.map_err(text)?;
+        let socket = UdpSocket::bind((here, 0)).await.map_err(text)?;
         socket.connect(client).await.map_err(text)?;
         let refuse = async |code, why: String| {
             let _ = socket.send(&error(code, &why)).await;

@@ -262,7 +262,7 @@ impl Session {
             fresh.map_err(|error| PythonException::storage_error(error.to_string()))?;
             let storage = server
                 .storages
-                .open(&server.context, &actor, &name, server.config.create);
+                .open(&server.context, &actor, &name, server.config.get().create);
             match storage.await {
                 Ok(Some(storage)) => Ok(storage),
                 Ok(None) => Err(PythonException::value_error(format!("unknown storage: {name}"))),
@@ -371,7 +371,12 @@ impl Session {
 
     /// The cache invalidations for a client that saw everything up to `tid`; none can be given if that is too long ago.
     fn stale_after(&self, storage: &OpenStorage, tid: Tid) -> Value {
-        let most = self.server.config.invalidation_queue_size.unwrap_or(usize::MAX);
+        let most = self
+            .server
+            .config
+            .get()
+            .invalidation_queue_size
+            .unwrap_or(usize::MAX);
         let (mut seen, mut transactions) = (tid, 0);
         let mut oids = std::collections::BTreeSet::new();
         loop {

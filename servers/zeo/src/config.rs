@@ -23,6 +23,7 @@ pub struct Config {
     pub transaction_timeout_s: Option<u64>,
     /// The PEM file of the server's certificate. With it and its `key`, clients must connect over TLS.
     pub certificate: Option<PathBuf>,
+    /// The PEM file of its private key.
     pub key: Option<PathBuf>,
     /// A PEM file, or a folder of them, with the certificates of the clients that may connect or of their issuers.
     pub clients: Option<PathBuf>,

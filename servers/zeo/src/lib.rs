@@ -26,4 +26,4 @@ mod tls;
 mod transaction;
 
 pub use config::Config;
-pub use server::{BindError, Bound, bind};
+pub use server::{Setup, SetupError};

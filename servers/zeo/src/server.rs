@@ -9,20 +9,17 @@ use crate::storages::{Live, OpenStorage, Storages};
 use crate::tls::{self, Tls, TlsError};
 use chrono::Utc;
 use onward_access::{CertificateFiles, Required};
-use onward_node::{FileStore, Freshness, NodeContext, Programs, Task, is_default_taken};
+use onward_node::{FileStore, Freshness, Listener, NodeContext, Programs, Task};
 use onward_statemachine::objects::{self, Command};
 use onward_statemachine::{Actor, NodeId, Revision};
 use onward_zodb::{Encoding, Value};
 use std::collections::BTreeSet;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 /// The most clients at once; further ones wait in the kernel's queue.
 const CLIENTS_MAX: usize = 16_384;
@@ -35,7 +32,7 @@ const LOOK: Duration = Duration::from_millis(250);
 
 /// The state that all connections share.
 pub struct Server {
-    pub config: Config,
+    pub config: onward_node::Live<Config>,
     pub context: NodeContext,
     pub node: NodeId,
     pub storages: Storages,
@@ -51,69 +48,46 @@ pub struct Server {
 
 /// Why the server does not start.
 #[derive(Debug, thiserror::Error)]
-pub enum BindError {
-    #[error("zeo.listen: {listen}: {error}")]
-    Listen { listen: SocketAddr, error: io::Error },
+pub enum SetupError {
     #[error("zeo.certificate, zeo.key and zeo.clients: {0}")]
     Tls(#[from] TlsError),
     #[error("zeo.clients: needs zeo.certificate and zeo.key, since clients show certificates over TLS alone")]
     Incomplete,
 }
 
-/// A server that has bound its port and does not answer yet.
-pub struct Bound {
-    config: Config,
-    listener: Option<TcpListener>,
+/// The settings of a server that does not run yet, with its certificates.
+pub struct Setup {
+    config: onward_node::Live<Config>,
     tls: Option<Tls>,
 }
 
-/// Binds the port. To be called within a tokio runtime.
-pub fn bind(config: &Config) -> Result<Bound, BindError> {
-    let clients = config.clients.as_deref();
-    let tls = match (&config.certificate, &config.key) {
-        (Some(certificate), Some(key)) => Some(tls::server(certificate, key, clients)?),
-        (None, None) if clients.is_none() => None,
-        _ => return Err(BindError::Incomplete),
-    };
-    let listener = std::net::TcpListener::bind(config.listen).and_then(|listener| {
-        listener.set_nonblocking(true)?;
-        TcpListener::from_std(listener)
-    });
-    let listener = match listener {
-        Ok(listener) => Some(listener),
-        // The address is the default, and is already in use.
-        Err(error) if is_default_taken(&error, config.listen, Config::default().listen) => None,
-        Err(error) => {
-            let listen = config.listen;
-            return Err(BindError::Listen { listen, error });
-        }
-    };
-    Ok(Bound {
-        config: config.clone(),
-        listener,
-        tls,
-    })
-}
+impl Setup {
+    /// Reads the certificates. The other settings may change while the server runs.
+    pub fn new(config: onward_node::Live<Config>) -> Result<Setup, SetupError> {
+        let first = config.get();
+        let clients = first.clients.as_deref();
+        let tls = match (&first.certificate, &first.key) {
+            (Some(certificate), Some(key)) => Some(tls::server(certificate, key, clients)?),
+            (None, None) if clients.is_none() => None,
+            _ => return Err(SetupError::Incomplete),
+        };
+        Ok(Setup { config, tls })
+    }
 
-impl Bound {
     /// The files of its certificate, if it has one.
     pub fn certificate(&self) -> Option<Arc<CertificateFiles>> {
         self.tls.as_ref().map(|tls| Arc::clone(&tls.files))
     }
 
-    /// Serves until `stop`. Returns the future to run, and a handle that lists the connected programs.
+    /// Returns the future that serves for as long as it is polled, and the list of connected programs.
     pub fn start(
         self,
+        listener: Listener<TcpListener>,
         context: NodeContext,
         files: Arc<dyn FileStore>,
         required: Required,
-        stop: CancellationToken,
     ) -> (impl Future<Output = ()> + use<>, Arc<dyn Programs>) {
-        let listens = self
-            .listener
-            .as_ref()
-            .and_then(|listener| listener.local_addr().ok());
-        let task = context.tasks.add("zeo", listens.into_iter().collect());
+        let task = context.tasks.add_server("zeo", vec![listener.address()]);
         let server = Arc::new(Server {
             config: self.config,
             node: context.cluster.status().node,
@@ -126,31 +100,22 @@ impl Bound {
             tls: self.tls,
             required,
         });
-        let running = run(Arc::clone(&server), self.listener, task, stop);
-        (running, server)
-    }
-}
-
-async fn run(server: Arc<Server>, listener: Option<TcpListener>, task: Task, stop: CancellationToken) {
-    let Some(listener) = listener else {
-        let listen = server.config.listen;
-        task.failed(format!(
-            "another program has {listen}, so programs of ZODB are not served"
-        ));
-        return;
-    };
-    let connections = TaskTracker::new();
-    tokio::select! {
-        () = stop.cancelled() => {}
-        () = Arc::clone(&server).accept(listener, &connections, &task) => {}
-        () = server.follow() => {}
-        () = server.renew_certificate() => {}
-        () = server.sweep() => {}
+        let programs = Arc::clone(&server);
+        let running = async move {
+            let accepts = Arc::clone(&server).accept(listener, &task);
+            tokio::join!(
+                accepts,
+                server.follow(),
+                server.renew_certificate(),
+                server.sweep()
+            );
+        };
+        (running, programs)
     }
 }
 
 impl Server {
-    async fn accept(self: Arc<Self>, listener: TcpListener, connections: &TaskTracker, task: &Task) {
+    async fn accept(self: Arc<Self>, listener: Listener<TcpListener>, task: &Task) {
         let places = Arc::new(Semaphore::new(CLIENTS_MAX));
         loop {
             let place = Arc::clone(&places).acquire_owned().await;
@@ -172,7 +137,7 @@ impl Server {
                 continue;
             }
             let server = Arc::clone(&self);
-            connections.spawn(async move {
+            tokio::spawn(async move {
                 server.serve(stream, address).await;
                 drop(place);
             });
@@ -190,10 +155,11 @@ impl Server {
     /// Whether a client may connect from this address. If the cluster requires sign-in, ZEO clients show a certificate,
     /// or an operator vouches for their network.
     fn admit(&self, address: SocketAddr) -> Result<(), &'static str> {
-        if !self.config.networks.allow(address.ip()) {
+        let config = self.config.get();
+        if !config.networks.allow(address.ip()) {
             return Err("it is not from `zeo.networks`");
         }
-        match self.required.get() && self.config.networks.is_empty() && self.config.clients.is_none() {
+        match self.required.get() && config.networks.is_empty() && config.clients.is_none() {
             true => Err(
                 "the cluster requires that clients sign in: set `zeo.clients`, or `zeo.networks` for those that need not",
             ),
@@ -227,7 +193,7 @@ impl Server {
         mut stream: impl AsyncRead + AsyncWrite + Unpin,
         address: SocketAddr,
     ) -> End {
-        let (encoding, name) = match self.config.msgpack {
+        let (encoding, name) = match self.config.get().msgpack {
             true => (Encoding::MessagePack, b"M5"),
             false => (Encoding::Pickle, b"Z5"),
         };
@@ -320,7 +286,7 @@ impl Server {
     }
 
     pub fn transaction_patience(&self) -> Option<Duration> {
-        self.config.transaction_timeout_s.map(Duration::from_secs)
+        self.config.get().transaction_timeout_s.map(Duration::from_secs)
     }
 
     fn length_and_size(&self, storage: &OpenStorage) -> [(Value, Value); 2] {

@@ -60,7 +60,7 @@ async fn backups(app: App, Params(Whose { view }): Params<Whose>) -> Answer {
         .dependencies
         .schedule
         .as_ref()
-        .map(|schedule| schedule.status());
+        .and_then(|schedule| schedule.status());
     let cluster = app.dependencies.cluster.status();
     ReadResult {
         value: wire::Backups {
@@ -77,7 +77,7 @@ async fn backups(app: App, Params(Whose { view }): Params<Whose>) -> Answer {
 /// late: a node with a directory of its own has no backups there before it has led.
 pub(crate) fn alarm(app: &App, leads: bool) -> Option<String> {
     let schedule = app.dependencies.schedule.as_ref()?;
-    alarm_of(&schedule.status(), leads)
+    alarm_of(&schedule.status()?, leads)
 }
 
 fn alarm_of(status: &ScheduleStatus, leads: bool) -> Option<String> {
@@ -104,7 +104,7 @@ pub(crate) fn metrics(app: &App) -> Vec<Metric> {
         .dependencies
         .schedule
         .as_ref()
-        .map(|schedule| schedule.status())
+        .and_then(|schedule| schedule.status())
     else {
         return Vec::new();
     };

@@ -3,7 +3,7 @@
 use crate::server::app::App;
 use onward_node::{Metric, Reading};
 
-pub(super) fn alarms(app: &App) -> impl Iterator<Item = String> {
+pub(crate) fn alarms(app: &App) -> impl Iterator<Item = String> {
     let certificates = app.dependencies.certificates.iter();
     certificates.filter_map(|(setting, files)| {
         let status = files.status();

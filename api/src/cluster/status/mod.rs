@@ -1,6 +1,6 @@
 //! `/v1/cluster`, health, metrics, and the API's description of itself.
 
-mod certificates;
+pub(crate) mod certificates;
 mod client;
 mod own;
 pub mod wire;
@@ -8,13 +8,14 @@ pub mod wire;
 use crate::access::endings;
 use crate::cluster::backups;
 use crate::cluster::view::of_leader;
-use crate::deployments::{apps::condition, data, jobs};
+use crate::deployments::apps::condition;
 use crate::endpoint::endpoints;
 use crate::server::answer::{Answer, ReadResult, document};
 use crate::server::app::App;
 use crate::server::params::{Nothing, query};
 use crate::server::problem::{self, NOT_READY};
 use crate::server::request::Params;
+use crate::summary::{self, wire::Summary};
 use crate::wire::{ProblemCode, time};
 use axum::response::Response;
 use bytes::Bytes;
@@ -76,13 +77,14 @@ async fn status(app: App, Params(also): Params<Also>) -> Answer {
             return seen.answer();
         }
     }
+    let site = census(&app).await;
     let stamp = app.dependencies.reader.stamp();
     let mut status = app.dependencies.cluster.status();
     let own = own_alarms(&app, status.role == Role::Leader);
     status.alarms.extend(own.iter().cloned());
-    status.alarms.extend(data::alarms(&app));
-    status.alarms.extend(condition::alarms(&app));
-    status.alarms.extend(jobs::alarms(&app));
+    status
+        .alarms
+        .extend(site.alarms.into_iter().map(|alarm| alarm.text));
     status.alarms.extend(endings::alarm(&app));
     status.notes.extend(access_open(&app, &status.members));
     let revision = status.applied;
@@ -100,21 +102,35 @@ async fn status(app: App, Params(also): Params<Also>) -> Answer {
     .answer()
 }
 
+/// The site as this replica has it now. Reads every machine, so it runs off the serving threads.
+async fn census(app: &App) -> Summary {
+    let (reader, now) = (
+        Arc::clone(&app.dependencies.reader),
+        app.dependencies.proposer.now(),
+    );
+    let counted = tokio::task::spawn_blocking(move || reader.read(|view| summary::census(view, now)));
+    counted
+        .await
+        .expect("reading neither panics nor is cancelled: a fault stops the node")
+}
+
 /// The alarms that only this node can see. Each member reports its own for the cluster status.
 fn own_alarms(app: &App, leads: bool) -> Vec<String> {
     let backups = backups::alarm(app, leads).into_iter();
     backups.chain(certificates::alarms(app)).collect()
 }
 
+/// Whether other machines reach a member at this URL.
+pub(crate) fn is_reachable(url: &str) -> bool {
+    let url: Option<http::Uri> = url.parse().ok();
+    let host = url.as_ref().and_then(|url| url.host()).unwrap_or("localhost");
+    let address: Option<IpAddr> = host.trim_matches(['[', ']']).parse().ok();
+    address.map_or(host != "localhost", |address| !address.is_loopback())
+}
+
 /// The alarm that no sign-in is required although other machines can reach the API.
-fn access_open(app: &App, members: &[Member]) -> Option<String> {
-    let is_reachable = |member: &Member| {
-        let url: Option<http::Uri> = member.http_url.parse().ok();
-        let host = url.as_ref().and_then(|url| url.host()).unwrap_or("localhost");
-        let address: Option<IpAddr> = host.trim_matches(['[', ']']).parse().ok();
-        address.map_or(host != "localhost", |address| !address.is_loopback())
-    };
-    (!app.dependencies.required.get() && members.iter().any(is_reachable)).then(|| {
+pub(crate) fn access_open(app: &App, members: &[Member]) -> Option<String> {
+    (!app.dependencies.required.get() && members.iter().any(|member| is_reachable(&member.http_url))).then(|| {
         "access_open: whoever reaches this cluster may do everything. `onward secure`, on one of its servers, turns access on".to_owned()
     })
 }
@@ -182,6 +198,7 @@ async fn metrics(app: App) -> Response {
             .flat_map(|programs| programs.metrics()),
     );
     all.extend(condition::metrics(&app));
+    all.extend(summary::metrics(&census(&app).await));
     all.extend(certificates::metrics(&app));
     all.push(app.receiving.metric());
     let text = app.metrics.render(&all);

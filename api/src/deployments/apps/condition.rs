@@ -4,6 +4,7 @@ use crate::server::app::App;
 use onward_node::{Metric, Reading};
 use onward_statemachine::deployments::data;
 use onward_statemachine::deployments::instances::{self, Condition, Trouble};
+use onward_statemachine::{Fault, View};
 
 /// The most apps that have an alarm each; the others share one.
 const ALARMS_MAX: usize = 5;
@@ -32,15 +33,11 @@ pub(crate) fn metrics(app: &App) -> Vec<Metric> {
 
 /// The alarms for apps, each with the command that shows the cause. An app that waits for its data has a separate
 /// alarm.
-pub(crate) fn alarms(app: &App) -> Vec<String> {
-    let conditions = app.dependencies.reader.read(|view| {
-        let mut conditions = instances::conditions(view)?;
-        for (app, data) in data::list(view)? {
-            conditions.retain(|condition| condition.app != app || data.waiting_since.is_none());
-        }
-        Ok(conditions)
-    });
-    alarms_of(&conditions)
+pub(crate) fn alarms(view: &dyn View, mut conditions: Vec<Condition>) -> Result<Vec<String>, Fault> {
+    for (app, data) in data::list(view)? {
+        conditions.retain(|condition| condition.app != app || data.waiting_since.is_none());
+    }
+    Ok(alarms_of(&conditions))
 }
 
 fn alarms_of(conditions: &[Condition]) -> Vec<String> {

@@ -102,15 +102,15 @@ impl From<jobs::Event> for Event {
 }
 
 /// The alarms for scheduled jobs that failed, since no user watches them.
-pub(crate) fn alarms(app: &App) -> Vec<String> {
-    let failing = app.dependencies.reader.read(jobs::failing);
+pub(crate) fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
+    let failing = jobs::failing(view)?;
     let more = failing.len().saturating_sub(ALARMS_MAX);
     let each = failing.into_iter().take(ALARMS_MAX).map(|(app, job, run)| {
         format!("job `{job}` of app `{app}` failed: see `onward logs {app} --run {run}`")
     });
     let rest =
         (more > 0).then(|| format!("{more} more jobs failed: `onward job list APP` shows those of an app"));
-    each.chain(rest).collect()
+    Ok(each.chain(rest).collect())
 }
 
 async fn jobs_of(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {

@@ -7,6 +7,7 @@ use crate::driver::procfs;
 use crate::environment;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use onward_node::Live;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::Permissions;
@@ -82,14 +83,14 @@ const SAID_MAX: usize = 64 * 1024;
 pub(super) struct Runner {
     home: PathBuf,
     /// Logins for https.
-    pub(super) credentials: Option<Logins>,
-    pub(super) ssh: Ssh,
+    pub(super) credentials: Live<Option<Logins>>,
+    pub(super) ssh: Live<Ssh>,
     /// The variables that git gets from this process: `PATH` always, the rest when it talks to servers.
     pub(super) environment: BTreeMap<&'static str, OsString>,
 }
 
 impl Runner {
-    pub(super) fn new(home: PathBuf, credentials: Option<Logins>, ssh: Ssh) -> Self {
+    pub(super) fn new(home: PathBuf) -> Self {
         let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
         let mut environment: BTreeMap<_, _> = PASSED_ON
             .iter()
@@ -108,8 +109,8 @@ impl Runner {
         }
         Runner {
             home,
-            credentials,
-            ssh,
+            credentials: Live::default(),
+            ssh: Live::default(),
             environment,
         }
     }
@@ -117,7 +118,7 @@ impl Runner {
     /// Makes the folder, the configuration and the file of known hosts.
     pub(super) async fn prepare(&self) -> Result<(), GitError> {
         provide(&self.home, ".gitconfig", CONFIGURATION, 0o600).await?;
-        match &self.ssh.known_hosts {
+        match &self.ssh.get().known_hosts {
             Some(hosts) => provide(&self.home, KNOWN_HOSTS, hosts, 0o600).await,
             None => Ok(()),
         }
@@ -158,7 +159,7 @@ impl Runner {
             .env(MARK, &self.home)
             .env("GIT_CONFIG_NOSYSTEM", "1")
             .env("GIT_TERMINAL_PROMPT", "0")
-            .env("GIT_SSH_COMMAND", self.ssh.command(&self.home, repository))
+            .env("GIT_SSH_COMMAND", self.ssh.get().command(&self.home, repository))
             .env("GIT_ALLOW_PROTOCOL", "file:https:ssh:git")
             .env("GIT_ADVICE", "0")
             .current_dir("/")
@@ -170,7 +171,7 @@ impl Runner {
 
     /// A git command that talks to a repository, with the node's proxies, authorities, logins and keys.
     pub(super) async fn remote(&self, repository: &str) -> Result<Command, GitError> {
-        let mut command = match self.ssh.program(repository).await? {
+        let mut command = match self.ssh.get().program(repository).await? {
             Some(mut with_key) => {
                 self.set_up(&mut with_key, Some(repository));
                 with_key
@@ -178,7 +179,7 @@ impl Runner {
             None => self.git(),
         };
         command.envs(&self.environment);
-        if let Some(logins) = &self.credentials {
+        if let Some(logins) = &*self.credentials.get() {
             credentials::give(&mut command, logins, repository).await?;
         }
         Ok(command)

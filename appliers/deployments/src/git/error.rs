@@ -212,7 +212,7 @@ fn remedy(message: &str, repository: Option<&str>) -> Option<String> {
     }
     if says("(stdin)") {
         return Some(
-            "That is the secret which `ssh_keys` in section [git] of the settings names: it has to be a whole private key, \
+            "That is the secret which the setting `git.ssh_keys` names: it has to be a whole private key, \
              without a passphrase"
                 .to_owned(),
         );
@@ -221,14 +221,15 @@ fn remedy(message: &str, repository: Option<&str>) -> Option<String> {
         return Some(format!(
             "The host takes no key of user {user}, as whom the nodes run: make one in {home}/.ssh with `ssh-keygen` (without a \
              passphrase), and let the repository be read with its public half. \
-             Or name a secret that has one: `ssh_keys` in section [git] of the settings"
+             Or name a secret that has one in the setting `git.ssh_keys`"
         ));
     }
     let https = repository.is_some_and(|repository| repository.starts_with("https://"));
     if https && (says("could not read username") || says("authentication failed") || says("access denied")) {
         return Some(
-            "Is the repository private, a line `https://USER:TOKEN@HOST` belongs into the file that `credentials_file` in \
-             section [git] of each node's configuration names; is it not, check its URL"
+            "Is the repository private, a line `https://USER:TOKEN@HOST` belongs into a secret, which \
+             `onward settings set git.credentials_secret=NAME` names (or into the file `git.credentials_file` of each \
+             server); is it not, check its URL"
                 .to_owned(),
         );
     }

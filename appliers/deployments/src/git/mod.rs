@@ -69,14 +69,20 @@ struct Tree {
 }
 
 impl Git {
-    /// Caches below `folder`; `credentials` are logins for https.
-    pub(crate) fn new(folder: PathBuf, credentials: Option<Logins>, ssh: Ssh) -> Self {
+    /// Caches below `folder`.
+    pub(crate) fn new(folder: PathBuf) -> Self {
         Git {
-            runner: Runner::new(folder.clone(), credentials, ssh),
+            runner: Runner::new(folder.clone()),
             folder,
             users: None,
             busy: Mutex::default(),
         }
+    }
+
+    /// Sets the logins for https and the keys for ssh, from the next call of git on.
+    pub(crate) fn log_in_with(&self, credentials: Option<Logins>, ssh: Ssh) {
+        self.runner.credentials.set(credentials);
+        self.runner.ssh.set(ssh);
     }
 
     /// Makes the user of apps read the repositories on this machine.

@@ -105,13 +105,9 @@ pub(crate) struct Worker {
     pub(crate) runs: DriverKind,
     /// Whether a setting says where instances listen, so that others reach them there.
     pub(crate) shown: bool,
-    /// How long a node may be out of contact before it is given up.
-    pub(crate) lost_after_ms: u64,
     pub(crate) users: Users,
     /// The folder that has all of deployments.
     pub(crate) folder: PathBuf,
-    /// Every app is reachable by its name below this domain.
-    pub(crate) domain: Option<String>,
     pub(crate) proposer: Arc<dyn Proposer>,
     pub(crate) reader: Arc<dyn Reader>,
     pub(crate) cluster: Arc<dyn Cluster>,

@@ -15,7 +15,7 @@ impl Worker {
         let (Some(process), Some(release)) = (instance.process, self.release(app, id.release)) else {
             return StepEnd::Overtaken;
         };
-        let target = health::Target::new(app, &process, &release.spec, self.domain.as_deref());
+        let target = health::Target::new(app, &process, &release.spec, self.ingress.domain().as_deref());
         let healthy = health::until_healthy(&target, &release.spec.health);
         let gone = async {
             loop {

@@ -59,7 +59,7 @@ impl Observer {
             now: worker.proposer.now(),
             leads,
             contacts: contacts(&status, pass.led_for.unwrap_or_default().as_millis() as u64),
-            lost_after_ms: worker.lost_after_ms,
+            lost_after_ms: worker.leases.lost_after().as_millis() as u64,
             draining_ms: self
                 .draining
                 .iter()

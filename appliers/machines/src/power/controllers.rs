@@ -2,7 +2,7 @@
 
 use super::accounts::{Account, Accounts};
 use super::{ipmi, redfish};
-use onward_node::{BoxFuture, Controllers as Look, Hardware, NodeContext};
+use onward_node::{BoxFuture, Controllers as Look, Hardware, Live, NodeContext};
 use onward_statemachine::machines::power::{Action, Device};
 use onward_statemachine::machines::registry::{self, Machine, Serial};
 use serde::{Deserialize, Serialize};
@@ -73,23 +73,29 @@ impl Controller {
 
 /// Asks the controllers of machines.
 pub struct Controllers {
-    pub(super) config: Config,
+    pub(super) config: Live<Config>,
     pub(super) context: NodeContext,
-    accounts: Accounts,
     http: reqwest::Client,
     /// The permits to change the power of a machine.
-    slots: Arc<Semaphore>,
+    slots: Live<Semaphore>,
 }
 
 impl Controllers {
     pub fn new(config: Config, context: NodeContext) -> Self {
         Controllers {
-            accounts: Accounts::new(config.accounts_secret.clone(), context.secrets.clone()),
             http: redfish::client(),
-            slots: Arc::new(Semaphore::new(config.at_once.max(1))),
-            config,
+            slots: Live::new(Semaphore::new(config.at_once.max(1))),
+            config: Live::new(config),
             context,
         }
+    }
+
+    /// Goes by these settings from the next attempt on.
+    pub fn configure(&self, config: Config) {
+        if config.at_once != self.config.get().at_once {
+            self.slots.set(Semaphore::new(config.at_once.max(1)));
+        }
+        self.config.set(config);
     }
 
     /// Carries out an action, and returns whether the machine is on afterwards, if that can be read.
@@ -114,11 +120,15 @@ impl Controllers {
             let what = "the machine has no management controller with an address";
             return Err(PowerError::Refused(what.to_owned()));
         };
+        let accounts = Accounts::new(
+            self.config.get().accounts_secret.clone(),
+            self.context.secrets.clone(),
+        );
         let controller = Controller {
             address,
-            account: self.accounts.of(address).await?,
+            account: accounts.of(address).await?,
             serial: machine.serial.clone(),
-            slots: Arc::clone(&self.slots),
+            slots: self.slots.get(),
         };
         let speaks = match bmc.kind.to_ascii_lowercase().starts_with("ipmi") {
             true => Protocol::Ipmi,

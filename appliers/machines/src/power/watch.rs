@@ -23,14 +23,20 @@ const SILENT: &str = "its management controller has not answered";
 /// Asks all controllers from time to time whether they are there.
 pub struct SilentControllers {
     controllers: Arc<Controllers>,
+    /// How long a controller may be silent.
+    after: Duration,
     /// When each controller last answered, or was first asked; empty on a new leader.
     heard: HashMap<Serial, Instant>,
 }
 
 impl SilentControllers {
-    pub fn new(controllers: Arc<Controllers>) -> Self {
+    pub fn new(controllers: Arc<Controllers>, after: Duration) -> Self {
         let heard = HashMap::new();
-        SilentControllers { controllers, heard }
+        SilentControllers {
+            controllers,
+            after,
+            heard,
+        }
     }
 }
 
@@ -41,8 +47,7 @@ impl Applier for SilentControllers {
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
-        let (controllers, heard) = (&self.controllers, &mut self.heard);
-        let after = Duration::from_secs(controllers.config.silent_after_s);
+        let (controllers, after, heard) = (&self.controllers, self.after, &mut self.heard);
         let before = Millis(pass.now().0.saturating_sub(after.as_millis() as u64));
         let machines = pass.read(|view| watched(view, before));
         heard.retain(|serial, _| machines.iter().any(|machine| machine.serial == *serial));
@@ -54,7 +59,7 @@ impl Applier for SilentControllers {
                 answer.unwrap_or_else(|_| Err(PowerError::Failed("no answer in time".to_owned()))),
             )
         });
-        let mut asked = asked.buffer_unordered(controllers.config.at_once.max(1));
+        let mut asked = asked.buffer_unordered(controllers.config.get().at_once.max(1));
         while let Some((machine, answer)) = asked.next().await {
             let last = heard.entry(machine.serial.clone()).or_insert_with(Instant::now);
             let change = match &answer {

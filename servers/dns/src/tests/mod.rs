@@ -18,6 +18,7 @@ use raw::query;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::process::Command as Process;
 use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
 
 const ZONE: &str = "onward.internal";
 
@@ -107,14 +108,15 @@ impl Running {
         let node = site();
         let token = CancellationToken::new();
         let listen = listen.parse().expect("an address");
-        let bound = bind(&config(listen, ZONE)).expect("any port will do");
-        let address = bound.address();
+        let (address, sockets) = bind(listen).expect("any port will do");
         let keys = KeyRing::fixed(Keys::new().expect("keys are made")).expect("are whole");
         let tls = keys
             .api_tls(vec!["127.0.0.1".to_owned()], None)
             .expect("a certificate is issued");
-        let (running, _) = bound.start(node.context(), tls.server, token.clone());
-        let task = tokio::spawn(running);
+        let queries = Queries::new(&config(listen, ZONE), node.context()).expect("the zone is one");
+        let serves = queries.serve(Listener::of(address, sockets), Listener::default(), tls.server);
+        let serves = token.clone().run_until_cancelled_owned(serves);
+        let task = tokio::spawn(async { serves.await.unwrap_or_default() });
         Running {
             node,
             address,
@@ -538,11 +540,13 @@ async fn says_why_it_does_not_serve() {
         (".".to_owned(), "at least one label"),
         ("a..b".to_owned(), "DNS zone `a..b` is not served"),
         (format!("{0}.{0}", "x".repeat(60)), "123 bytes; the most is 120"),
-        (ZONE.to_owned(), "cannot listen on 127.0.0.1"),
     ];
     for (zone, reason) in cases {
-        let error = bind(&config(listen, &zone));
-        let error = error.expect_err(reason).to_string();
+        let error = config(listen, &zone).check().expect_err(reason);
         assert!(error.contains(reason), "{error}");
     }
+    assert_eq!(
+        bind(listen).expect_err("it is taken").kind(),
+        io::ErrorKind::AddrInUse
+    );
 }

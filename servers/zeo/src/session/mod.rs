@@ -128,7 +128,7 @@ pub struct Session {
 
 impl Session {
     pub fn new(server: Arc<Server>, address: SocketAddr, encoding: Encoding) -> Self {
-        let read_only = server.config.read_only;
+        let read_only = server.config.get().read_only;
         Session {
             server,
             actor: Actor::new(&format!("zeo:{}", address.ip())),

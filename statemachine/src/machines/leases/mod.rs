@@ -17,6 +17,6 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub use query::{get, held_by, list};
+pub use query::{get, held_by, held_within, list};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -1,7 +1,8 @@
 use super::types::*;
-use crate::core::{Fault, Order, Page, Range, View};
+use crate::core::{Fault, Millis, Order, Page, Range, View};
 use crate::machines::registry::MacAddress;
 use std::net::IpAddr;
+use std::ops::{ControlFlow, RangeInclusive};
 
 /// The lease of an address, also one that has run out.
 pub fn get(view: &dyn View, address: IpAddr) -> Result<Option<Lease>, Fault> {
@@ -21,6 +22,28 @@ pub fn list(
     limit: usize,
 ) -> Result<Page<(IpAddr, Lease), IpAddr>, Fault> {
     LEASES.page(view, Range::all(), Order::Ascending, after.as_ref(), limit)
+}
+
+/// The addresses of a range whose leases have not run out at `now`.
+pub fn held_within(
+    view: &dyn View,
+    range: &RangeInclusive<IpAddr>,
+    now: Millis,
+) -> Result<Vec<IpAddr>, Fault> {
+    let mut held = Vec::new();
+    LEASES.scan(
+        view,
+        &Range::all().at_least(range.start()),
+        Order::Ascending,
+        |address, lease| {
+            if !range.contains(&address) {
+                return Ok(ControlFlow::Break(()));
+            }
+            held.extend((lease.until > now).then_some(address));
+            Ok(ControlFlow::Continue(()))
+        },
+    )?;
+    Ok(held)
 }
 
 pub(super) fn count(view: &dyn View) -> Result<u64, Fault> {

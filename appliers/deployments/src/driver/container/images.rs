@@ -16,6 +16,7 @@ use bollard::query_parameters::{
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::{SinkExt, Stream, StreamExt};
+use onward_node::Live;
 use onward_statemachine::deployments::apps::{SourceId, digest, digest_of, image_at};
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -33,21 +34,21 @@ pub(crate) struct Images {
     /// The name that all of these tags have.
     name: String,
     /// Logins for registries.
-    logins: Option<Logins>,
+    pub(crate) logins: Live<Option<Logins>>,
 }
 
 impl Images {
-    pub(crate) fn new(engine: Engine, cluster: uuid::Uuid, logins: Option<Logins>) -> Self {
+    pub(crate) fn new(engine: Engine, cluster: uuid::Uuid) -> Self {
         Images {
             engine,
             name: format!("onward/{cluster}"),
-            logins,
+            logins: Live::default(),
         }
     }
 
     /// The login for the registry of an image.
     async fn login(&self, image: &str) -> Result<Option<DockerCredentials>, BuildError> {
-        let Some(logins) = &self.logins else {
+        let Some(logins) = Option::clone(&self.logins.get()) else {
             return Ok(None);
         };
         let host = match image.split_once('/') {

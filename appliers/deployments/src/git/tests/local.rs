@@ -14,7 +14,7 @@ fn apart() -> Option<(Bed, crate::testing::Bed)> {
     let folder = bed.path("node/apps");
     std::fs::create_dir_all(&folder).unwrap();
     let users = Users::new(Some("nobody".to_owned()), folder.clone(), log.reader());
-    bed.git = Git::new(folder.join("git"), None, Ssh::default()).read_by(users);
+    bed.git = Git::new(folder.join("git")).read_by(users);
     Some((bed, log))
 }
 

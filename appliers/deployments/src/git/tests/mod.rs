@@ -22,7 +22,7 @@ struct Bed {
 impl Bed {
     fn new() -> Self {
         let scratch = tempfile::tempdir().unwrap();
-        let git = Git::new(scratch.path().join("cache"), None, Ssh::default());
+        let git = Git::new(scratch.path().join("cache"));
         Bed { scratch, git }
     }
 

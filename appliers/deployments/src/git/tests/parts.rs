@@ -42,7 +42,7 @@ async fn submodules_come_along() {
     assert_eq!(read(&tree, "themes/one/deep/icons/star"), "*");
 
     std::fs::rename(bed.path("icons"), bed.path("gone")).unwrap();
-    let fresh = Git::new(bed.path("another"), None, Ssh::default());
+    let fresh = Git::new(bed.path("another"));
     let commit = fresh.resolve(&app.url(), "main").await.unwrap();
     fresh.fetch(&app.url(), &commit, "main").await.unwrap();
     std::fs::create_dir(bed.path("tree")).unwrap();

@@ -135,7 +135,7 @@ async fn private_repositories_over_https() {
         std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).unwrap();
     };
     write("wrong-token");
-    bed.git.runner.credentials = Some(Logins::File(file.clone()));
+    bed.git.runner.credentials.set(Some(Logins::File(file.clone())));
     refused(&bed, "Authentication failed").await;
     write("to%40ken");
     let tree = bed.deploy(&url, "main").await.unwrap();

@@ -77,7 +77,7 @@ fn key(file: &Path, passphrase: &str) -> (String, String) {
 
 #[tokio::test]
 async fn a_key_comes_from_a_secret_and_is_written_nowhere() {
-    let mut bed = Bed::new();
+    let bed = Bed::new();
     bed.repository("app.git").commit(&[("a", "1")]);
     let [host, ours, foreign, locked] = ["host", "ours", "foreign", "locked"].map(|name| bed.path(name));
     let (_, host_key) = key(&host, "");
@@ -93,10 +93,17 @@ async fn a_key_comes_from_a_secret_and_is_written_nowhere() {
         ("password", "hush".to_owned()),
     ];
     let secrets = secrets.map(|(name, value)| (name.to_owned(), value));
-    bed.git.runner.ssh.secrets = Some(Arc::new(FixedSecrets(secrets.into())));
-    let mut resolve = async |secret: &str, known_hosts: Option<String>| {
-        bed.git.runner.ssh.keys = BTreeMap::from([(address.clone(), secret.to_owned())]);
-        bed.git.runner.ssh.known_hosts = known_hosts;
+    let secrets = Arc::new(FixedSecrets(secrets.into()));
+    let resolve = async |secret: &str, known_hosts: Option<String>| {
+        let keys = BTreeMap::from([(address.clone(), secret.to_owned())]);
+        bed.git.log_in_with(
+            None,
+            Ssh {
+                keys,
+                secrets: Some(secrets.clone()),
+                known_hosts,
+            },
+        );
         let commit = bed.git.resolve(&url, "main").await;
         commit.map_err(|error| error.to_string())
     };

@@ -1,0 +1,83 @@
+//! Where servers do not go by the same settings.
+
+use onward_node::settings::key_in_files;
+use onward_statemachine::NodeId;
+use onward_statemachine::settings::{Report, Site};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How the servers stand to one setting.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Difference {
+    /// These have another value than the one in the log.
+    FromSite(Vec<NodeId>),
+    /// The log has no value, and these groups each have another one; the smallest comes first.
+    Between(Vec<Vec<NodeId>>),
+}
+
+/// The failures of servers, and the settings in which they differ: one alarm for all settings that differ alike.
+pub(crate) fn alarms(site: &Site, reports: &BTreeMap<NodeId, Report>) -> Vec<String> {
+    // A server that has not heard of the last change is away, or about to report.
+    let reports: Vec<_> = reports
+        .iter()
+        .filter(|(_, report)| report.follows == site.modified)
+        .collect();
+    let mut found = Vec::new();
+    for (node, report) in &reports {
+        let failures = report.failures.iter();
+        found.extend(
+            failures.map(|failure| format!("node {node} cannot go by the `onward settings`: {failure}")),
+        );
+    }
+    let names: BTreeSet<&String> = reports
+        .iter()
+        .flat_map(|(_, report)| report.overrides.keys())
+        .collect();
+    let mut differences: BTreeMap<Difference, Vec<&str>> = BTreeMap::new();
+    for name in names {
+        let mut groups: BTreeMap<Option<&String>, Vec<NodeId>> = BTreeMap::new();
+        for (node, report) in &reports {
+            groups.entry(report.overrides.get(name)).or_default().push(**node);
+        }
+        let difference = if site.values.contains_key(name) {
+            let own = reports
+                .iter()
+                .filter(|(_, report)| report.overrides.contains_key(name));
+            Difference::FromSite(own.map(|(node, _)| **node).collect())
+        } else if groups.len() > 1 {
+            let mut groups: Vec<_> = groups.into_values().collect();
+            groups.sort_by_key(|group| (group.len(), group[0]));
+            Difference::Between(groups)
+        } else {
+            continue;
+        };
+        differences.entry(difference).or_default().push(name);
+    }
+    found.extend(differences.into_iter().map(|(difference, names)| {
+        let keys: Vec<_> = names.iter().map(|name| format!("`{}`", key_in_files(name))).collect();
+        let names = names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
+        match difference {
+            Difference::FromSite(own) => format!(
+                "the file or a flag of {} overrides the site's {names}: remove {} there and restart, or `onward settings \
+                 adopt --node {}`",
+                nodes(&own),
+                keys.join(", "),
+                own[0]
+            ),
+            Difference::Between(groups) => format!(
+                "{} differ in {names}: see `onward settings`; `onward settings adopt` makes a file the site's",
+                groups.iter().map(|group| nodes(group)).collect::<Vec<_>>().join(" and ")
+            ),
+        }
+    }));
+    found
+}
+
+/// `node 1`, or `nodes 1, 2`.
+fn nodes(ids: &[NodeId]) -> String {
+    let each: Vec<_> = ids.iter().map(NodeId::to_string).collect();
+    format!(
+        "node{} {}",
+        if ids.len() == 1 { "" } else { "s" },
+        each.join(", ")
+    )
+}

@@ -1,0 +1,63 @@
+//! The rules for a change of the settings that the state machine does not know.
+
+use super::values::value;
+use crate::server::app::App;
+use crate::server::problem::{Problem, SETTINGS_CUT_OFF, SETTINGS_INVALID, ZONE_RESERVED};
+use onward_node::settings::Setting;
+use onward_statemachine::dns::zones::{self, Name};
+use onward_statemachine::settings::{self, Changes, Site};
+use onward_statemachine::{Command, Fault, View};
+
+/// Refuses the commands of one proposal if they leave settings that no server can go by, or cut the caller off.
+pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
+    let mut changes = Changes::new();
+    for command in commands {
+        if let Command::Settings(settings::Command::Change { changes: more, .. }) = command {
+            changes.extend(more.clone());
+        }
+    }
+    if changes.is_empty() {
+        return Ok(());
+    }
+    let reader = &app.dependencies.reader;
+    let site = reader.read(settings::site);
+    let values = site.with(&changes);
+    (app.dependencies.check_settings)(&values).map_err(|rule| SETTINGS_INVALID.because(rule))?;
+    let changes = site.changes_to(&values);
+    if let Some(zone) = changes.get("dns.zone").and_then(|json| zone(json.as_deref()))
+        && reader.read(|view| zones::get(view, &zone)).is_some()
+    {
+        let rule =
+            format!("dns.zone: `{zone}` has records of its own: take a zone below it, as `site.{zone}`");
+        return Err(ZONE_RESERVED.because(rule));
+    }
+    let Some(host) = app.host().and_then(|host| host.parse::<Name>().ok()) else {
+        return Ok(());
+    };
+    let resolves_by = reader.read(|view| resolves_by(view, &site, &host));
+    match resolves_by.iter().find(|name| changes.contains_key(**name)) {
+        None => Ok(()),
+        Some(name) => Err(SETTINGS_CUT_OFF.because(format!(
+            "{name}: this request came for `{host}`, which the site's own DNS answers, and may not after this change: \
+             ask a server by its IP address"
+        ))),
+    }
+}
+
+/// The zone of services and machines, where `dns.zone` has this value.
+fn zone(json: Option<&str>) -> Option<Name> {
+    let default = Setting::of_site("dns.zone")?.default_value();
+    json.map_or(default, value).as_str()?.parse().ok()
+}
+
+/// The settings on which the site's answer for a name depends.
+fn resolves_by(view: &dyn View, site: &Site, host: &Name) -> Result<&'static [&'static str], Fault> {
+    let own = zone(site.values.get("dns.zone").map(String::as_str));
+    Ok(if own.is_some_and(|own| host.is_within(&own)) {
+        &["dns.zone", "dns.port", "dns.networks"]
+    } else if zones::zone_of(view, host)?.is_some() {
+        &["dns.port", "dns.networks"]
+    } else {
+        &[]
+    })
+}

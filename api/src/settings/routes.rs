@@ -1,0 +1,70 @@
+//! `/v1/settings`.
+
+use super::alarms::alarms;
+use super::wire::{Change, Home, Server, Setting, Settings};
+use crate::endpoint::endpoints;
+use crate::server::answer::Answer;
+use crate::server::app::App;
+use crate::server::params::Read;
+use crate::server::request::{Conditional, Fresh, Json, Params};
+use onward_node::settings::{OF_SERVERS, OF_THE_SITE};
+use onward_statemachine::{Command, settings};
+use std::collections::BTreeSet;
+
+endpoints! {
+    tag "settings";
+
+    /// Reads all settings with their meanings, and how each server stands to those of the site
+    SETTINGS_GET = GET "/v1/settings" => get,
+        Only(Read, Settings), query<Read>, answer<Settings>;
+
+    /// Sets and resets settings of the site. A server that cannot take the change reverts it within moments: `reverted` of
+    /// the settings says so, and `follows` which servers have taken it
+    SETTINGS_CHANGE = POST "/v1/settings" => change,
+        Only(Write, Settings), writes_if_match, body<Change>, done;
+}
+
+async fn get(app: App, Params(Read { fresh }): Params<Read>) -> Answer {
+    let members = app.dependencies.cluster.status().members;
+    let found = app
+        .read(fresh, |view| {
+            Ok((settings::site(view)?, settings::reports(view)?))
+        })
+        .await?;
+    let answer = found.map(|(site, mut reports)| {
+        let nodes: BTreeSet<_> = match fresh.at {
+            None => members.iter().map(|member| member.id).collect(),
+            Some(_) => reports.keys().copied().collect(),
+        };
+        reports.retain(|node, _| nodes.contains(node));
+        let of_site = OF_THE_SITE
+            .iter()
+            .map(|setting| Setting::new(setting, Home::Site, &site.values));
+        let of_servers = OF_SERVERS
+            .iter()
+            .map(|setting| Setting::new(setting, Home::Server, &site.values));
+        Settings {
+            settings: of_site.chain(of_servers).collect(),
+            modified: site.modified.0,
+            alarms: alarms(&site, &reports),
+            servers: nodes
+                .into_iter()
+                .map(|node| Server::new(node, reports.remove(&node)))
+                .collect(),
+            reverted: site.objection.map(Into::into),
+        }
+    });
+    answer.answer()
+}
+
+async fn change(
+    app: App,
+    Conditional { call, expect }: Conditional,
+    Json(mut change): Json<Change>,
+) -> Answer {
+    change.expect_revision = expect.map(|revision| revision.0).or(change.expect_revision);
+    let command = Command::Settings(change.try_into()?);
+    // The change is checked together with the settings that this replica has.
+    app.read(Fresh::default(), |_| Ok(())).await?;
+    app.propose(call, command).await?.answer()
+}

@@ -1,0 +1,258 @@
+//! The part of a summary that the log has: counts, and the alarms that follow from them.
+
+use super::wire::{Alarm, Pool, Space, Summary, Tally};
+use crate::deployments::{apps::condition, data, jobs};
+use onward_node::settings::pool_range;
+use onward_statemachine::deployments::{apps, instances};
+use onward_statemachine::dns::zones::{self, SIGNED_FOR, Zone};
+use onward_statemachine::machines::leases;
+use onward_statemachine::machines::registry::{self, Selector, State};
+use onward_statemachine::services::catalog;
+use onward_statemachine::{Fault, Millis, View, every, files, objects, settings};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr};
+
+/// The rows that are read at once.
+const PAGE: usize = 1000;
+/// The most objects of a kind that have an alarm each; the others share one.
+const ALARMS_MAX: usize = 3;
+/// From which share on a pool or a quota is nearly used up, in percent.
+const NEARLY_FULL: u64 = 90;
+
+/// Counts everything, as it is at `now`.
+pub(crate) fn census(view: &dyn View, now: Millis) -> Result<Summary, Fault> {
+    let mut summary = Summary::default();
+    count_apps(view, &mut summary)?;
+    let addresses = count_machines(view, &mut summary)?;
+    count_pools(view, now, &addresses, &mut summary)?;
+    count_zones(view, now, &mut summary)?;
+    count_services(view, &mut summary)?;
+    count_space(view, &mut summary)?;
+    let site = settings::site(view)?;
+    summary.settings = site.values.len() as u64;
+    summary.raise(
+        "settings",
+        crate::settings::alarms::alarms(&site, &settings::reports(view)?),
+    );
+    summary.notes.extend(site.objection.map(|objection| {
+        let settings::Objection {
+            revision,
+            node,
+            reason,
+        } = objection;
+        format!("node {node} reverted the change of the settings at revision {revision}: {reason}")
+    }));
+    summary.rank();
+    Ok(summary)
+}
+
+impl Summary {
+    pub(super) fn raise(&mut self, topic: &str, texts: impl IntoIterator<Item = String>) {
+        self.alarms
+            .extend(texts.into_iter().map(|text| Alarm::new(topic, text)));
+    }
+
+    /// As [`Summary::raise`]; of many, the first few, and how many more the command `list` shows.
+    fn raise_few(&mut self, topic: &str, mut texts: Vec<String>, list: &str) {
+        if texts.len() > ALARMS_MAX + 1 {
+            let more = texts.split_off(ALARMS_MAX).len();
+            texts.push(format!("{more} more like these: see `{list}`"));
+        }
+        self.raise(topic, texts);
+    }
+
+    /// Puts the gravest alarms first.
+    pub(super) fn rank(&mut self) {
+        let topics = super::wire::TOPICS;
+        self.alarms
+            .sort_by_key(|alarm| topics.iter().position(|topic| *topic == alarm.topic));
+    }
+}
+
+fn percent(part: u64, whole: u64) -> u64 {
+    part.saturating_mul(100).checked_div(whole).unwrap_or(100)
+}
+
+fn count_apps(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
+    let conditions = instances::conditions(view)?;
+    let count =
+        every(|after| apps::list(view, after, PAGE)).try_fold(0, |count, app| app.map(|_| count + 1))?;
+    let failing = conditions.iter().filter(|app| app.trouble.is_some()).count() as u64;
+    summary.apps = Tally { count, failing };
+    summary.raise("apps", data::alarms(view)?);
+    summary.raise("apps", condition::alarms(view, conditions)?);
+    summary.raise("apps", jobs::alarms(view)?);
+    Ok(())
+}
+
+/// Returns the addresses of all machines, which no pool gives away.
+fn count_machines(view: &dyn View, summary: &mut Summary) -> Result<BTreeSet<IpAddr>, Fault> {
+    let (all, mut addresses) = (Selector::default(), BTreeSet::new());
+    let mut states = State::ALL.map(|state| (state, 0, None));
+    for machine in every(|after| registry::list(view, &all, after, PAGE)) {
+        let machine = machine?;
+        addresses.extend(machine.addresses.iter().map(|address| IpAddr::from(address.ip)));
+        addresses.extend(machine.bmc.and_then(|bmc| bmc.address));
+        if let Some((_, count, first)) = states
+            .iter_mut()
+            .find(|(state, ..)| *state == machine.status.state)
+        {
+            *count += 1;
+            first.get_or_insert(machine.serial);
+        }
+    }
+    summary.machines = states
+        .iter()
+        .map(|(state, count, _)| (state.name().to_owned(), *count))
+        .collect();
+    let failing = states
+        .into_iter()
+        .rev()
+        .filter(|(state, ..)| matches!(state, State::Unhealthy | State::Unreachable));
+    let texts = failing.filter_map(|(state, count, first)| {
+        let (state, first) = (state.name(), first?);
+        Some(match count {
+            1 => format!("machine `{first}` is {state}: see `onward machine get {first}`"),
+            _ => format!("{count} machines are {state}: see `onward machine list --field state={state}`"),
+        })
+    });
+    summary.raise("machines", texts);
+    Ok(addresses)
+}
+
+fn count_pools(
+    view: &dyn View,
+    now: Millis,
+    machines: &BTreeSet<IpAddr>,
+    summary: &mut Summary,
+) -> Result<(), Fault> {
+    let lists = settings::values_in_force(view, "dhcp.pools")?;
+    let pools = lists
+        .iter()
+        .filter_map(|json| serde_json::from_str::<Vec<String>>(json).ok())
+        .flatten();
+    let ranges: BTreeSet<(Ipv4Addr, Ipv4Addr)> = pools
+        .filter_map(|pool| Some(pool_range(&pool)?.into_inner()))
+        .collect();
+    for (first, last) in ranges {
+        let range = IpAddr::from(first)..=IpAddr::from(last);
+        let mut used: BTreeSet<IpAddr> = machines.range(range.clone()).copied().collect();
+        used.extend(leases::held_within(view, &range, now)?);
+        summary.pools.push(Pool {
+            range: format!("{first}-{last}"),
+            addresses: u64::from(last.to_bits() - first.to_bits()) + 1,
+            used: used.len() as u64,
+        });
+    }
+    summary
+        .pools
+        .sort_by_key(|pool| Reverse(percent(pool.used, pool.addresses)));
+    let full = summary
+        .pools
+        .iter()
+        .filter(|pool| percent(pool.used, pool.addresses) >= NEARLY_FULL);
+    let texts = full.map(|Pool { range, addresses, used }| {
+        let how = if used == addresses { "full" } else { "nearly full" };
+        format!(
+            "the DHCP pool {range} is {how}, {used} of {addresses}: see `onward machine leases`, or `onward settings \
+             explain dhcp.pools`"
+        )
+    });
+    summary.raise_few("dhcp", texts.collect(), "onward status -o json");
+    Ok(())
+}
+
+fn count_zones(view: &dyn View, now: Millis, summary: &mut Summary) -> Result<(), Fault> {
+    let mut texts = Vec::new();
+    for zone in every(|after| zones::list(view, after, PAGE)) {
+        let (name, zone) = zone?;
+        summary.zones.count += 1;
+        let text = |fault| format!("zone `{name}` {fault}: see `onward dns zone get {name}`");
+        texts.extend(fault_of(&zone, now).map(text));
+    }
+    for (name, _) in zones::origins(view)? {
+        if zones::modified(view, &name)?.is_none() {
+            summary.zones.count += 1;
+            texts.push(format!(
+                "zone `{name}` has not been copied from its primary yet: `onward cluster status -o wide` says why"
+            ));
+        }
+    }
+    summary.zones.failing = texts.len() as u64;
+    summary.raise_few("zones", texts, "onward dns zone list");
+    Ok(())
+}
+
+fn fault_of(zone: &Zone, now: Millis) -> Option<&'static str> {
+    if zone.is_expired {
+        return Some("is not answered, since no primary has confirmed it for too long");
+    }
+    // Serial numbers (RFC 4034, 3.1.5). Signatures are renewed when half of their time is left.
+    let left = zone
+        .signing
+        .as_ref()?
+        .expiration
+        .wrapping_sub((now.0 / 1000) as u32)
+        .cast_signed();
+    match u32::try_from(left) {
+        Err(_) => Some("has signatures that have ended"),
+        Ok(left) => (left < SIGNED_FOR / 4).then_some("has signatures that end soon, and were not renewed"),
+    }
+}
+
+fn count_services(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
+    let mut texts = Vec::new();
+    for service in every(|after: Option<&String>| catalog::services(view, after.map(String::as_str), PAGE)) {
+        let (name, service) = service?;
+        summary.services.count += 1;
+        if service.serving == 0 {
+            texts.push(format!(
+                "service `{name}` has no instance that serves: see `onward service get {name}`"
+            ));
+        }
+    }
+    summary.services.failing = texts.len() as u64;
+    summary.raise_few("services", texts, "onward service list");
+    Ok(())
+}
+
+fn count_space(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
+    let share =
+        |space: &Space| Some(percent(space.bytes, space.quota_bytes?)).filter(|share| *share >= NEARLY_FULL);
+    let mut texts = Vec::new();
+    for storage in every(|after| objects::storages(view, after, PAGE)) {
+        let (
+            _,
+            objects::About {
+                name,
+                bytes,
+                settings,
+                ..
+            },
+        ) = storage?;
+        let space = Space {
+            bytes,
+            quota_bytes: settings.quota,
+        };
+        texts.extend(share(&space).map(|share| {
+            format!(
+                "storage `{name}` has {share} % of its quota: `onward object storage pack {name}`, or `onward object \
+                 storage set {name} --quota-mib MIB`"
+            )
+        }));
+        summary.storages.insert(name, space);
+    }
+    summary.raise_few("storages", texts, "onward object storage list");
+    let quotas = settings::values_in_force(view, "files.quota_mib")?;
+    let quota_mib = quotas.iter().filter_map(|json| json.parse::<u64>().ok()).min();
+    summary.files = Space {
+        bytes: files::total(view)?.bytes,
+        quota_bytes: quota_mib.map(|mib| mib.saturating_mul(1 << 20)),
+    };
+    let text = share(&summary.files).map(|share| {
+        format!("files have {share} % of their quota: see `onward file list`, or `onward settings explain files.quota_mib`")
+    });
+    summary.raise("files", text);
+    Ok(())
+}

@@ -1,0 +1,146 @@
+//! `/v1/summary`: the whole site at one look. [`census`] reads what the log has, and each server adds what only it knows.
+
+mod census;
+mod metrics;
+mod servers;
+pub mod wire;
+
+use crate::access::endings;
+use crate::client::{self, Client};
+use crate::cluster::status::is_reachable;
+use crate::endpoint::endpoints;
+use crate::server::answer::{Answer, ReadResult};
+use crate::server::app::App;
+use crate::server::params::{Nothing, Read};
+use crate::server::request::Params;
+pub(crate) use census::census;
+pub(crate) use metrics::metrics;
+use onward_statemachine::system;
+use wire::{OfNode, Step, Summary};
+
+endpoints! {
+    tag "cluster";
+
+    /// Reads how the whole site is: alarms, members, machines, pools, zones, services, apps, storages, certificates and
+    /// backups
+    SUMMARY = GET "/v1/summary" => summary,
+        Only(Read, Cluster), query<Read>, answer<Summary>;
+
+    /// Reads the part of the summary that only this server knows
+    SUMMARY_OF_NODE = GET "/v1/summary/node" => of_node,
+        Only(Read, Cluster), answer<OfNode>;
+}
+
+async fn summary(app: App, Params(Read { mut fresh }): Params<Read>) -> Answer {
+    // A site without a majority is when this is needed most.
+    let is_cut_off = fresh.at.is_none() && !app.dependencies.cluster.status().healthy;
+    fresh.local |= is_cut_off;
+    let now = app.dependencies.proposer.now();
+    let count = app.read(fresh, |view| {
+        census(
+            view,
+            if fresh.at.is_some() {
+                system::clock(view)?.now
+            } else {
+                now
+            },
+        )
+    });
+    if fresh.at.is_some() {
+        let mut past = count.await?;
+        let left_out =
+            "members, disks, certificates, backups and tokens: only running servers know how they are";
+        past.value.left_out.push(left_out.to_owned());
+        return past.answer();
+    }
+    let (found, answers) = tokio::join!(count, servers::ask_all(&app));
+    let mut found = found?;
+    let summary = &mut found.value;
+    if is_cut_off {
+        summary
+            .left_out
+            .push("the latest changes, maybe: no majority confirms this server's state".to_owned());
+    }
+    servers::add(summary, answers);
+    summary.raise("access", endings::alarm(&app));
+    summary.rank();
+    summary.first_steps = first_steps(summary, app.dependencies.required.get());
+    found.answer()
+}
+
+async fn of_node(app: App, Params(Nothing): Params<Nothing>) -> Answer {
+    let stamp = app.dependencies.reader.stamp();
+    ReadResult {
+        value: servers::own(&app),
+        revision: stamp.applied,
+        age_ms: Some(stamp.age_ms),
+    }
+    .answer()
+}
+
+/// What to do on a site that has no machines, zones, services, apps or storages yet.
+fn first_steps(summary: &Summary, has_access: bool) -> Vec<Step> {
+    let Summary {
+        machines,
+        zones,
+        services,
+        apps,
+        storages,
+        ..
+    } = summary;
+    let objects =
+        machines.values().sum::<u64>() + zones.count + services.count + apps.count + storages.len() as u64;
+    let Some(servers) = summary.servers.as_ref().filter(|_| objects == 0) else {
+        return Vec::new();
+    };
+    let add_server = if has_access {
+        "onward cluster invite"
+    } else {
+        "onward cluster add 10.0.0.2:7401"
+    };
+    let is_networked = servers
+        .members
+        .iter()
+        .any(|member| is_reachable(&member.http_url));
+    let steps = [
+        (
+            is_networked && servers.members.len() < 3,
+            "add servers, three in all",
+            add_server,
+        ),
+        (
+            is_networked && summary.settings == 0,
+            "serve the network",
+            "onward settings set dns.port=53 dhcp.port=67 tftp.port=69",
+        ),
+        (
+            servers.backups.is_none(),
+            "schedule backups",
+            "onward settings set backup.directory=/srv/backups backup.interval_s=3600",
+        ),
+        (true, "register machines", "onward machine import rack-1.csv"),
+        (
+            true,
+            "serve a zone",
+            "onward dns zone import example.org example.org.zone",
+        ),
+        (
+            true,
+            "run an app",
+            "onward app set web --image nginx --port 80 && onward deploy web",
+        ),
+    ];
+    let due = steps.into_iter().filter(|(is_due, ..)| *is_due);
+    due.map(|(_, about, command)| Step {
+        about: about.to_owned(),
+        command: command.to_owned(),
+    })
+    .collect()
+}
+
+impl Client {
+    /// Reads how the whole site is.
+    pub async fn summary(&self) -> client::Answer<Summary> {
+        self.read(SUMMARY.call()).await
+    }
+}

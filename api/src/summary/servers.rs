@@ -1,0 +1,114 @@
+//! The part of a summary that only running servers know: members, disks, certificates and backups.
+
+use super::SUMMARY_OF_NODE;
+use super::wire::{Alarm, Backups, Certificate, OfNode, Servers, Summary};
+use crate::cluster::view::answer_of;
+use crate::cluster::{backups, status};
+use crate::server::app::App;
+use crate::wire::time;
+use futures::future::join_all;
+use onward_node::Role;
+use onward_statemachine::{Millis, NodeId};
+use std::time::Duration;
+
+/// How long another member may take. One that is well answers at once.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What this server knows.
+pub(super) fn own(app: &App) -> OfNode {
+    let dependencies = &app.dependencies;
+    let mut cluster = dependencies.cluster.status();
+    let (node, leads) = (cluster.node.0, cluster.role == Role::Leader);
+    let alarms = std::mem::take(&mut cluster.alarms)
+        .into_iter()
+        .map(|text| Alarm::new("members", text))
+        .chain(backups::alarm(app, leads).map(|text| Alarm::new("backups", text)))
+        .chain(status::certificates::alarms(app).map(|text| Alarm::new("certificates", text)));
+    let mut notes = std::mem::take(&mut cluster.notes);
+    notes.extend(status::access_open(app, &cluster.members));
+    let certificates = dependencies.certificates.iter().filter_map(|(setting, files)| {
+        let ends = time(Millis(files.status().ends?.as_secs().saturating_mul(1000)));
+        Some(Certificate {
+            node,
+            setting: (*setting).to_owned(),
+            ends,
+        })
+    });
+    let schedule = dependencies
+        .schedule
+        .as_ref()
+        .and_then(|schedule| schedule.status());
+    let cluster = status::wire::Status::from(cluster);
+    let servers = Servers {
+        leader: cluster.leader,
+        healthy: cluster.healthy,
+        members: cluster.members,
+        issues_certificates: dependencies.keys.is_some(),
+        certificates: certificates.collect(),
+        backups: schedule.map(|schedule| Backups {
+            interval_ms: schedule.interval_ms,
+            kept: schedule.kept as u64,
+            newest_age_ms: schedule.newest.map(|newest| newest.age_ms),
+        }),
+    };
+    OfNode {
+        node,
+        servers,
+        alarms: alarms.collect(),
+        notes,
+    }
+}
+
+/// What this server knows, and then each other member; the id of one that does not tell.
+pub(super) async fn ask_all(app: &App) -> (OfNode, Vec<Result<OfNode, u64>>) {
+    let own = own(app);
+    let others = own
+        .servers
+        .members
+        .iter()
+        .map(|member| member.id)
+        .filter(|id| *id != own.node);
+    let answers = join_all(others.map(|id| async move {
+        let asked = answer_of::<OfNode>(app, NodeId(id), SUMMARY_OF_NODE.path, &[]);
+        let answer = tokio::time::timeout(ANSWER_TIMEOUT, asked).await;
+        answer.ok().flatten().map(|answer| answer.value).ok_or(id)
+    }));
+    let answers = answers.await;
+    (own, answers)
+}
+
+/// Adds the leader's view, or else this server's, and what is wrong with each of the others alone.
+pub(super) fn add(summary: &mut Summary, (mut main, answers): (OfNode, Vec<Result<OfNode, u64>>)) {
+    let mut others = Vec::new();
+    for answer in answers {
+        match answer {
+            Ok(other) if main.servers.leader == Some(other.node) => {
+                others.push(std::mem::replace(&mut main, other));
+            }
+            Ok(other) => others.push(other),
+            Err(node) => summary
+                .left_out
+                .push(format!("the certificates of node {node}, which does not tell")),
+        }
+    }
+    summary.alarms.extend(main.alarms);
+    summary.notes.extend(main.notes);
+    for OfNode {
+        node,
+        servers,
+        alarms,
+        ..
+    } in others
+    {
+        main.servers.certificates.extend(servers.certificates);
+        let own = alarms.into_iter().filter(|alarm| alarm.topic != "members");
+        summary.alarms.extend(own.map(|alarm| Alarm {
+            text: format!("node {node}: {}", alarm.text),
+            ..alarm
+        }));
+    }
+    main.servers
+        .certificates
+        .sort_by_key(|certificate| certificate.ends);
+    summary.servers = Some(main.servers);
+}

@@ -1,0 +1,448 @@
+//! `onward settings`: the settings of the site.
+
+use super::values::{plain, read, shown};
+use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, commands, count, examples};
+use clap::Args;
+use onward_api::wire::Stamped;
+use onward_api::wire::settings::{Change, Home, Server, Setting, Settings};
+use serde_json::{Map, Value};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// How long servers are waited for after a change. One that is well takes a fraction of a second.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// How long they are waited for without a word.
+const QUIET: Duration = Duration::from_secs(1);
+const LOOK: Duration = Duration::from_millis(50);
+
+/// Arguments of `settings`.
+#[derive(Debug, Args)]
+pub struct Arguments {
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+commands! {
+    /// Commands on the settings of the site.
+    Command by run_command {
+        /// List the settings of the site, and where files of servers say otherwise
+        #[command(visible_aliases = ["ls", "show"], after_help = examples!["settings list", "settings list dhcp --at 120"])]
+        List(Section) => list,
+        /// Print the site's value of one setting
+        #[command(after_help = examples!["settings get dns.zone"])]
+        Get(Name) => get,
+        /// Say what settings do, and where they are set
+        #[command(after_help = examples!["settings explain dhcp.pools", "settings explain backup"])]
+        Explain(Section) => explain,
+        /// Change settings on all servers at once, without a restart; the others stay
+        #[command(after_help = examples![
+            "settings set dns.port=53 dns.zone=north.example",
+            "settings set dhcp.port=67 dhcp.pools=10.0.0.100-10.0.0.200,10.0.1.100-10.0.1.200",
+            r#"settings set dns.resolve=10.0.0.0/8 dns.forward='{"." = ["10.0.0.53"]}'"#,
+            "settings set backup.keep=30 backup.s3.prefix-   NAME- resets it",
+        ])]
+        Set(Set) => set,
+        /// Put settings back to their defaults
+        #[command(visible_alias = "unset", after_help = examples!["settings reset dhcp.lease_s", "settings reset backup"])]
+        Reset(Reset) => reset,
+        /// Make what the files of servers say the settings of the site
+        #[command(after_help = examples!["settings adopt --dry-run", "settings adopt", "settings adopt --node 1"])]
+        Adopt(Adopt) => adopt,
+    }
+}
+
+/// Some settings.
+#[derive(Debug, Args)]
+pub struct Section {
+    /// A setting, or a section such as `dns`; all by default
+    name: Option<String>,
+}
+
+/// One setting.
+#[derive(Debug, Args)]
+pub struct Name {
+    /// The setting, such as `dns.zone`
+    name: String,
+}
+
+/// Arguments of `settings set`.
+#[derive(Debug, Args)]
+pub struct Set {
+    /// NAME=VALUE to set one, NAME- to reset it. A list has commas between its items; lists and tables may be TOML or JSON
+    #[arg(required = true, value_name = "CHANGE")]
+    changes: Vec<String>,
+    /// Only if the settings were last changed at this revision
+    #[arg(long, value_name = "REVISION")]
+    expect: Option<u64>,
+}
+
+/// Arguments of `settings reset`.
+#[derive(Debug, Args)]
+pub struct Reset {
+    /// Settings, or sections such as `backup.s3`
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<String>,
+}
+
+/// Arguments of `settings adopt`.
+#[derive(Debug, Args)]
+pub struct Adopt {
+    /// Only the file of this server; by default those of all, if they do not contradict each other
+    #[arg(long, value_name = "ID")]
+    node: Option<u64>,
+    /// Show what would be adopted, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub(crate) async fn run(session: &mut Session<'_>, Arguments { command }: Arguments) -> Result {
+    run_command(session, command.unwrap_or(Command::List(Section { name: None }))).await
+}
+
+/// Keeps the settings of this name or section.
+fn narrow(all: &mut Vec<Setting>, name: Option<&str>) -> Result {
+    let Some(name) = name else {
+        return Ok(());
+    };
+    let nearest = all
+        .iter()
+        .min_by_key(|setting| strsim::damerau_levenshtein(name, &setting.name));
+    let nearest = nearest.map(|setting| setting.name.clone()).unwrap_or_default();
+    let is_in = |rest: &str| rest.is_empty() || rest.starts_with('.');
+    all.retain(|setting| setting.name.strip_prefix(name).is_some_and(is_in));
+    match all.is_empty() {
+        true => Err(Failure::Refused(format!(
+            "there is no setting `{name}`; the nearest is `{nearest}`"
+        ))),
+        false => Ok(()),
+    }
+}
+
+/// The site's value, or else the default.
+fn in_force(setting: &Setting) -> &Value {
+    if setting.value.is_null() {
+        &setting.default
+    } else {
+        &setting.value
+    }
+}
+
+/// A value for people, in words where it is empty.
+fn described(setting: &Setting, value: &Value) -> String {
+    let text = if value.as_object().is_some_and(Map::is_empty) {
+        String::new()
+    } else {
+        shown(value)
+    };
+    match &setting.unset {
+        Some(words) if text.is_empty() => format!("({})", words.replace('`', "")),
+        _ => text,
+    }
+}
+
+fn source(server: &Server) -> String {
+    format!(
+        "node {}: {}",
+        server.node,
+        server.file.as_deref().unwrap_or("a flag")
+    )
+}
+
+async fn list(session: &mut Session<'_>, Section { name }: Section) -> Result {
+    let mut all = session.client.settings().await?;
+    narrow(&mut all.value.settings, name.as_deref())?;
+    all.value.settings.retain(|setting| setting.lives == Home::Site);
+    session.output.show(&all, |all| {
+        let mut table = Table::new(&["SETTING", "VALUE", "FROM"], &["DEFAULT"]);
+        for setting in &all.value.settings {
+            let mut row = |value, from| {
+                let [value, default] =
+                    [value, &setting.default].map(|value| described(setting, value).into());
+                table.push(vec![Cell::from(&setting.name), value, from, default]);
+            };
+            row(
+                in_force(setting),
+                if setting.value.is_null() {
+                    Cell::toned("default", Tone::Dim)
+                } else {
+                    "site".into()
+                },
+            );
+            for server in &all.value.servers {
+                if let Some(value) = server.overrides.get(&setting.name) {
+                    row(value, Cell::toned(source(server), Tone::Fair));
+                }
+            }
+        }
+        table
+    })?;
+    let reverted = all
+        .value
+        .reverted
+        .iter()
+        .map(|why| format!("node {} reverted the last change: {}", why.node, why.reason));
+    for remark in reverted.chain(all.value.alarms.iter().map(|alarm| format!("alarm: {alarm}"))) {
+        session.output.message(&remark);
+    }
+    Ok(())
+}
+
+async fn get(session: &mut Session<'_>, Name { name }: Name) -> Result {
+    let mut all = session.client.settings().await?.value.settings;
+    narrow(&mut all, Some(&name))?;
+    let [
+        setting @ Setting {
+            lives: Home::Site, ..
+        },
+    ] = all.as_slice()
+    else {
+        let hint = format!("`{name}` is not one setting of the site: see `onward settings explain {name}`");
+        return Err(Failure::Refused(hint));
+    };
+    session
+        .output
+        .show(in_force(setting), |value| shown(value) + "\n")
+}
+
+async fn explain(session: &mut Session<'_>, Section { name }: Section) -> Result {
+    let Settings {
+        mut settings,
+        servers,
+        ..
+    } = session.client.settings().await?.value;
+    narrow(&mut settings, name.as_deref())?;
+    let color = session.output.color();
+    let details = |setting: &Setting| {
+        let name = &setting.name;
+        let mut details = Details::default()
+            .field("setting", name)
+            .field("meaning", plain(&setting.about));
+        details = match setting.lives {
+            Home::Server => details.field(
+                "lives",
+                "in the file of each server, which reads it when it starts",
+            ),
+            Home::Site => details
+                .field(
+                    "lives",
+                    format!("in the log, for all servers: onward settings set {name}=VALUE"),
+                )
+                .field("value", described(setting, in_force(setting))),
+        };
+        for (server, value) in servers
+            .iter()
+            .filter_map(|server| Some((server, server.overrides.get(name)?)))
+        {
+            details = details.field(
+                "but",
+                format!("{} on {}", described(setting, value), source(server)),
+            );
+        }
+        details
+            .field("default", described(setting, &setting.default))
+            .render(color)
+    };
+    session.output.show(&settings, |settings| {
+        settings.iter().map(details).collect::<Vec<_>>().join("\n")
+    })
+}
+
+async fn set(session: &mut Session<'_>, Set { mut changes, expect }: Set) -> Result {
+    let catalog = session.client.settings().await?.value.settings;
+    // `set NAME VALUE`, as other tools have it.
+    if let [name, value] = changes.as_slice()
+        && catalog.iter().any(|setting| setting.name == *name)
+    {
+        changes = vec![format!("{name}={value}")];
+    }
+    let mut set = Map::new();
+    for change in &changes {
+        let (name, value) = match (change.split_once('='), change.strip_suffix('-')) {
+            (Some((name, typed)), _) => {
+                // Of a name that is not in the catalog, the cluster says what is wrong.
+                let setting = catalog.iter().find(|setting| setting.name == name.trim());
+                (
+                    name.trim(),
+                    setting.map_or_else(|| Ok(typed.into()), |setting| read(setting, typed))?,
+                )
+            }
+            (None, Some(name)) => (name, Value::Null),
+            (None, None) => {
+                return Err(Failure::usage(format!(
+                    "`{change}` is neither NAME=VALUE nor NAME-"
+                )));
+            }
+        };
+        if set.insert(name.to_owned(), value).is_some() {
+            return Err(Failure::usage(format!(
+                "{name} is there twice; a list has commas between its items"
+            )));
+        }
+    }
+    change(
+        session,
+        Change {
+            set,
+            expect_revision: expect,
+        },
+    )
+    .await
+}
+
+async fn reset(session: &mut Session<'_>, Reset { names }: Reset) -> Result {
+    let catalog = session.client.settings().await?.value.settings;
+    let mut set = Map::new();
+    for name in names {
+        let mut section = catalog.clone();
+        narrow(&mut section, Some(&name))?;
+        section.retain(|setting| setting.lives == Home::Site || setting.name == name);
+        set.extend(section.into_iter().map(|setting| (setting.name, Value::Null)));
+    }
+    change(
+        session,
+        Change {
+            set,
+            expect_revision: None,
+        },
+    )
+    .await
+}
+
+async fn adopt(session: &mut Session<'_>, Adopt { node, dry_run }: Adopt) -> Result {
+    let Settings {
+        mut servers,
+        modified,
+        ..
+    } = settled(session, None).await?.value;
+    servers.retain(|server| server.follows.is_some() && node.is_none_or(|node| node == server.node));
+    if servers.is_empty() {
+        return Err(Failure::Refused(match node {
+            Some(node) => format!("node {node} is no member that has reported its settings"),
+            None => {
+                "no server has reported its settings: they do once all members run a release that has them"
+                    .to_owned()
+            }
+        }));
+    }
+    let (mut set, mut table) = (Map::new(), Table::new(&["SETTING", "VALUE", "FROM"], &[]));
+    for server in &servers {
+        for (name, value) in &server.overrides {
+            match set.insert(name.clone(), value.clone()) {
+                None => table.push(vec![name.into(), shown(value).into(), source(server).into()]),
+                Some(other) if other == *value => {}
+                Some(other) => {
+                    return Err(Failure::Refused(format!(
+                        "{name} is `{}` on node {}, and `{}` on another: choose a file with --node ID",
+                        shown(value),
+                        server.node,
+                        shown(&other)
+                    )));
+                }
+            }
+        }
+    }
+    if set.is_empty() {
+        return session
+            .output
+            .done(&set, |_| "no file says anything else than the site".to_owned());
+    }
+    if dry_run || !session.output.structured() {
+        session.output.show(&set, |_| table)?;
+    }
+    if dry_run {
+        return Ok(());
+    }
+    change(
+        session,
+        Change {
+            set,
+            expect_revision: Some(modified),
+        },
+    )
+    .await?;
+    let advice = "a file still comes before the site: remove these lines there (`listen` for a port), so that later \
+                  changes reach that server";
+    session.output.message(advice);
+    Ok(())
+}
+
+async fn change(session: &mut Session<'_>, change: Change) -> Result {
+    let done = session.client.settings_change(&change).await?;
+    let settings = follow(session, done.revision).await?;
+    for server in &settings.servers {
+        for Setting { name, in_files, .. } in &settings.settings {
+            if let Some(value) = server
+                .overrides
+                .get(name)
+                .filter(|_| change.set.contains_key(name))
+            {
+                let (value, source) = (shown(value), source(server));
+                let remark =
+                    format!("{name} stays `{value}` on {source}; remove {in_files} there, and restart");
+                session.output.message(&remark);
+            }
+        }
+    }
+    let follows = |server: &&Server| server.follows == Some(settings.modified);
+    let servers = count(settings.servers.iter().filter(follows).count() as u64, "server");
+    session
+        .output
+        .done(&done, |done| match settings.modified < done.revision {
+            true => "the settings are so already".to_owned(),
+            false => format!(
+                "settings changed at revision {}, and taken by {servers}",
+                done.revision
+            ),
+        })
+}
+
+/// Waits until the servers have taken the change of a revision; fails if one of them has reverted it.
+pub(crate) async fn follow(session: &mut Session<'_>, revision: u64) -> Result<Settings> {
+    let settings = settled(session, Some(revision)).await;
+    let settings = settings
+        .map_err(|failure| failure.and(&format!("; the settings were changed at revision {revision}")))?
+        .value;
+    if let Some(why) = settings.reverted.as_ref().filter(|why| why.revision == revision) {
+        let (node, reason) = (why.node, &why.reason);
+        return Err(Failure::Refused(format!(
+            "node {node} cannot take the new settings, which were reverted: {reason}"
+        )));
+    }
+    for server in &settings.servers {
+        let node = server.node;
+        if server.follows != Some(settings.modified) {
+            session.output.message(&format!(
+                "node {node} has not answered: it takes the settings when it is back"
+            ));
+            continue;
+        }
+        for failure in &server.failures {
+            session
+                .output
+                .message(&format!("node {node} cannot take all of the settings: {failure}"));
+        }
+    }
+    Ok(settings)
+}
+
+/// The settings once every server goes by them, or [`PATIENCE`] is over; not older than `revision`.
+async fn settled(session: &mut Session<'_>, revision: Option<u64>) -> Result<Stamped<Settings>> {
+    let (begun, mut has_told) = (Instant::now(), false);
+    loop {
+        let answer = session.client.settings().await?;
+        let Settings {
+            servers, modified, ..
+        } = &answer.value;
+        let behind = servers.iter().filter(|server| server.follows != Some(*modified));
+        let behind: Vec<_> = behind.map(|server| format!("node {}", server.node)).collect();
+        if behind.is_empty() && Some(answer.revision) >= revision || begun.elapsed() >= PATIENCE {
+            return Ok(answer);
+        }
+        if begun.elapsed() >= QUIET && !behind.is_empty() && !std::mem::replace(&mut has_told, true) {
+            session
+                .output
+                .message(&format!("waiting for {}", behind.join(", ")));
+        }
+        sleep(LOOK).await;
+    }
+}

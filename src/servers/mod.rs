@@ -1,0 +1,388 @@
+//! Starts the servers and appliers of a node.
+//!
+//! [`Bound::new`] takes the ports that the server names itself, before anything is written. [`Bound::start`] makes each part
+//! with the handles of those that it needs, so a wrong order, or a handle that the API lacks, does not compile. It puts the
+//! settings of the log in force before anything answers.
+
+mod listeners;
+mod parts;
+
+use crate::config::Config;
+use crate::http::local::Socket;
+use crate::http::tls::{self, ServerCertificates};
+use crate::http::{self, Https, ServerOptions};
+use crate::manager::{self, InheritedSockets};
+use crate::settings::{self, Follower, Layers, Origin};
+use crate::{access, secrets};
+use anyhow::Context;
+use axum::Router;
+use listeners::Listeners;
+use onward_access::{CertificateFiles, KeyRetirement, KeyRing, Renewal, Required};
+use onward_api::{Dependencies, Hosts};
+use onward_appliers_backups::{self as backups, Destination};
+use onward_appliers_deployments::{self as deployments, Deployments};
+use onward_appliers_dns::{Maintenance, Notifier, SecondaryZones};
+use onward_appliers_files as files;
+use onward_appliers_machines::{power, reboots, unreachable};
+use onward_appliers_objects::{LostTransactions, Packs};
+use onward_appliers_services::Expiry;
+use onward_node::applier::{self, Applier};
+use onward_node::{Backups, FileStore, Listener, Live, Members, NodeContext};
+use onward_servers_boot as boot;
+use onward_servers_dhcp as dhcp;
+use onward_servers_dns as dns;
+use onward_servers_ingress::Drain;
+use onward_servers_tftp as tftp;
+use onward_servers_zeo as zeo;
+use onward_statemachine::Command;
+use onward_statemachine::machines::netboot;
+use onward_statemachine::settings::{Values, site};
+use parts::Parts;
+use rustls::ServerConfig;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::{TcpListener, UdpSocket};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// A node whose log runs, and on which servers and appliers are started.
+pub struct Node {
+    pub layers: Layers,
+    /// The settings in force.
+    pub config: Live<Config>,
+    pub context: NodeContext,
+    pub members: Arc<dyn Members>,
+    pub backups: Arc<dyn Backups>,
+    pub keys: Option<KeyRing>,
+    pub required: Required,
+    pub running: TaskTracker,
+    /// Ends all that was started.
+    pub stop: CancellationToken,
+}
+
+/// The servers of a node, bound to their ports but not serving yet.
+pub struct Bound {
+    http: TcpListener,
+    https: Option<onward_access::ApiTls>,
+    http_certificate: Option<Arc<CertificateFiles>>,
+    dns_tls: Arc<ServerConfig>,
+    zeo: zeo::Setup,
+    zeo_config: Live<zeo::Config>,
+    listeners: Listeners,
+}
+
+impl Bound {
+    /// Takes the ports that flags and file name, and checks the settings as far as that needs no log.
+    pub fn new(
+        layers: &Layers,
+        inherited: InheritedSockets,
+        shown: Option<&ServerCertificates>,
+    ) -> anyhow::Result<Bound> {
+        let config = &layers.own;
+        let s3 = config.backup.s3.as_ref();
+        if s3.is_none_or(|s3| s3.credentials_secret.is_none()) {
+            Destination::of(&config.backup, None)?;
+        }
+        deployments::check(&config.deployments())?;
+        let mut listeners = Listeners {
+            inherited,
+            ..Listeners::default()
+        };
+        let (setting, address) = ("http.listen", config.http.listen);
+        let http = listeners.inherited.listen(setting, address);
+        let http = http.map_err(|error| manager::not_bound(setting, address, &error))?;
+        let mut not_bound = listeners.place(&layers.resolve(&Values::new())?, |port| {
+            port.origin == Origin::Server
+        });
+        if let Some(port) = not_bound.pop() {
+            return Err(port.error);
+        }
+        let zeo_config = Live::new(config.zeo.clone());
+        Ok(Bound {
+            http,
+            https: shown.map(|shown| shown.https(config)).transpose()?,
+            http_certificate: shown.and_then(|shown| shown.files.clone()),
+            dns_tls: tls::for_dns(config, shown)?,
+            zeo: zeo::Setup::new(zeo_config.clone())?,
+            zeo_config,
+            listeners,
+        })
+    }
+
+    /// Starts everything, the API last. The ingress is to be drained before the node stops.
+    pub fn start(mut self, node: &Node) -> anyhow::Result<Drain> {
+        let (own, context) = (&node.layers.own, || node.context.clone());
+        let site = node.context.reader.read(site);
+        node.open_ports(&mut self.listeners, &site.values)?;
+        let files_config = Live::new(own.files.clone());
+        let files = node.start_files(&files_config)?;
+        let queries = dns::Queries::new(&own.dns, context())?;
+        onward_access::use_ring();
+        let controllers = Arc::new(power::Controllers::new(own.bmc.clone(), context()));
+        let apps = Arc::new(Deployments::new(
+            &own.deployments(),
+            context(),
+            node.members.clone(),
+            files.clone(),
+        )?);
+        let schedule = Arc::new(backups::Service::new(
+            context(),
+            node.backups.clone(),
+            files.clone(),
+        ));
+        schedule.configure(&own.backup)?;
+
+        let Listeners {
+            dns,
+            dns_tls,
+            dhcp,
+            dhcp_proxy,
+            tftp,
+            zeo,
+            ingress,
+            ..
+        } = &self.listeners;
+        let names = queries
+            .clone()
+            .serve(dns.listener.clone(), dns_tls.listener.clone(), self.dns_tls);
+        let (dhcp, tftp) = (
+            [dhcp.listener.clone(), dhcp_proxy.listener.clone()],
+            tftp.listener.clone(),
+        );
+        let (zeo, ingress) = (zeo.listener.clone(), ingress.listener.clone());
+        let mut parts = Parts {
+            listeners: self.listeners,
+            config: node.config.clone(),
+            dns: queries.clone(),
+            zeo: self.zeo_config,
+            files: files_config,
+            controllers: controllers.clone(),
+            deployments: apps.clone(),
+            backups: schedule.clone(),
+        };
+        let configure = Box::new(move |in_force: &_| parts.configure(in_force));
+        node.drive(Follower::new(
+            node.layers.clone(),
+            configure,
+            &site,
+            node.context.proposer.now(),
+        ));
+
+        let renewal = node.start_access();
+        node.spawn(schedule.clone().run());
+        node.start_machines(&controllers);
+        node.start_boot(dhcp, tftp, files.clone());
+        node.drive(Expiry::default());
+        node.drive(Packs::default());
+        node.drive(LostTransactions);
+        let drain = Drain::default();
+        for task in apps.start(ingress, drain.clone(), node.stop.clone()) {
+            node.running.spawn(task);
+        }
+        let mut certificates = Vec::from_iter(self.zeo.certificate().map(|files| ("zeo.certificate", files)));
+        if let Some(files) = self.http_certificate {
+            certificates.push(("http.certificate", files.clone()));
+            node.spawn(files.follow());
+        }
+        let (zeo, programs) = self
+            .zeo
+            .start(zeo, context(), files.clone(), node.required.clone());
+        node.spawn(zeo);
+        node.spawn(names);
+        node.start_zones(&queries);
+
+        let api = Dependencies {
+            proposer: context().proposer,
+            reader: context().reader,
+            cluster: context().cluster,
+            tasks: Some(context().tasks),
+            backups: node.backups.clone(),
+            schedule: Some(schedule),
+            logs: Some(apps.logs()),
+            commands: Some(apps.commands()),
+            controllers: Some(controllers),
+            names: Some(Arc::new(queries.clone())),
+            programs: Some(programs),
+            files: Some(files),
+            certificates,
+            required: node.required.clone(),
+            cluster_name: own.cluster.clone(),
+            keys: node.keys.clone(),
+            renewal,
+            check: check_content,
+            check_settings: settings::check,
+            try_boot_template: boot::try_template,
+            boot_document: boot::document,
+            limits: onward_api::Limits::default(),
+            shutdown: node.stop.clone(),
+        };
+        let open = http::open::router(&node.context, &api, node.config.clone(), queries);
+        let https = self.https.map(|tls| Https {
+            tls,
+            required: node.required.clone(),
+            open: open.clone().fallback(onward_api::problem::https_required),
+        });
+        node.start_http(self.http, onward_api::router(api).merge(open), https)?;
+        Ok(drain)
+    }
+}
+
+impl Node {
+    /// Runs `work` until the node stops.
+    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.running
+            .spawn(self.stop.clone().run_until_cancelled_owned(work));
+    }
+
+    fn drive(&self, applier: impl Applier) {
+        self.spawn(applier::drive(applier, self.context.clone()));
+    }
+
+    /// Does `work` with a part of the settings, anew whenever that changes, and not while there is none.
+    fn follow<P, F>(
+        &self,
+        part: fn(&Config) -> Option<P>,
+        work: impl Fn(P, NodeContext) -> F + Send + Sync + 'static,
+    ) where
+        P: Clone + PartialEq + Send + Sync + 'static,
+        F: Future<Output = ()> + Send,
+    {
+        let (config, context) = (self.config.clone(), self.context.clone());
+        self.spawn(async move { config.follow(part, |part| work(part, context.clone())).await });
+    }
+
+    /// Takes the ports that are left. The server starts without one that the site chose, so that this can be mended.
+    fn open_ports(&self, listeners: &mut Listeners, site: &Values) -> anyhow::Result<()> {
+        let in_force = self
+            .layers
+            .resolve(site)
+            .or_else(|_| self.layers.resolve(&Values::new()))?;
+        let not_bound = listeners.place(&in_force, |_| true);
+        match not_bound.into_iter().find(|port| port.origin != Origin::Site) {
+            Some(port) => Err(port.error),
+            None => listeners.inherited.none_left(),
+        }
+    }
+
+    fn start_zones(&self, server: &dns::Queries) {
+        self.drive(Maintenance);
+        self.drive(SecondaryZones::new(server));
+        self.follow(
+            |Config { dns, .. }| {
+                Some((dns.notify.clone(), dns.zone.parse().ok()?)).filter(|_| !dns.notify.is_empty())
+            },
+            |(secondaries, zone), context| applier::drive(Notifier::new(secondaries, zone), context),
+        );
+    }
+
+    fn start_boot(
+        &self,
+        dhcp: [Listener<dhcp::Socket>; 2],
+        tftp: Listener<UdpSocket>,
+        files: Arc<dyn FileStore>,
+    ) {
+        let http_port = self.layers.own.http.listen.port();
+        self.follow(
+            |config| Some((config.dhcp.clone(), config.boot.loaders.clone())),
+            move |settings, context| dhcp::serve(dhcp.clone(), settings, http_port, context),
+        );
+        self.follow(
+            |config| Some(config.boot.networks.clone()),
+            move |networks, context| tftp::serve(tftp.clone(), networks, files.clone(), context),
+        );
+    }
+
+    fn start_files(&self, files: &Live<files::Config>) -> anyhow::Result<Arc<dyn FileStore>> {
+        let data_dir = &self.layers.own.data_dir;
+        let (store, replication) = files::open(files, data_dir, &self.context, self.members.clone())
+            .with_context(|| format!("the folder of files in {}", data_dir.display()))?;
+        self.drive(replication);
+        Ok(store)
+    }
+
+    fn start_access(&self) -> Option<Arc<Renewal>> {
+        self.drive(access::Enforcement {
+            required: self.required.clone(),
+            data_dir: self.layers.own.data_dir.clone(),
+        });
+        // Without keys there are no secrets.
+        let keys = self.keys.clone()?;
+        self.follow(
+            |config| Some(secrets::named(config)),
+            |names, context| applier::drive(secrets::ServerSecrets(names), context),
+        );
+        self.drive(KeyRetirement::new(keys.clone()));
+        Some(Renewal::serve(keys, self.members.clone(), self.context.clone()))
+    }
+
+    fn start_machines(&self, controllers: &Arc<power::Controllers>) {
+        fn unless_zero(seconds: u64) -> Option<Duration> {
+            (seconds > 0).then_some(Duration::from_secs(seconds))
+        }
+        self.drive(reboots::Reboots);
+        self.drive(power::Orders::new(controllers.clone()));
+        self.follow(
+            |config| Some(config.bmc.accounts_secret.clone()),
+            |accounts_secret, context| applier::drive(power::Retirement { accounts_secret }, context),
+        );
+        let controllers = controllers.clone();
+        self.follow(
+            |config| unless_zero(config.bmc.silent_after_s),
+            move |after, context| {
+                applier::drive(power::SilentControllers::new(controllers.clone(), after), context)
+            },
+        );
+        self.follow(
+            |config| unless_zero(config.boot.silent_after_s),
+            |after, context| applier::drive(unreachable::SilentMachines { after }, context),
+        );
+    }
+
+    /// Serves the API on its port and on the Unix socket. A node that cannot have the socket serves the port alone.
+    fn start_http(&self, listener: TcpListener, router: Router, https: Option<Https>) -> anyhow::Result<()> {
+        let data_dir = &self.layers.own.data_dir;
+        match Socket::open(data_dir) {
+            Ok(socket) => drop(
+                self.running
+                    .spawn(socket.serve(router.clone(), self.stop.clone())),
+            ),
+            Err(error) => {
+                tracing::warn!(data_dir = %data_dir.display(), %error, "no Unix socket for the API in the data directory");
+            }
+        }
+        let task = self.context.tasks.add("http", vec![listener.local_addr()?]);
+        let cluster = self.context.cluster.clone();
+        let urls = move || {
+            let members = cluster.status().members.into_iter();
+            members.map(|member| member.http_url).collect()
+        };
+        let served = ServerOptions {
+            router,
+            https,
+            hosts: Hosts::new(
+                &http::names::names(&self.layers.own),
+                self.required.clone(),
+                Box::new(urls),
+            ),
+            limits: http::Limits::default(),
+        };
+        self.running
+            .spawn(http::serve(listener, served, task, self.stop.clone()));
+        Ok(())
+    }
+}
+
+/// The checks of a command that the state machine cannot make, because they need more than state.
+fn check_content(command: &Command) -> Result<(), String> {
+    match command {
+        Command::Netboot(netboot::Command::SetTemplate { name, kind, body, .. }) => {
+            let source = boot::Source {
+                name,
+                kind: *kind,
+                body,
+            };
+            boot::check_template(source).map_err(|error| error.to_string())
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,135 @@
+use super::Event;
+use super::query::site;
+use super::types::*;
+use crate::access::{Kind, Needs, Objects, Verb};
+use crate::core::{
+    Accepted, Context, Decision, DiskEffect, NameError, NodeId, Properties, Revision, Stop, View,
+    check_label_key,
+};
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    /// Set and reset settings of the site; the others stay.
+    Change {
+        changes: Changes,
+        /// Only if the settings were last changed at this revision; 0 for "never".
+        expect: Option<Revision>,
+    },
+    /// Undo the last change, which a server cannot take.
+    Revert { objection: Objection },
+    /// Note the report of a server, or forget it.
+    Report { node: NodeId, report: Option<Report> },
+}
+
+impl Properties for Command {
+    // On a full disk, an operator may have to send the backups elsewhere.
+    fn disk_effect(&self) -> DiskEffect {
+        DiskEffect::Keeps
+    }
+
+    fn feature_level(&self) -> u32 {
+        FEATURE_LEVEL
+    }
+}
+
+/// The permission that each section takes beside that to write settings, since it opens or redirects such objects.
+const SECTIONS: [(&str, Verb, Kind); 11] = [
+    ("apps", Verb::Write, Kind::App),
+    ("backup", Verb::Read, Kind::Backup),
+    ("bmc", Verb::Write, Kind::Machine),
+    ("boot", Verb::Write, Kind::BootTemplate),
+    ("dhcp", Verb::Write, Kind::Machine),
+    ("dns", Verb::Write, Kind::Zone),
+    ("files", Verb::Write, Kind::File),
+    ("git", Verb::Write, Kind::App),
+    ("ingress", Verb::Write, Kind::App),
+    ("tftp", Verb::Write, Kind::BootTemplate),
+    ("zeo", Verb::Write, Kind::Storage),
+];
+
+impl Needs for Command {
+    fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
+        let Command::Change { changes, .. } = self else {
+            // Only members propose the others.
+            return need(Verb::Write, Kind::Cluster, Objects::ONLY);
+        };
+        need(Verb::Write, Kind::Settings, Objects::ONLY);
+        for name in changes.keys() {
+            let section = name.split('.').next().unwrap_or_default();
+            match SECTIONS.iter().find(|(known, ..)| *known == section) {
+                Some((_, verb, Kind::Backup)) => need(*verb, Kind::Backup, Objects::ONLY),
+                Some((_, verb, kind)) => need(*verb, *kind, Objects::Prefix(b"")),
+                None => {}
+            }
+            // Servers send the secrets that settings name to others.
+            if name.ends_with("_secret") || name == "git.ssh_keys" {
+                need(Verb::Write, Kind::Secret, Objects::Prefix(b""));
+            }
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum Refusal {
+    #[error(transparent)]
+    Name(NameError),
+    #[error(
+        "{count} settings would have {bytes} bytes; the most is {SETTINGS_MAX} settings with {BYTES_MAX} bytes"
+    )]
+    TooLarge { count: usize, bytes: usize },
+    #[error("the settings were last changed at revision {actual}, and not at {expected}")]
+    RevisionMismatch { expected: Revision, actual: Revision },
+    #[error(
+        "the change of revision {revision} is not reverted: it is not the last one, or older than {REVERT_WITHIN_MS} ms"
+    )]
+    TooLate { revision: Revision },
+}
+
+pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
+    let site = site(view)?;
+    let event = match command {
+        Command::Change { changes, expect } => {
+            if let Some(expected) = expect.filter(|expected| *expected != site.modified) {
+                let actual = site.modified;
+                return Err(Stop::Refuse(Refusal::RevisionMismatch { expected, actual }));
+            }
+            let values = site.with(changes);
+            check_values(&values).map_err(Stop::Refuse)?;
+            let changes = site.changes_to(&values);
+            (!changes.is_empty()).then_some(Event::Changed { changes })
+        }
+        Command::Revert { objection } => {
+            let revision = objection.revision;
+            let is_recent = |previous: &&Previous| {
+                revision == site.modified && ctx.now.since(previous.until) <= REVERT_WITHIN_MS
+            };
+            let Some(previous) = site.previous.as_ref().filter(is_recent) else {
+                return Err(Stop::Refuse(Refusal::TooLate { revision }));
+            };
+            Some(Event::Reverted {
+                changes: site.changes_to(&previous.values),
+                objection: objection.clone(),
+            })
+        }
+        Command::Report { node, report } => {
+            (REPORTS.get(view, &node.0)? != *report).then(|| Event::Reported {
+                node: *node,
+                report: report.clone(),
+            })
+        }
+    };
+    Ok(event.map_or_else(Accepted::unchanged, Accepted::event))
+}
+
+fn check_values(values: &Values) -> Result<(), Refusal> {
+    for name in values.keys() {
+        check_label_key("setting", name).map_err(Refusal::Name)?;
+    }
+    let count = values.len();
+    let bytes = values.iter().map(|(name, value)| name.len() + value.len()).sum();
+    match count <= SETTINGS_MAX && bytes <= BYTES_MAX {
+        true => Ok(()),
+        false => Err(Refusal::TooLarge { count, bytes }),
+    }
+}
