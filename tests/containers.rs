@@ -303,8 +303,8 @@ fn a_private_image_is_fetched_with_the_login_in_a_secret() {
     let cluster = Cluster::start_with(1, &[("DOCKER_HOST", &engine.host())]);
     let keys = Keys::create(folder.path()).expect("is new");
     keys.save(&cluster.nodes[0].dir.join("data")).expect("has none");
-    let cluster =
-        cluster.restart_with(|text| format!("{text}\n[apps]\nregistries_secret = \"registries\"\n"));
+    let cluster = cluster.restart_with(str::to_owned);
+    cluster.ok(&["settings", "set", "apps.registries_secret=registries"]);
     cluster.ok(&["secret", "rotate-key"]);
     let mut put = Command::new(ONWARD);
     put.args(["secret", "put", "registries", "--server", &cluster.servers()]);

@@ -58,7 +58,8 @@ fn deploy(cluster: &Cluster, repository: &Repository, version: &str) {
 
 #[test]
 fn copies_are_replaced_without_a_failed_request_and_outlive_a_node() {
-    let cluster = Cluster::start(3).restart_with(|text| format!("{text}\n[apps]\nlost_after_s = 4\n"));
+    let cluster = Cluster::start(3);
+    cluster.ok(&["settings", "set", "apps.lost_after_s=4"]);
     let sources = tempfile::tempdir().expect("a directory");
     let repository = Repository::create(sources.path());
     start(&cluster, &repository);

@@ -52,7 +52,7 @@ fn controllers(folder: &Path, count: usize, net: u8) -> (Process, ChildStdin, Li
 /// Cycles the power of `count` machines; each has its result within `wait`.
 fn cycle(count: usize, wait: &str) {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let cluster = server(folder.path(), str::to_owned);
+    let cluster = server(folder.path());
     put_accounts(&cluster, "me:to@ken\n");
     let file = |name: &str| folder.path().join(name).to_str().expect("UTF-8").to_owned();
     let (_controllers, mut asks, mut said) = controllers(folder.path(), count, 20);
@@ -123,7 +123,7 @@ fn cycle(count: usize, wait: &str) {
 #[test]
 fn the_next_leader_goes_on_with_a_round() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let cluster = servers(3, folder.path(), str::to_owned);
+    let cluster = servers(3, folder.path());
     put_accounts(&cluster, "me:to@ken\n");
     let (_controllers, _asks, _said) = controllers(folder.path(), 10, 21);
     // The first one is broken.

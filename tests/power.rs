@@ -62,17 +62,17 @@ fn controller(folder: &Path, address: &str) -> Process {
 }
 
 /// A server that keeps secrets.
-pub fn server(folder: &Path, settings: impl Fn(&str) -> String) -> Cluster {
-    servers(1, folder, settings)
+pub fn server(folder: &Path) -> Cluster {
+    servers(1, folder)
 }
 
-pub fn servers(count: usize, folder: &Path, settings: impl Fn(&str) -> String) -> Cluster {
+pub fn servers(count: usize, folder: &Path) -> Cluster {
     let cluster = Cluster::start(count);
     let keys = Keys::create(folder).expect("is new");
     for node in &cluster.nodes {
         keys.save(&node.dir.join("data")).expect("has none");
     }
-    let cluster = cluster.restart_with(settings);
+    let cluster = cluster.restart_with(str::to_owned);
     cluster.ok(&["secret", "rotate-key"]);
     cluster
 }
@@ -87,14 +87,8 @@ pub fn put_accounts(cluster: &Cluster, text: &str) {
 fn a_controller_tells_of_its_machine_and_is_missed() {
     const ADDRESS: &str = "127.9.1.1";
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let cluster = server(folder.path(), |text| {
-        assert!(text.contains("silent_after_s = 0"), "{text}");
-        let (boot, bmc) = text.split_once("[bmc]").expect("a section");
-        format!(
-            "{boot}[bmc]{}",
-            bmc.replacen("silent_after_s = 0", "silent_after_s = 4", 1)
-        )
-    });
+    let cluster = server(folder.path());
+    cluster.ok(&["settings", "set", "bmc.silent_after_s=4"]);
     put_accounts(&cluster, "me:to@ken\n");
     let machine = ["machine", "register", "S1", "--rack", "1", "--role", "worker"];
     cluster.ok(&[&machine[..], &["--bmc-kind", "redfish", "--bmc-address", ADDRESS]].concat());
@@ -140,7 +134,7 @@ fn a_controller_tells_of_its_machine_and_is_missed() {
 #[test]
 fn a_machine_is_switched_on_and_off() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let cluster = server(folder.path(), str::to_owned);
+    let cluster = server(folder.path());
     let put = |text: &str| put_accounts(&cluster, text);
     for (serial, kind, address) in [
         ("S1", "redfish", ADDRESS),

@@ -1,6 +1,7 @@
 //! The settings of the site on real servers: they hold on all at once, without a restart, and on those that join.
 
 use crate::dhcp::Relay;
+use crate::power;
 use crate::replacement::{paste, until_members_are};
 use crate::support::command::said;
 use crate::support::machine::{Machine, onward, refused};
@@ -345,4 +346,24 @@ fn values_change_on_a_server_that_runs() {
         &cluster.cli(&["settings", "set", "git.credentials_secret=git"]),
         "no keys to open",
     );
+}
+
+#[test]
+fn the_next_fetch_takes_the_logins_that_the_settings_name() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let cluster = power::server(folder.path());
+    let [nobody] = free_ports();
+    let repository = format!("https://{nobody}/shop.git");
+    cluster.ok(&[
+        "app",
+        "set",
+        "shop",
+        "--repository",
+        &repository,
+        "--run",
+        "./serve",
+    ]);
+    refused(&cluster.cli(&["deploy", "shop"]), "connect");
+    cluster.ok(&["settings", "set", "git.credentials_secret=logins"]);
+    refused(&cluster.cli(&["deploy", "shop"]), "git.credentials_secret");
 }

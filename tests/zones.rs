@@ -282,16 +282,9 @@ fn whole(port: &str) -> BTreeSet<String> {
 
 #[test]
 fn other_servers_stay_equal_through_changes_and_the_death_of_the_leader() {
-    let notify = format!("[\"127.0.0.1:{KNOT}\", \"127.0.0.1:{NSD}\", \"127.0.0.1:{BIND}\"]");
-    let cluster = Cluster::start(3).restart_with(|text| {
-        let edited = text.replacen("transfers = []", "transfers = [\"127.0.0.1\"]", 1);
-        let edited = edited.replacen("notify = []", &format!("notify = {notify}"), 1);
-        assert!(
-            edited.contains(&notify) && edited.contains("transfers = [\"127"),
-            "{text}"
-        );
-        edited
-    });
+    let notify = format!("dns.notify=127.0.0.1:{KNOT},127.0.0.1:{NSD},127.0.0.1:{BIND}");
+    let cluster = Cluster::start(3);
+    cluster.ok(&["settings", "set", "dns.transfers=127.0.0.1", &notify]);
     let file = cluster.dir.path().join("zone");
     fs::write(&file, "$TTL 1h\n@ SOA ns1 admin 1 1h 15m 1w 5m\n  NS ns1\nns1 A 10.0.0.1\n$GENERATE 1-3000 host$ TXT some-text-for-$\n")
         .expect("writable");
