@@ -13,23 +13,25 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The secrets that settings name.
 pub fn named(config: &Config) -> BTreeSet<String> {
-    let Config {
-        bmc,
-        apps,
-        git,
-        backup,
-        ..
-    } = config;
-    let of_store = backup.s3.iter().flat_map(|s3| &s3.credentials_secret);
-    let names = [&apps.registries_secret, &git.credentials_secret]
-        .into_iter()
-        .flatten();
-    names
-        .chain([&bmc.accounts_secret])
-        .chain(git.ssh_keys.values())
-        .chain(of_store)
-        .cloned()
-        .collect()
+    by_setting(config).map(|(_, name)| name.clone()).collect()
+}
+
+/// Each setting that names a secret, with that name.
+pub fn by_setting(config: &Config) -> impl Iterator<Item = (&'static str, &String)> {
+    let of_store = config
+        .backup
+        .s3
+        .as_ref()
+        .and_then(|s3| s3.credentials_secret.as_ref());
+    [
+        ("apps.registries_secret", config.apps.registries_secret.as_ref()),
+        ("backup.s3.credentials_secret", of_store),
+        ("bmc.accounts_secret", Some(&config.bmc.accounts_secret)),
+        ("git.credentials_secret", config.git.credentials_secret.as_ref()),
+    ]
+    .into_iter()
+    .filter_map(|(setting, name)| Some((setting, name?)))
+    .chain(config.git.ssh_keys.values().map(|name| ("git.ssh_keys", name)))
 }
 
 /// Keeps the log in step with the secrets that this server names; the leader removes the entries of servers that left.

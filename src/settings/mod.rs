@@ -5,14 +5,16 @@
 mod follower;
 #[cfg(test)]
 mod page;
+mod rules;
 #[cfg(test)]
 mod tests;
 
 use crate::config::{self, Config, Flags};
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow};
 pub use follower::Follower;
 use onward_node::settings::{OF_THE_SITE, PORTS, Setting};
 use onward_statemachine::settings::Values;
+pub use rules::check;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -208,26 +210,6 @@ impl Layers {
         }
         Ok(found)
     }
-}
-
-/// The rule that the settings of a site break. They have to do for a server that says nothing itself, as one that joins.
-pub fn check(site: &Values) -> Result<(), String> {
-    let checked = Layers::default()
-        .resolve(site)
-        .and_then(|InForce { config, .. }| {
-            let file = config.backup.s3.and_then(|s3| s3.credentials_file);
-            for (setting, path) in [
-                ("backup.directory", config.backup.directory),
-                ("backup.s3.credentials_file", file),
-            ] {
-                ensure!(
-                    path.is_none_or(|path| path.is_absolute()),
-                    "{setting}: takes a path that begins with `/`"
-                );
-            }
-            Ok(())
-        });
-    checked.map_err(|error| format!("{error:#}"))
 }
 
 /// Names the setting, and not the place within its value.

@@ -192,6 +192,26 @@ fn a_refusal_names_the_setting_and_the_rule() {
     for (site, words) in [
         (json!({"dns.port": 70_000}), "dns.port: takes 1 to 65535"),
         (json!({"dns.zone": "a..b"}), "dns.zone: "),
+        (
+            json!({"dns.zone": "nörd.example"}),
+            "dns.zone: takes a name of ASCII",
+        ),
+        (
+            json!({"ingress.domain": "https://apps.example/"}),
+            "ingress.domain: takes a name of ASCII",
+        ),
+        (
+            json!({"boot.loaders.bios": "/srv/tftp/x"}),
+            "boot.loaders.bios: takes the name of a file",
+        ),
+        (
+            json!({"bmc.accounts_secret": "me:sesame"}),
+            "bmc.accounts_secret: takes the name of a secret",
+        ),
+        (
+            json!({"git.ssh_keys": {"git.example": "-----BEGIN sesame"}}),
+            "git.ssh_keys: takes the name of a secret",
+        ),
         (json!({"dns.networks": ["ten"]}), "dns.networks: `ten` is neither"),
         (
             json!({"dns.forward": {".": ["x"]}}),
@@ -217,7 +237,7 @@ fn a_refusal_names_the_setting_and_the_rule() {
         ),
     ] {
         let rule = check(&values(&site)).expect_err(words);
-        assert!(rule.contains(words), "{rule}");
+        assert!(rule.contains(words) && !rule.contains("sesame"), "{rule}");
     }
 }
 

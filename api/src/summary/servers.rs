@@ -91,7 +91,7 @@ pub(super) fn add(summary: &mut Summary, (mut main, answers): (OfNode, Vec<Resul
                 .push(format!("the certificates of node {node}, which does not tell")),
         }
     }
-    summary.alarms.extend(main.alarms);
+    summary.alarms.extend(main.alarms.iter().cloned());
     summary.notes.extend(main.notes);
     for OfNode {
         node,
@@ -101,14 +101,58 @@ pub(super) fn add(summary: &mut Summary, (mut main, answers): (OfNode, Vec<Resul
     } in others
     {
         main.servers.certificates.extend(servers.certificates);
-        let own = alarms.into_iter().filter(|alarm| alarm.topic != "members");
-        summary.alarms.extend(own.map(|alarm| Alarm {
-            text: format!("node {node}: {}", alarm.text),
-            ..alarm
-        }));
+        let is_own = |alarm: &Alarm| alarm.topic != "members" && !main.alarms.contains(alarm);
+        summary
+            .alarms
+            .extend(alarms.into_iter().filter(is_own).map(|alarm| Alarm {
+                text: format!("node {node}: {}", alarm.text),
+                ..alarm
+            }));
     }
     main.servers
         .certificates
         .sort_by_key(|certificate| certificate.ends);
     summary.servers = Some(main.servers);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(node: u64, alarms: &[(&str, &str)]) -> OfNode {
+        let servers = Servers {
+            leader: Some(2),
+            healthy: true,
+            members: Vec::new(),
+            issues_certificates: false,
+            certificates: Vec::new(),
+            backups: None,
+        };
+        let alarms = alarms
+            .iter()
+            .map(|(topic, text)| Alarm::new(topic, (*text).to_owned()));
+        OfNode {
+            node,
+            servers,
+            alarms: alarms.collect(),
+            notes: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn what_all_servers_say_stands_once_and_what_one_says_has_its_id() {
+        let all = ("backups", "they fail");
+        let asked = of(
+            1,
+            &[all, ("certificates", "it ends"), ("members", "a follower's view")],
+        );
+        let mut summary = Summary::default();
+        add(&mut summary, (asked, vec![Ok(of(2, &[all])), Err(3)]));
+        let texts: Vec<_> = summary.alarms.iter().map(|alarm| &alarm.text).collect();
+        assert_eq!(texts, ["they fail", "node 1: it ends"]);
+        assert_eq!(
+            summary.left_out,
+            ["the certificates of node 3, which does not tell"]
+        );
+    }
 }

@@ -1,0 +1,67 @@
+//! What the settings of a site must be before the log takes them. Files of servers are held to less, as they always were.
+
+use super::Layers;
+use crate::config::Config;
+use anyhow::{Result, ensure};
+use onward_statemachine::settings::Values;
+use onward_statemachine::{check_label_key, files};
+
+/// The rule that the settings of a site break. They have to do for a server that says nothing itself, as one that joins.
+pub fn check(site: &Values) -> Result<(), String> {
+    let checked = Layers::default().resolve(site).and_then(|in_force| {
+        let config = &in_force.config;
+        check_paths(config)?;
+        check_domains(config)?;
+        check_secrets(config)
+    });
+    checked.map_err(|error| format!("{error:#}"))
+}
+
+fn check_paths(Config { backup, boot, .. }: &Config) -> Result<()> {
+    let credentials = backup.s3.as_ref().and_then(|s3| s3.credentials_file.as_ref());
+    for (setting, path) in [
+        ("backup.directory", backup.directory.as_ref()),
+        ("backup.s3.credentials_file", credentials),
+    ] {
+        ensure!(
+            path.is_none_or(|path| path.is_absolute()),
+            "{setting}: takes a path that begins with `/`"
+        );
+    }
+    for (setting, name) in [
+        ("boot.loaders.bios", &boot.loaders.bios),
+        ("boot.loaders.x86_64", &boot.loaders.x86_64),
+        ("boot.loaders.arm64", &boot.loaders.arm64),
+    ] {
+        ensure!(
+            files::check_name(name).is_ok(),
+            "{setting}: takes the name of a file below `boot/`, as `ipxe.efi`: see `onward file list`"
+        );
+    }
+    Ok(())
+}
+
+fn check_domains(Config { dns, ingress, .. }: &Config) -> Result<()> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    for (setting, name) in [
+        ("dns.zone", Some(&dns.zone)),
+        ("ingress.domain", ingress.domain.as_ref()),
+    ] {
+        ensure!(
+            name.is_none_or(|name| name.bytes().all(is_plain)),
+            "{setting}: takes a name of ASCII letters, digits and `-`, as `north.example`; `idn2 NAME` gives that form of others"
+        );
+    }
+    Ok(())
+}
+
+/// Whoever gives a password for the name of its secret must not find it in the log, nor in the refusal.
+fn check_secrets(config: &Config) -> Result<()> {
+    for (setting, name) in crate::secrets::by_setting(config) {
+        ensure!(
+            check_label_key(setting, name).is_ok(),
+            "{setting}: takes the name of a secret, not its value: store that with `onward secret put NAME`"
+        );
+    }
+    Ok(())
+}
