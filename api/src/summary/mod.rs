@@ -1,4 +1,4 @@
-//! `/v1/summary`: the whole site at one look. [`census`] reads what the log has, and each server adds what only it knows.
+//! `/v1/summary`: the whole site at one look. [`census()`] reads what the log has, and each server adds what only it knows.
 
 mod census;
 mod metrics;
