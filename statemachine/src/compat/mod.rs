@@ -10,6 +10,6 @@ mod recipe;
 mod registration;
 pub(crate) mod replies;
 mod source;
-mod storage_key;
+pub(crate) mod storage_key;
 
 pub use source::Source;

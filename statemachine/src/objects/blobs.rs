@@ -7,6 +7,7 @@ use super::command::{Refusal, Reply, refuse};
 use super::tid::Newest;
 use super::types::*;
 use super::{Event, Oid, Storage, Tid, unfinished, vote};
+use crate::compat::storage_key::ByDigest;
 use crate::core::{Accepted, Decision, Fault, Order, Page, Range, Txn, View};
 use crate::files::Digest;
 use serde::{Deserialize, Serialize};
@@ -99,14 +100,40 @@ pub(super) fn attach(
 pub(super) fn put(txn: &mut Txn<'_>, storage: Storage, oid: Oid, tid: Tid, blob: Blob) -> Result<(), Fault> {
     remove(txn, storage, oid, tid)?;
     BLOBS.put(txn, &(storage, oid, Newest(tid)), &blob);
-    BLOB_USES.put(txn, &(storage, blob.digest, (oid, Newest(tid))), &());
+    BLOB_USES.put(txn, &ByDigest(storage, blob.digest, (oid, Newest(tid))), &());
     Ok(())
 }
 
 pub(super) fn remove(txn: &mut Txn<'_>, storage: Storage, oid: Oid, tid: Tid) -> Result<(), Fault> {
     if let Some(blob) = blob(txn, storage, oid, tid)? {
         BLOBS.delete(txn, &(storage, oid, Newest(tid)));
-        BLOB_USES.delete(txn, &(storage, blob.digest, (oid, Newest(tid))));
+        BLOB_USES.delete(txn, &ByDigest(storage, blob.digest, (oid, Newest(tid))));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::MemoryStore;
+
+    #[test]
+    fn a_blob_is_used_in_its_storage_alone_whatever_its_digest_begins_with() {
+        let store = MemoryStore::default();
+        for (own, other) in [(Storage::FIRST, Storage(300)), (Storage(300), Storage::FIRST)] {
+            for digest in [0, 0x7f, 0x80, 0xff].map(|byte| Digest([byte; 32])) {
+                let mut txn = Txn::new(&store);
+                put(&mut txn, own, Oid(7), Tid(9), Blob { digest, size: 1 }).expect("in memory");
+                assert_eq!(is_blob_used(&txn, own, digest), Ok(true), "{digest}");
+                assert_eq!(is_blob_used(&txn, other, digest), Ok(false), "{digest}");
+                let uses = BLOB_USES
+                    .list(&txn, &own.range_by_digest(), 9)
+                    .expect("keys decode");
+                let keys: Vec<_> = uses.iter().map(|(key, ())| (key.0, key.1, key.2.0)).collect();
+                assert_eq!(keys, [(own, digest, Oid(7))]);
+                remove(&mut txn, own, Oid(7), Tid(9)).expect("in memory");
+                assert_eq!(is_blob_used(&txn, own, digest), Ok(false), "{digest}");
+            }
+        }
+    }
 }

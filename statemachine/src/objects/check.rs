@@ -4,6 +4,7 @@ use super::pending::Phase;
 use super::tid::Newest;
 use super::types::*;
 use super::{Storage, query};
+use crate::compat::storage_key::ByDigest;
 use crate::core::{Fault, Key as _, Order, Range, View, Violation};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -147,9 +148,10 @@ fn check_storage(view: &dyn View, storage: Storage, broken: &mut dyn FnMut(Strin
         },
     )?;
     let blobs = BLOBS.list(view, &storage.range(), usize::MAX)?;
-    let uses = BLOB_USES.list(view, &storage.range(), usize::MAX)?;
+    let mut uses = BLOB_USES.list(view, &storage.range_by_digest(), usize::MAX)?;
+    uses.retain(|(ByDigest(of, ..), ())| *of == storage);
     for ((_, oid, tid), blob) in &blobs {
-        let is_known = BLOB_USES.contains(view, &(storage, blob.digest, (*oid, *tid)))?;
+        let is_known = BLOB_USES.contains(view, &ByDigest(storage, blob.digest, (*oid, *tid)))?;
         if !is_known || !RECORDS.contains(view, &(storage, *oid, *tid))? {
             broken(format!(
                 "the blob of object {oid} at {} belongs to nothing",

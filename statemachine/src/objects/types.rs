@@ -3,8 +3,8 @@ use super::storage::{About, Storage};
 use super::tid::Newest;
 use super::{Blob, Oid, Tid};
 use crate::apply::ENVELOPE_BYTES_MAX;
+use crate::compat::storage_key::ByDigest;
 use crate::core::{Millis, Revision, Table, Tables};
-use crate::files::Digest;
 use crate::keys;
 use serde::{Deserialize, Serialize};
 
@@ -255,7 +255,7 @@ pub(super) const DATA: Table<(Storage, u64, (u32, u32)), Bytes> =
 /// The files that belong to revisions.
 pub(super) const BLOBS: Table<(Storage, Oid, Newest), Blob> = Table::new(keys::OBJECT_BLOBS, "object_blobs");
 /// The revisions that a blob belongs to.
-pub(super) const BLOB_USES: Table<(Storage, Digest, (Oid, Newest)), ()> =
+pub(super) const BLOB_USES: Table<ByDigest<(Oid, Newest)>, ()> =
     Table::new(keys::OBJECT_BLOB_USES, "object_blob_uses");
 
 /// This area's tables.
