@@ -48,7 +48,13 @@ const SAY_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) async fn run(core: Arc<NodeCore>) {
     let mut said: Option<(Instant, Wait)> = None;
     loop {
-        match core.raft.is_initialized().await {
+        // The engine logs an error for a question that it gets while it stops.
+        let is_formed = tokio::select! {
+            biased;
+            () = core.closing.cancelled() => return,
+            is_formed = core.raft.is_initialized() => is_formed,
+        };
+        match is_formed {
             Ok(false) => {}
             Ok(true) => {
                 if pass_on(&core).await {
