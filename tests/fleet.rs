@@ -1,6 +1,6 @@
 //! Thousands of machines: registered, chosen by label, and switched by their controllers under a limit, of which a tenth is broken.
 
-use crate::power::{put_accounts, server, servers};
+use crate::power::{certificate, put_accounts, server, servers};
 use crate::support::{Process, eventually};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -20,24 +20,10 @@ const BROKEN: [(&str, &str); 5] = [
 
 /// The controllers of so many machines, at addresses below 127.`net`; a line to the first pipe asks for one from the second.
 fn controllers(folder: &Path, count: usize, net: u8) -> (Process, ChildStdin, Lines<BufReader<ChildStdout>>) {
-    let file = |name: &str| folder.join(name).to_str().expect("UTF-8").to_owned();
-    let made = Command::new("openssl")
-        .args([
-            "req",
-            "-x509",
-            "-newkey",
-            "ec",
-            "-pkeyopt",
-            "ec_paramgen_curve:prime256v1",
-        ])
-        .args(["-nodes", "-days", "2", "-subj", "/CN=bmc"])
-        .args(["-keyout", &file("key.pem"), "-out", &file("cert.pem")])
-        .stderr(Stdio::null())
-        .status();
-    assert!(made.expect("openssl is installed").success());
     let mut controllers = Command::new("python3")
         .args(["tests/support/controllers.py", &count.to_string()])
-        .args([file("cert.pem"), file("key.pem"), net.to_string()])
+        .args(certificate(folder))
+        .arg(net.to_string())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()

@@ -1,11 +1,11 @@
 //! Machines are switched by their management controllers: emulated ones, of which one speaks Redfish over TLS and one IPMI.
 
-use crate::support::command::{run, said};
+use crate::support::command::{run, said, words};
 use crate::support::{Cluster, ONWARD, Process, eventually, ipmi};
 use onward_access::Keys;
 use serde_json::Value;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// The controllers' address: each has its own, since a controller's port cannot be chosen.
@@ -23,17 +23,24 @@ while [ $# -gt 0 ]; do
 done
 ";
 
-/// A controller of one machine, which lets `me` in with `to@ken`.
-fn controller(folder: &Path, address: &str) -> Process {
-    let file = |name: &str| folder.join(name).display().to_string();
+/// Makes `cert.pem` and `key.pem`, signed by nobody as those of controllers are, and returns their paths.
+pub fn certificate(folder: &Path) -> [PathBuf; 2] {
+    let files = ["cert.pem", "key.pem"].map(|name| folder.join(name));
     let made = Command::new("openssl")
-        .args([
-            "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2", "-subj", "/CN=bmc",
-        ])
-        .args(["-keyout", &file("key.pem"), "-out", &file("cert.pem")])
+        .args(words(
+            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=bmc",
+        ))
+        .args([Path::new("-out"), &files[0], Path::new("-keyout"), &files[1]])
         .stderr(Stdio::null())
         .status();
     assert!(made.expect("openssl is installed").success());
+    files
+}
+
+/// A controller of one machine, which lets `me` in with `to@ken`.
+fn controller(folder: &Path, address: &str) -> Process {
+    let file = |name: &str| folder.join(name).display().to_string();
+    certificate(folder);
     let logins = "me:$2b$05$7GQlnJLMqPYGatXW0conCuzWRJXmfpW8ICVCssPkX.9uLaFeTYuSS\n";
     fs::write(file("logins"), logins).expect("writable");
     let settings = format!(
@@ -201,6 +208,7 @@ fn a_machine_is_switched_on_and_off() {
     );
 
     // Many machines, one at a time: the round pauses after a failure, and then resumes with the next.
+    cluster.ok(&["settings", "set", "bmc.retry_s=2"]);
     let start = [
         "machine", "reboot", "start", "S1", "S2", "S3", "--yes", "-o", "json",
     ];

@@ -19,6 +19,15 @@ impl Networks {
         self.0.iter().any(|network| network.contains(&address))
     }
 
+    /// The length of the longest prefix that has an address.
+    pub fn longest_match(&self, address: IpAddr) -> Option<u8> {
+        let networks = self
+            .0
+            .iter()
+            .filter(|network| network.contains(&address.to_canonical()));
+        networks.map(IpNet::prefix_len).max()
+    }
+
     /// Whether an address is in one of the networks; an empty list allows all.
     pub fn allow(&self, address: IpAddr) -> bool {
         self.0.is_empty() || self.contain(address)

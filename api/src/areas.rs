@@ -192,6 +192,8 @@ commands! {
     ZoneChange(zones::wire::Change): Zones;
     /// Sets and resets settings of the site.
     SettingsChange(settings::wire::Change): Settings;
+    /// Creates, updates and moves machines, which may exchange places.
+    MachineArrange(registry::wire::Arrange): Registry;
 }
 
 /// A command's reply, as its own route would return it.

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 /// The longest description of an error that is kept, in characters.
 const ERROR_CHARS_MAX: usize = 500;
+const ALARMS_MAX: usize = 3;
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
 
 /// All servers and loops of a node.
@@ -36,6 +37,8 @@ struct Now {
     error: Option<(String, Instant)>,
     /// When an error last counted as new.
     news_at: Option<Instant>,
+    /// The topic and the text of each alarm.
+    alarms: Vec<(&'static str, String)>,
 }
 
 /// The status of a server or loop.
@@ -78,6 +81,7 @@ impl Tasks {
             since: (self.clock)(),
             error: None,
             news_at: None,
+            alarms: Vec::new(),
         };
         let task = Arc::new(Shared {
             name,
@@ -99,6 +103,13 @@ impl Tasks {
             .collect()
     }
 
+    /// The topic and the text of each alarm that a task has now.
+    pub fn alarms(&self) -> Vec<(&'static str, String)> {
+        let tasks = self.all();
+        let tasks = tasks.iter().filter_map(Weak::upgrade);
+        tasks.flat_map(|task| task.now().alarms.clone()).collect()
+    }
+
     fn all(&self) -> MutexGuard<'_, Vec<Weak<Shared>>> {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -108,6 +119,17 @@ impl Task {
     /// Sets the task's state: its activity, or what it waits for.
     pub fn set(&self, state: impl AsRef<str>) {
         self.0.set(state.as_ref());
+    }
+
+    /// Replaces the task's alarms, which `onward status` shows under `topic`; of many, the first few.
+    pub fn set_alarms(&self, topic: &'static str, texts: impl ExactSizeIterator<Item = String>) {
+        let more = texts.len().checked_sub(ALARMS_MAX).filter(|more| *more > 0);
+        let more = more.map(|more| format!("{more} more like these, which are in the log of the server"));
+        self.0.now().alarms = texts
+            .take(ALARMS_MAX)
+            .chain(more)
+            .map(|text| (topic, text))
+            .collect();
     }
 
     /// Records an error. The task's state stays.

@@ -21,7 +21,7 @@ use onward_access::{CertificateFiles, KeyRetirement, KeyRing, Renewal, Required}
 use onward_api::{Dependencies, Hosts};
 use onward_appliers_backups::{self as backups, Destination};
 use onward_appliers_deployments::{self as deployments, Deployments};
-use onward_appliers_dns::{Maintenance, Notifier, SecondaryZones};
+use onward_appliers_dns::{Catalogs, Maintenance, Notifier, SecondaryZones};
 use onward_appliers_files as files;
 use onward_appliers_machines::{power, reboots, unreachable};
 use onward_appliers_objects::{LostTransactions, Packs};
@@ -267,6 +267,7 @@ impl Node {
     fn start_zones(&self, server: &dns::Queries) {
         self.drive(Maintenance);
         self.drive(SecondaryZones::new(server));
+        self.follow(|config| Catalogs::new(&config.dns), applier::drive);
         self.follow(
             |Config { dns, .. }| {
                 Some((dns.notify.clone(), dns.zone.parse().ok()?)).filter(|_| !dns.notify.is_empty())

@@ -61,6 +61,12 @@ pub const ASSETS: u8 = 0x73;
 pub const BOOT_TEMPLATE_VERSIONS: u8 = 0x74;
 /// Documents that machines get once, by (serial, kind).
 pub const BOOT_OVERRIDES: u8 = 0x75;
+/// Host names, client identifiers and switch ports of machines, by serial.
+pub const MACHINE_ALIASES: u8 = 0x76;
+/// Serial by (kind of alias, alias).
+pub const MACHINE_ALIAS_OWNERS: u8 = 0x77;
+/// Leased addresses by (host name, address).
+pub const LEASE_HOSTS: u8 = 0x78;
 
 /// Service instances by (service, instance).
 pub const SERVICE_INSTANCES: u8 = 0x20;

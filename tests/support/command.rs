@@ -28,3 +28,8 @@ pub fn said(output: &Output) -> String {
     assert!(output.status.success(), "{}: {error}", output.status);
     String::from_utf8(output.stdout.clone()).expect("UTF-8")
 }
+
+/// The words of a command line in which none has a space.
+pub fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}

@@ -47,7 +47,7 @@ impl From<Spec> for FullSpec {
             labels: spec.labels,
             macs: spec.macs,
             bmc: spec.bmc,
-            notes: None,
+            ..FullSpec::default()
         }
     }
 }

@@ -6,7 +6,7 @@
 pub(crate) mod routes;
 
 use crate::areas::{Comparison, Desired, KINDS, commands};
-use crate::machines::netboot;
+use crate::machines::{ipam, netboot};
 use crate::server::access;
 use crate::wire::Invalid;
 use crate::wire::manifest::{Action, Declaration, Difference, Plan, Step};
@@ -138,21 +138,30 @@ impl Draft {
 
     /// The state after the batch, and the batch's outcome.
     pub(crate) fn tried<'a>(&self, view: &'a dyn View) -> Result<Option<(Txn<'a>, Outcome)>, Fault> {
-        let Some(command) = self.command() else {
-            return Ok(None);
-        };
-        let clock = system::clock(view)?;
-        let envelope = Envelope {
-            command_id: CommandId::at(clock.now, Uuid::now_v7()),
-            actor: Actor::new("plan"),
-            proposed_at: clock.now,
-            command,
-        };
-        let revision = Revision(clock.revision.0 + 1);
-        let mut then = Txn::new(view);
-        let outcome = apply_envelope(&mut then, revision, envelope)?;
-        Ok(Some((then, outcome)))
+        self.command().map(|command| tried(view, command)).transpose()
     }
+
+    /// Warns of the machines that a new address plan gives another index, as far as the caller may see them.
+    pub(crate) fn note_moves(&mut self, view: &AuthorizedView<'_>) -> Result<(), Fault> {
+        for command in &self.commands {
+            self.plan.warnings.extend(ipam::moves(view, command)?);
+        }
+        Ok(())
+    }
+}
+
+/// The throw-away state after a command, and the command's outcome.
+pub(crate) fn tried(view: &dyn View, command: Command) -> Result<(Txn<'_>, Outcome), Fault> {
+    let clock = system::clock(view)?;
+    let envelope = Envelope {
+        command_id: CommandId::at(clock.now, Uuid::now_v7()),
+        actor: Actor::new("plan"),
+        proposed_at: clock.now,
+        command,
+    };
+    let mut then = Txn::new(view);
+    let outcome = apply_envelope(&mut then, Revision(clock.revision.0 + 1), envelope)?;
+    Ok((then, outcome))
 }
 
 /// Compares a manifest with the current state; or returns an object that the caller may not see.

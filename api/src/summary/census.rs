@@ -5,8 +5,9 @@ use crate::deployments::{apps::condition, data, jobs};
 use onward_node::settings::pool_range;
 use onward_statemachine::deployments::{apps, instances};
 use onward_statemachine::dns::zones::{self, SIGNED_FOR, Zone};
-use onward_statemachine::machines::leases;
+use onward_statemachine::machines::progress::{self, Stage};
 use onward_statemachine::machines::registry::{self, Selector, State};
+use onward_statemachine::machines::{leases, power};
 use onward_statemachine::services::catalog;
 use onward_statemachine::{Fault, Millis, View, every, files, objects, settings};
 use std::cmp::Reverse;
@@ -20,11 +21,13 @@ const ALARMS_MAX: usize = 3;
 /// From which share on a pool or a quota is nearly used up, in percent.
 const NEARLY_FULL: u64 = 90;
 
+const DAY_MS: u64 = 24 * 3_600_000;
+
 /// Counts everything, as it is at `now`.
 pub(crate) fn census(view: &dyn View, now: Millis) -> Result<Summary, Fault> {
     let mut summary = Summary::default();
     count_apps(view, &mut summary)?;
-    let addresses = count_machines(view, &mut summary)?;
+    let addresses = count_machines(view, now, &mut summary)?;
     count_pools(view, now, &addresses, &mut summary)?;
     count_zones(view, now, &mut summary)?;
     count_services(view, &mut summary)?;
@@ -87,11 +90,13 @@ fn count_apps(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
 }
 
 /// Returns the addresses of all machines, which no pool gives away.
-fn count_machines(view: &dyn View, summary: &mut Summary) -> Result<BTreeSet<IpAddr>, Fault> {
+fn count_machines(view: &dyn View, now: Millis, summary: &mut Summary) -> Result<BTreeSet<IpAddr>, Fault> {
     let (all, mut addresses) = (Selector::default(), BTreeSet::new());
     let mut states = State::ALL.map(|state| (state, 0, None));
+    let mut not_off = Vec::new();
     for machine in every(|after| registry::list(view, &all, after, PAGE)) {
         let machine = machine?;
+        not_off.extend(still_on(view, &machine, now)?);
         addresses.extend(machine.addresses.iter().map(|address| IpAddr::from(address.ip)));
         addresses.extend(machine.bmc.and_then(|bmc| bmc.address));
         if let Some((_, count, first)) = states
@@ -118,7 +123,46 @@ fn count_machines(view: &dyn View, summary: &mut Summary) -> Result<BTreeSet<IpA
         })
     });
     summary.raise("machines", texts);
+    summary.raise_few(
+        "machines",
+        not_off,
+        "onward machine power status -l 'state in (retiring, retired)'",
+    );
     Ok(addresses)
+}
+
+/// The alarm about a machine that leaves service, and is not known to be off when it should be.
+fn still_on(view: &dyn View, machine: &registry::Machine, now: Millis) -> Result<Option<String>, Fault> {
+    let Some(order) = match machine.status.state {
+        State::Retiring | State::Retired => power::get(view, &machine.serial)?,
+        _ => None,
+    }
+    .map(|power| power.order) else {
+        return Ok(None);
+    };
+    let (serial, state) = (&machine.serial, machine.status.state);
+    let is_off = matches!(order.action, power::Action::Off | power::Action::Shutdown);
+    let wipe_failed =
+        progress::get(view, machine)?.is_some_and(|step| step.stage == Stage::Failed && step.at >= order.at);
+    let fault = match order.state {
+        _ if order.at < machine.registered_at
+            || state == State::Retired && now.since(machine.status.since) > DAY_MS =>
+        {
+            None
+        }
+        power::State::Failed { .. } => Some("its controller did not carry out the order"),
+        power::State::Pending { failures, .. } if failures >= power::ATTEMPTS_MAX => {
+            Some("its controller does not carry out the order")
+        }
+        power::State::Done if !is_off && wipe_failed => Some("it reported that its last boot failed"),
+        power::State::Done if !is_off && order.at >= machine.status.since && now.since(order.at) > DAY_MS => {
+            Some("it was switched on more than a day ago")
+        }
+        _ => None,
+    };
+    Ok(fault.map(|fault| {
+        format!("machine `{serial}` is {state} and may still be on, since {fault}: see `onward machine power status {serial}`")
+    }))
 }
 
 fn count_pools(

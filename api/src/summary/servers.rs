@@ -19,11 +19,13 @@ pub(super) fn own(app: &App) -> OfNode {
     let dependencies = &app.dependencies;
     let mut cluster = dependencies.cluster.status();
     let (node, leads) = (cluster.node.0, cluster.role == Role::Leader);
+    let of_tasks = dependencies.tasks.iter().flat_map(|tasks| tasks.alarms());
     let alarms = std::mem::take(&mut cluster.alarms)
         .into_iter()
         .map(|text| Alarm::new("members", text))
         .chain(backups::alarm(app, leads).map(|text| Alarm::new("backups", text)))
-        .chain(status::certificates::alarms(app).map(|text| Alarm::new("certificates", text)));
+        .chain(status::certificates::alarms(app).map(|text| Alarm::new("certificates", text)))
+        .chain(of_tasks.map(|(topic, text)| Alarm::new(topic, text)));
     let mut notes = std::mem::take(&mut cluster.notes);
     notes.extend(status::access_open(app, &cluster.members));
     let certificates = dependencies.certificates.iter().filter_map(|(setting, files)| {

@@ -166,7 +166,7 @@ pub struct OfNode {
     pub node: u64,
     /// The cluster as it sees it, with its own certificates alone.
     pub servers: Servers,
-    /// Its alarms about members, backups and certificates.
+    /// Its alarms about members, backups, certificates, and other name servers.
     pub alarms: Vec<Alarm>,
     /// Its notes.
     pub notes: Vec<String>,

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 89] = [
+const RESERVED: [(&str, &str); 90] = [
     ("Settings.Revert", "a node that cannot take a change"),
     ("Settings.Report", "each node, of itself"),
     (
@@ -122,6 +122,7 @@ const RESERVED: [(&str, &str); 89] = [
     ("Objects.AttachBlob", "the node that receives a blob"),
     ("Power.Report", "the leader, of what it did"),
     ("Progress.See", "the node that sees a machine"),
+    ("Leases.Exchange", "the node that a client asks for an address"),
     ("Leases.Take", "the node that a client asks for an address"),
     (
         "Leases.Release",
@@ -191,6 +192,7 @@ fn samples() -> Value {
     let names = json!([
         {"zone_replace": {"zone": "example.org", "text": "@ SOA ns1 admin 1 2 3 4 5"}},
         {"zone_change": {"zone": "example.org", "records": [{"name": "www", "type": "A", "data": ["10.0.0.1"]}]}},
+        {"machine_arrange": {"machines": [{"machine": {"serial": "S1", "rack": 1, "role": "worker"}}]}},
         {"settings_change": {"set": {"dns.port": 53}}},
     ]);
     let all = samples.as_array_mut().expect("a list");

@@ -1,6 +1,6 @@
 //! Tells other servers that a zone has changed (RFC 1996), so that they ask for it at once. The leader does.
 
-use domain::base::iana::{Opcode, Rtype};
+use domain::base::iana::{Opcode, Rcode, Rtype};
 use domain::base::message_builder::MessageBuilder;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_servers_dns::{Server, domain};
@@ -8,11 +8,11 @@ use onward_statemachine::dns::zones::{self, Name};
 use onward_statemachine::machines::registry;
 use onward_statemachine::services::catalog;
 use onward_statemachine::{Fault, Revision, View, every};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::net::UdpSocket;
 use tokio::sync::Semaphore;
@@ -30,12 +30,16 @@ const SERVICES_PAUSE: Duration = Duration::from_secs(onward_servers_dns::TTL_SEC
 /// How many rows are read at once.
 const PAGE: usize = 10_000;
 
+/// Why a secondary did not take the last NOTIFY of a zone.
+type Failures = Arc<Mutex<BTreeMap<(SocketAddr, Name), String>>>;
+
 /// Sends NOTIFY for each zone whose serial has changed.
 pub struct Notifier {
     secondaries: Vec<Server>,
     /// The zone of services and machines.
     own: Name,
     slots: Arc<Semaphore>,
+    failures: Failures,
     /// The serials last notified to the secondaries, and the revision at which they were read.
     serials: HashMap<Name, u32>,
     revision: Option<Revision>,
@@ -49,10 +53,26 @@ impl Notifier {
             secondaries,
             own,
             slots: Arc::new(Semaphore::new(AT_ONCE)),
+            failures: Failures::default(),
             serials: HashMap::new(),
             revision: None,
             services: None,
         }
+    }
+
+    /// An alarm for each secondary that took the NOTIFY of no zone lately. One that has only some zones refuses the others.
+    fn alarms(&self) -> Vec<String> {
+        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        failures.retain(|(_, zone), _| self.serials.contains_key(zone));
+        let alarm = |Server(secondary): &Server| {
+            let mut own = failures.iter().filter(|((to, _), _)| to == secondary);
+            let (_, why) = own.next().filter(|_| own.count() + 1 == self.serials.len())?;
+            Some(format!(
+                "the secondary name server {secondary} takes no NOTIFY ({why}): name every node among its primaries, or take it \
+                 out of `dns.notify`"
+            ))
+        };
+        self.secondaries.iter().filter_map(alarm).collect()
     }
 }
 
@@ -67,6 +87,7 @@ impl Applier for Notifier {
             pass.status.applied,
             Next::new("waits for changes").or_after_change(PAUSE),
         );
+        pass.set_alarms("zones", self.alarms().into_iter());
         let is_current = |&(_, at, revision): &(u32, Instant, Revision)| {
             revision == applied || at.elapsed() < SERVICES_PAUSE
         };
@@ -84,7 +105,12 @@ impl Applier for Notifier {
             for secondary in &self.secondaries {
                 let (slots, telling) = (
                     Arc::clone(&self.slots),
-                    tell(zone.clone(), secondary.0, pass.clone()),
+                    tell(
+                        zone.clone(),
+                        secondary.0,
+                        pass.clone(),
+                        Arc::clone(&self.failures),
+                    ),
                 );
                 tokio::spawn(async move {
                     let _slot = slots.acquire().await;
@@ -105,6 +131,7 @@ impl Applier for Notifier {
 
 fn serials(view: &dyn View) -> Result<HashMap<Name, u32>, Fault> {
     every(|after| zones::list(view, after, PAGE))
+        .filter(|zone| !zone.as_ref().is_ok_and(|(name, _)| name.out_of_view().is_some()))
         .map(|zone| zone.map(|(name, zone)| (name, zone.serial())))
         .collect()
 }
@@ -119,18 +146,23 @@ fn fingerprint(view: &dyn View) -> Result<u32, Fault> {
     let machines = registry::Selector::default();
     for machine in every(|after| registry::list(view, &machines, after, PAGE)) {
         let machine = machine?;
-        machine.serial.0.hash(&mut hasher);
+        (&machine.serial.0, registry::host_name(view, &machine.serial)?).hash(&mut hasher);
         machine.addresses.iter().for_each(|own| own.ip.hash(&mut hasher));
     }
     Ok(hasher.finish() as u32)
 }
 
-async fn tell(zone: Name, target: SocketAddr, pass: Pass) {
+async fn tell(zone: Name, target: SocketAddr, pass: Pass, failures: Failures) {
+    let failures = || failures.lock().unwrap_or_else(PoisonError::into_inner);
     let mut wait = ANSWER;
     let mut why = String::new();
     for _ in 0..TRIES {
         match timeout(wait, ask(&zone, target)).await {
-            Ok(Ok(())) => return,
+            Ok(Ok(Rcode::NOERROR)) => return drop(failures().remove(&(target, zone))),
+            Ok(Ok(code)) => {
+                why = format!("it answers {code}");
+                break;
+            }
             Ok(Err(error)) => {
                 why = error.to_string();
                 sleep(wait).await;
@@ -142,9 +174,10 @@ async fn tell(zone: Name, target: SocketAddr, pass: Pass) {
     pass.failed(format_args!(
         "telling {target} that zone {zone} has changed: {why}"
     ));
+    failures().insert((target, zone), why);
 }
 
-async fn ask(zone: &Name, target: SocketAddr) -> io::Result<()> {
+async fn ask(zone: &Name, target: SocketAddr) -> io::Result<Rcode> {
     let any: SocketAddr = match target {
         SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
         SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
@@ -165,8 +198,8 @@ async fn ask(zone: &Name, target: SocketAddr) -> io::Result<()> {
     let mut answer = [0; 512];
     loop {
         let length = socket.recv(&mut answer).await?;
-        if length >= 2 && answer[..2] == id.to_be_bytes() {
-            return Ok(());
+        if length >= 4 && answer[..2] == id.to_be_bytes() {
+            return Ok(Rcode::masked_from_int(answer[3]));
         }
     }
 }

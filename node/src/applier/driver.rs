@@ -18,6 +18,7 @@ pub fn drive<A: Applier>(mut applier: A, context: NodeContext) -> impl Future<Ou
             let term = (pass.status.role == Role::Leader).then_some(pass.status.term);
             if leadership.term.is_some_and(|(led, _)| Some(led) != term) {
                 applier.step_down();
+                pass.set_alarms("members", std::iter::empty());
             }
             pass.led_for = leadership.observe(Instant::now(), term);
             let next = match A::SCOPE {

@@ -69,6 +69,11 @@ impl Pass {
         self.task.set(state);
     }
 
+    /// Replaces the applier's alarms. They end when this node's term as the leader does.
+    pub fn set_alarms(&self, topic: &'static str, texts: impl ExactSizeIterator<Item = String>) {
+        self.task.set_alarms(topic, texts);
+    }
+
     /// Shows and logs a failure. A repeated failure is logged once a minute.
     pub fn failed(&self, error: impl Display) {
         if self.task.failed_anew(&error) {

@@ -26,6 +26,16 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// The [answers of one kind](dns.md#senders-that-pretend) that a public network gets in a second, over UDP; 0 for any
     /// number.
     "dns.rate_limit": Number = "200";
+    /// The most connections over TCP, and over TLS; a further one ends that which has been idle longest.
+    "dns.connections_max": Number = "500";
+    /// Whether clients with a lease of DHCP are `NAME.dhcp.ZONE`, by the name that they give themselves.
+    "dns.leases": Boolean = "false";
+    /// The clients of each [view](dns.md#other-answers-for-clients-inside): `{inside = ["10.0.0.0/8"]}`.
+    "dns.views": Table = "{}", or "none";
+    /// The name of a [catalog zone](dns.md#catalog-zones) that lists all zones for secondary servers.
+    "dns.catalog": Text = "", or "none";
+    /// The catalog zones of other servers whose zones are followed too.
+    "dns.follow_catalogs": List = "[]", or "none";
 
     /// The port of [DHCP](machines.md#give-machines-addresses), usually 67, on all addresses of a server; 0 serves none.
     "dhcp.port": Number, or "7467 on loopback";
@@ -38,6 +48,14 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "dhcp.lease_s": Number = "3600";
     /// The DNS servers that clients are given.
     "dhcp.dns": List = "[]", or "none";
+    /// The domain that clients are given. With `node.` and `dns.zone`, they reach machines by host name.
+    "dhcp.domain": Text = "", or "none";
+    /// The domains in which clients look for short names.
+    "dhcp.search": List = "[]", or "none";
+    /// The addresses of the time servers that clients are given.
+    "dhcp.ntp": List = "[]", or "none";
+    /// [Further options](machines.md#tell-machines-more), for all clients or some: `{"rack=3" = {interface-mtu = 9000}}`.
+    "dhcp.options": Table = "{}", or "none";
 
     /// The port of TFTP, usually 69, for firmware that loads by it; 0 serves none.
     "tftp.port": Number, or "7469 on loopback";
@@ -60,6 +78,8 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// The seconds that a controller may be silent until its machine is `unreachable`, unless that reported itself; with 0,
     /// none is asked.
     "bmc.silent_after_s": Number = "0";
+    /// The seconds for which a power order that fails is tried again: controllers restart for minutes.
+    "bmc.retry_s": Number = "900";
 
     /// The port of the [storages for ZODB's programs](objects.md), which connect as to a server of ZEO; 0 serves none.
     /// Only servers whose file has `zeo.certificate` speak TLS there.

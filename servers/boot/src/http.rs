@@ -18,9 +18,9 @@ use axum::routing::{get, post};
 use onward_access::{AuthorizedView, Denied, Session};
 use onward_node::{Freshness, NodeContext, Proposal, Unsealed};
 use onward_statemachine::machines::boots::Denial;
-use onward_statemachine::machines::netboot::Kind;
+use onward_statemachine::machines::netboot::{self, Kind};
 use onward_statemachine::machines::progress::Stage;
-use onward_statemachine::machines::registry::{Machine, Serial, State as Life};
+use onward_statemachine::machines::registry::{self, Machine, Serial, State as Life};
 use onward_statemachine::machines::{assets, boots};
 use onward_statemachine::{Actor, Command, Fault, Outcome, Reply, Revision, View, system};
 use std::collections::BTreeMap;
@@ -205,6 +205,10 @@ struct Material {
     template: Option<(String, String)>,
     /// The version of each asset that the machine gets.
     assets: BTreeMap<String, String>,
+    /// The machine's host name.
+    name: Option<String>,
+    /// Whether the machine retires, and boots to wipe its disks.
+    wipes: bool,
 }
 
 impl Material {
@@ -217,8 +221,8 @@ impl Material {
     }
 }
 
-/// Whether a machine is to boot at all.
-fn is_in_service(machine: &Machine) -> bool {
+/// Whether a machine is to boot its usual system.
+pub(crate) fn is_in_service(machine: &Machine) -> bool {
     !matches!(machine.status.state, Life::Retiring | Life::Retired)
 }
 
@@ -230,7 +234,16 @@ fn gather(view: &dyn View, wanted: &MachineIdentity, document: Document) -> Resu
         }
         _ => (None, BTreeMap::new()),
     };
+    let (name, wipes) = match &machine {
+        Some(machine) => (
+            registry::host_name(view, &machine.serial)?,
+            netboot::wipes(view, machine)?,
+        ),
+        None => (None, false),
+    };
     Ok(Material {
+        name,
+        wipes,
         revision: system::clock(view)?.revision,
         machine,
         template,
@@ -325,7 +338,7 @@ async fn make(
 ) -> Result<String, Refusal> {
     let machine = material.machine.ok_or_else(|| request.machine.unknown())?;
     let serial = machine.serial.clone();
-    if !is_in_service(&machine) {
+    if !is_in_service(&machine) && !material.wipes {
         let state = machine.status.state;
         let reason = machine.status.reason;
         return Err(Refusal::OutOfService {
@@ -341,7 +354,11 @@ async fn make(
         return match kind {
             Kind::NetworkConfig => Ok(String::new()),
             // The minimum that every machine needs; a JSON string is a valid YAML string.
-            Kind::MetaData => Ok(format!("instance-id: {}\n", serde_json::Value::from(serial.0))),
+            Kind::MetaData => {
+                let line = |key: &str, text: String| format!("{key}: {}\n", serde_json::Value::from(text));
+                let name = material.name.map(|name| line("local-hostname", name));
+                Ok(line("instance-id", serial.0) + &name.unwrap_or_default())
+            }
             _ => Err(Refusal::NoTemplate { serial, kind }),
         };
     };
@@ -352,7 +369,12 @@ async fn make(
     };
     let render = |secrets| {
         let assets = material.assets.clone();
-        let with = With { secrets, assets };
+        let name = material.name.clone();
+        let with = With {
+            secrets,
+            assets,
+            name,
+        };
         render(source, &machine, &caller.base_url, with).map_err(Refusal::Template)
     };
     let (mut made, secrets) = render(BTreeMap::new())?;

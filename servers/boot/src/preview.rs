@@ -1,5 +1,6 @@
 //! Trial rendering of a template for the registered machines, before any of them boots.
 
+use crate::http::is_in_service;
 use crate::render::{Source, TemplateError, With, render};
 use onward_statemachine::machines::netboot::{self, Kind};
 use onward_statemachine::machines::registry::{self, Machine, State};
@@ -32,7 +33,7 @@ pub(crate) fn template(
     kind: Kind,
     machine: &Machine,
 ) -> Result<Option<(String, String)>, Fault> {
-    if let Some(body) = boots::once(view, machine, kind)? {
+    if let Some(body) = boots::once(view, machine, kind)?.filter(|_| is_in_service(machine)) {
         return Ok(Some((ONCE.to_owned(), body)));
     }
     let Some(chosen) = netboot::choose(view, kind, machine)? else {
@@ -51,6 +52,7 @@ fn make(
 ) -> Result<Result<String, TemplateError>, Fault> {
     let with = With {
         assets: assets::chosen(view, machine)?,
+        name: registry::host_name(view, &machine.serial)?,
         ..With::default()
     };
     Ok(render(source, machine, NODE, with).map(|(text, _)| text))
@@ -69,7 +71,7 @@ pub fn try_template(view: &dyn View, name: &str) -> Result<Option<String>, Fault
     };
     let selected = registry::list(view, &template.selector, None, TRIED_MAX)?;
     for machine in selected.items {
-        if matches!(machine.status.state, State::Retiring | State::Retired) {
+        if machine.status.state == State::Retired {
             continue;
         }
         let chosen = netboot::choose(view, template.kind, &machine)?;

@@ -20,17 +20,18 @@ pub const OUTPUT_BYTES_MAX: usize = 4 << 20;
 
 /// The variables of a template.
 ///
-/// `serial`, `rack`, `index`, `role`, `state`; `labels` by name; `macs` as text; `addresses`, each with `ip`, `mask_bits`,
+/// `serial`, `name` (the host name; `none` where there is none), `rack`, `index`, `role`, `state`; `labels` by name; `macs` as text; `addresses`, each with `ip`, `mask_bits`,
 /// `netmask` and `gateway`; `bmc` with `kind` and `address` (`none` where there is no BMC, or no address); and `base_url`,
 /// under which the machine reached this node, without a slash at the end. `secret(NAME)` is the value of a secret, and
 /// `asset(NAME)` the URL below which the files of an asset are, in the version that the machine gets.
-pub const VARIABLES: [&str; 10] = [
+pub const VARIABLES: [&str; 11] = [
     "addresses",
     "base_url",
     "bmc",
     "index",
     "labels",
     "macs",
+    "name",
     "rack",
     "role",
     "serial",
@@ -169,6 +170,8 @@ pub(crate) struct With {
     pub(crate) secrets: BTreeMap<String, String>,
     /// The version of each asset that the machine gets.
     pub(crate) assets: BTreeMap<String, String>,
+    /// The machine's host name.
+    pub(crate) name: Option<String>,
 }
 
 /// The document that `source` makes for `machine`, which reached this node under `base_url`; and the names of the secrets that
@@ -181,13 +184,14 @@ pub(crate) fn render(
 ) -> Result<(String, Vec<String>), TemplateError> {
     let Source { name, kind, body } = source;
     let asked = Arc::new(Mutex::new(BTreeSet::new()));
+    let host_name = with.name.clone();
     let environment = environment(with, base_url, asked.clone());
     let template = environment
         .template_from_named_str(name, body)
         .map_err(|error| syntax(name, &error))?;
     let mut output = Bounded(Vec::new());
     template
-        .render_captured_to(Serde(Variables::of(machine, base_url)), &mut output)
+        .render_captured_to(Serde(Variables::of(machine, host_name, base_url)), &mut output)
         .map_err(|error| failed(name, machine, &error))?;
     let document = String::from_utf8_lossy(&output.0).into_owned();
     check_document(name, kind, &document)?;
@@ -196,7 +200,7 @@ pub(crate) fn render(
 }
 
 fn environment(with: With, base_url: &str, asked: Arc<Mutex<BTreeSet<String>>>) -> Environment<'static> {
-    let With { secrets, assets } = with;
+    let With { secrets, assets, .. } = with;
     let mut syntax = SyntaxConfig::builder();
     syntax.keep_trailing_newline(true);
     let syntax = syntax.build().expect("the default delimiters are sound");
@@ -226,6 +230,7 @@ fn environment(with: With, base_url: &str, asked: Arc<Mutex<BTreeSet<String>>>) 
 #[derive(Serialize)]
 struct Variables<'a> {
     serial: &'a str,
+    name: Option<String>,
     rack: u32,
     index: u32,
     role: &'a str,
@@ -252,7 +257,7 @@ struct Bmc<'a> {
 }
 
 impl<'a> Variables<'a> {
-    fn of(machine: &'a Machine, base_url: &'a str) -> Self {
+    fn of(machine: &'a Machine, name: Option<String>, base_url: &'a str) -> Self {
         let addresses = machine.addresses.iter().map(|address| Address {
             ip: address.ip,
             mask_bits: address.mask_bits,
@@ -261,6 +266,7 @@ impl<'a> Variables<'a> {
         });
         Variables {
             serial: &machine.serial.0,
+            name,
             rack: machine.rack,
             index: machine.index,
             role: &machine.role,

@@ -7,11 +7,12 @@ use crate::refusal::{Refusal, text};
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::Response;
+use onward_statemachine::machines::netboot;
 use onward_statemachine::machines::progress::Stage;
 use onward_statemachine::machines::registry::{self, Machine, Serial, State as Life};
 
-/// Accepts a report: the machine is ready or, with `?failed=WHY`, has failed. cloud-init's `phone_home` or `curl -X
-/// POST` sends it.
+/// Accepts a report: the machine is ready or, with `?failed=WHY`, has failed; with `?wiped`, it has wiped its disks.
+/// cloud-init's `phone_home` or `curl -X POST` sends it.
 pub(crate) async fn report(
     State(node): State<Node>,
     Path(serial): Path<String>,
@@ -47,11 +48,16 @@ pub(crate) async fn report(
         ..Observation::default()
     };
     note(&node, &node.allowance, stage, observation);
+    let says_wiped = query
+        .split('&')
+        .any(|pair| pair.split('=').next() == Some("wiped"));
+    let is_wiped = says_wiped && node.reader.read(|view| netboot::wipes(view, &machine));
     let reason = match failed {
         Some(why) => format!("it reported: {why}"),
+        None if is_wiped => "it reported that its disks are wiped".to_owned(),
         None => "it reported that it is ready".to_owned(),
     };
-    for state in states(&machine, stage) {
+    for state in states(&machine, stage, is_wiped) {
         if let Err(error) = set_state(&node, &machine.serial, *state, &reason).await {
             return Err(Refusal::Report {
                 reason: error.to_string(),
@@ -61,12 +67,13 @@ pub(crate) async fn report(
     Ok(text(StatusCode::OK, String::new()))
 }
 
-/// The states that a report takes a machine through; one that leaves service stays where it is.
-fn states(machine: &Machine, stage: Stage) -> &'static [Life] {
+/// The states that a report takes a machine through; one that leaves service stays where it is, until its disks are wiped.
+fn states(machine: &Machine, stage: Stage, is_wiped: bool) -> &'static [Life] {
     match (machine.status.state, stage) {
         (Life::Uninitialized | Life::Unhealthy | Life::Unreachable, Stage::Ready) => &[Life::Healthy],
         (Life::Updating, Stage::Ready) => &[Life::Uninitialized, Life::Healthy],
         (Life::Healthy | Life::Unreachable, Stage::Failed) => &[Life::Unhealthy],
+        (Life::Retiring, Stage::Ready) if is_wiped => &[Life::Retired],
         _ => &[],
     }
 }

@@ -1,11 +1,12 @@
 //! The answer to a client, as a function of the log, the settings and the request.
 
 use crate::link::Link;
+use crate::options::Registered;
 use crate::pools::{Pool, Subnet};
-use crate::request::Request;
+use crate::request::{Request, code};
 use dhcproto::v4::MessageType;
 use onward_servers_boot::uuids::Uuids;
-use onward_statemachine::machines::registry::{self, MacAddress};
+use onward_statemachine::machines::registry::{self, Alias, MacAddress, Machine, identifier};
 use onward_statemachine::machines::{ipam, leases};
 use onward_statemachine::{Fault, Millis, View};
 use std::net::{IpAddr, Ipv4Addr};
@@ -31,8 +32,8 @@ pub(crate) enum Answer {
     Lease(Assignment),
     /// The client must start over; with the reason.
     Refuse(&'static str),
-    /// Everything but an address.
-    Inform,
+    /// Everything but an address; with the subnet of the client, if it is known.
+    Inform(Option<Subnet>),
     Release(Ipv4Addr),
     Decline(Ipv4Addr),
 }
@@ -40,12 +41,36 @@ pub(crate) enum Answer {
 /// The inputs of an answer besides the log.
 pub(crate) struct Terms<'a> {
     pub(crate) pools: &'a [Pool],
-    /// The addresses of this machine, which no client may get.
-    pub(crate) own: &'a [Ipv4Addr],
-    /// Whether an address was just offered to another client.
-    pub(crate) offered: &'a dyn Fn(Ipv4Addr, MacAddress) -> bool,
+    /// The addresses of servers and relays, which no client may get.
+    pub(crate) reserved: &'a dyn Fn() -> Vec<Ipv4Addr>,
+    /// Whether an address is not to be offered to a client: it was just offered to another, or this one declined it.
+    pub(crate) withheld: &'a dyn Fn(Ipv4Addr, MacAddress) -> bool,
     pub(crate) now: Millis,
-    pub(crate) uuids: &'a Uuids,
+}
+
+/// The registered machine that asks: by its hardware address, its client identifier, its UUID, or its switch port.
+pub(crate) fn identify(
+    view: &dyn View,
+    uuids: &Uuids,
+    request: &Request,
+) -> Result<Option<Registered>, Fault> {
+    let mut found = registry::by_mac(view, request.client)?;
+    if let (None, Some(id)) = (&found, request.option(code::CLIENT_ID)) {
+        found = registry::by_alias(view, Alias::ClientId, &identifier(id))?;
+    }
+    if let (None, Some(uuid)) = (&found, request.uuid()) {
+        found = uuids.find(view, uuid)?;
+    }
+    for port in request.switch_ports() {
+        if found.is_none() {
+            found = registry::by_alias(view, Alias::SwitchPort, &port)?;
+        }
+    }
+    let named = |machine: Machine| {
+        let name = registry::host_name(view, &machine.serial)?;
+        Ok(Registered { machine, name })
+    };
+    found.map(named).transpose()
 }
 
 /// Answers a request from a link.
@@ -54,25 +79,25 @@ pub(crate) fn answer(
     terms: &Terms<'_>,
     request: &Request,
     link: &Link,
+    machine: Option<&Machine>,
 ) -> Result<Answer, Fault> {
     let wanted = request.wanted();
     match request.kind {
-        MessageType::Inform => return Ok(Answer::Inform),
         MessageType::Release => return Ok(Answer::Release(request.message.ciaddr())),
         MessageType::Decline => {
             return Ok(wanted.map_or(Answer::Silence("it declines no address"), Answer::Decline));
         }
-        MessageType::Discover => {}
-        MessageType::Request if request.server().is_none_or(|server| server == link.server) => {}
+        MessageType::Discover | MessageType::Inform => {}
+        MessageType::Request if request.server().is_none_or(|server| server == link.identifier) => {}
         MessageType::Request => return Ok(Answer::Silence("it takes the offer of another server")),
         _ => return Ok(Answer::Silence("that is no request of a client")),
     }
-    let discovers = request.kind == MessageType::Discover;
-    if let Some(given) = planned(view, terms, request, link)? {
-        return Ok(match wanted == Some(given.address) {
-            _ if discovers => Answer::Offer(given),
-            true => Answer::Acknowledge(given),
-            false => Answer::Refuse("the machine has another address by the plan"),
+    if let Some(given) = machine.and_then(|machine| planned(machine, link)) {
+        return Ok(match request.kind {
+            MessageType::Inform => Answer::Inform(Some(given.subnet)),
+            MessageType::Discover => Answer::Offer(given),
+            _ if wanted == Some(given.address) => Answer::Acknowledge(given),
+            _ => Answer::Refuse("the machine has another address by the plan"),
         });
     }
     let plan = ipam::plan(view)?.map(|stored| stored.plan);
@@ -80,98 +105,134 @@ pub(crate) fn answer(
         let subnet = pool.subnet(plan.as_ref(), link.net);
         subnet.net.contains(&link.place).then_some((pool, subnet))
     });
-    let here: Vec<(&Pool, Subnet)> = here.collect();
-    if here.is_empty() {
-        return Ok(Answer::Nothing(
-            "no pool is for its subnet, and it is not registered",
-        ));
-    }
-    if !discovers {
-        let pool = here
-            .iter()
-            .find(|(pool, _)| wanted.is_some_and(|wanted| pool.contains(wanted)));
-        return Ok(match (pool, wanted) {
-            (Some((_, subnet)), Some(address)) => Answer::Lease(Assignment {
-                address,
-                subnet: *subnet,
-            }),
-            _ => Answer::Refuse("the address is none of its subnet"),
-        });
-    }
-    let found = free(view, terms, request.client, wanted, &here)?;
-    Ok(found.map_or(Answer::Nothing("the pools of its subnet are full"), Answer::Offer))
+    let here = Pools {
+        pools: here.collect(),
+        reserved: (terms.reserved)(),
+        view,
+        terms,
+        client: request.client,
+    };
+    Ok(match request.kind {
+        MessageType::Inform => Answer::Inform(here.pools.first().map(|(_, subnet)| *subnet)),
+        MessageType::Discover if here.pools.is_empty() => {
+            Answer::Nothing("no pool is for its subnet, and it is not registered")
+        }
+        MessageType::Discover => {
+            let found = here.free(wanted)?;
+            found.map_or(Answer::Nothing("the pools of its subnet are full"), Answer::Offer)
+        }
+        _ => here.requested(request)?,
+    })
 }
 
 /// The address that a registered machine has on a link.
-fn planned(
-    view: &dyn View,
-    terms: &Terms<'_>,
-    request: &Request,
-    link: &Link,
-) -> Result<Option<Assignment>, Fault> {
-    let by_uuid = || match request.uuid() {
-        Some(uuid) => terms.uuids.find(view, uuid),
-        None => Ok(None),
-    };
-    let machine = match registry::by_mac(view, request.client)? {
-        Some(machine) => Some(machine),
-        None => by_uuid()?,
-    };
-    let Some(machine) = machine else {
-        return Ok(None);
-    };
-    let mut on_link = machine.addresses.iter().filter_map(|own| {
+fn planned(machine: &Machine, link: &Link) -> Option<Assignment> {
+    machine.addresses.iter().find_map(|own| {
         let net = ipnet::Ipv4Net::new(own.ip, own.mask_bits).ok()?.trunc();
         let router = Some(own.gateway);
         net.contains(&link.place).then_some(Assignment {
             address: own.ip,
             subnet: Subnet { net, router },
         })
-    });
-    Ok(on_link.next())
+    })
 }
 
-/// An address for a client: its current or previous one, the requested one, or a free one. Nodes that see the same
-/// request choose the same address.
-fn free(
-    view: &dyn View,
-    terms: &Terms<'_>,
+/// The pools of a link, as one client finds them.
+struct Pools<'a> {
+    pools: Vec<(&'a Pool, Subnet)>,
+    reserved: Vec<Ipv4Addr>,
+    view: &'a dyn View,
+    terms: &'a Terms<'a>,
     client: MacAddress,
-    wanted: Option<Ipv4Addr>,
-    pools: &[(&Pool, Subnet)],
-) -> Result<Option<Assignment>, Fault> {
-    let given = |address: Ipv4Addr| {
-        let pool = pools.iter().find(|(pool, _)| pool.contains(address));
-        pool.map(|(_, subnet)| Assignment {
+}
+
+impl Pools<'_> {
+    fn given(&self, address: Ipv4Addr) -> Option<Assignment> {
+        let (_, subnet) = self.pools.iter().find(|(pool, _)| pool.contains(address))?;
+        Some(Assignment {
             address,
             subnet: *subnet,
         })
-    };
-    let held = leases::held_by(view, client)?;
-    let held = held.into_iter().filter_map(|address| match address {
-        IpAddr::V4(address) => Some(address),
-        IpAddr::V6(_) => None,
-    });
-    for address in held.chain(wanted) {
-        if let Some(given) = given(address)
-            && use_of(view, terms, address, client, &given.subnet)? != Use::Taken
-        {
-            return Ok(Some(given));
-        }
     }
-    // Prefer never-leased addresses to those whose client may return.
-    let start = spread(client);
-    let mut second = None;
-    for (pool, subnet) in pools {
-        for address in pool.from(start) {
-            match use_of(view, terms, address, client, subnet)? {
-                Use::Free => return Ok(given(address)),
-                Use::RunOut => second = second.or(given(address)),
-                Use::Taken => {}
+
+    /// The addresses of these pools that the client has, or had last.
+    fn held(&self) -> Result<impl Iterator<Item = Assignment>, Fault> {
+        let held = leases::held_by(self.view, self.client)?;
+        Ok(held.into_iter().filter_map(|address| match address {
+            IpAddr::V4(address) => self.given(address),
+            IpAddr::V6(_) => None,
+        }))
+    }
+
+    /// The answer to a client that wants to take or keep an address.
+    fn requested(&self, request: &Request) -> Result<Answer, Fault> {
+        let Some(wanted) = request.wanted().filter(|_| !self.pools.is_empty()) else {
+            return Ok(Answer::Silence(
+                "no pool is for its subnet, or it names no address",
+            ));
+        };
+        let is_here = self.pools.iter().any(|(_, subnet)| subnet.net.contains(&wanted));
+        Ok(match self.given(wanted) {
+            Some(given) if self.is_reserved(&given) => {
+                Answer::Refuse("the address is that of a server or a router")
+            }
+            Some(given) => Answer::Lease(given),
+            None if !is_here => Answer::Refuse("the address is none of its subnet"),
+            // RFC 2131, 4.3.2: another server may have given it.
+            None if request.server().is_none() && self.held()?.next().is_none() => {
+                Answer::Silence("its address is in no pool, and may be another server's")
+            }
+            None => Answer::Refuse("the address is in no pool"),
+        })
+    }
+
+    /// An address for the client: its current or previous one, the requested one, or a free one. Nodes that see the same
+    /// request choose the same address.
+    fn free(&self, wanted: Option<Ipv4Addr>) -> Result<Option<Assignment>, Fault> {
+        for given in self.held()?.chain(wanted.and_then(|wanted| self.given(wanted))) {
+            if self.use_of(&given)? != Use::Taken {
+                return Ok(Some(given));
             }
         }
+        // Prefer never-leased addresses to those whose client may return.
+        let mut second = None;
+        for (pool, subnet) in &self.pools {
+            for address in pool.from(spread(self.client)) {
+                let given = Assignment {
+                    address,
+                    subnet: *subnet,
+                };
+                match self.use_of(&given)? {
+                    Use::Free => return Ok(Some(given)),
+                    Use::RunOut => second = second.or(Some(given)),
+                    Use::Taken => {}
+                }
+            }
+        }
+        Ok(second)
     }
-    Ok(second)
+
+    fn is_reserved(&self, Assignment { address, subnet }: &Assignment) -> bool {
+        [subnet.net.network(), subnet.net.broadcast()].contains(address)
+            || subnet.router == Some(*address)
+            || self.reserved.contains(address)
+    }
+
+    fn use_of(&self, given: &Assignment) -> Result<Use, Fault> {
+        let address = given.address;
+        if self.is_reserved(given)
+            || (self.terms.withheld)(address, self.client)
+            || registry::by_address(self.view, address.into())?.is_some()
+        {
+            return Ok(Use::Taken);
+        }
+        Ok(match leases::get(self.view, address.into())? {
+            None => Use::Free,
+            Some(lease) if lease.client == Some(self.client) => Use::Free,
+            Some(lease) if lease.until <= self.terms.now => Use::RunOut,
+            Some(_) => Use::Taken,
+        })
+    }
 }
 
 /// The pool offset to search from, so that clients rarely collide: FNV-1a, folded.
@@ -188,30 +249,4 @@ enum Use {
     /// The address's DHCP lease has expired.
     RunOut,
     Taken,
-}
-
-fn use_of(
-    view: &dyn View,
-    terms: &Terms<'_>,
-    address: Ipv4Addr,
-    client: MacAddress,
-    subnet: &Subnet,
-) -> Result<Use, Fault> {
-    let is_special = [subnet.net.network(), subnet.net.broadcast()].contains(&address);
-    if is_special
-        || subnet.router == Some(address)
-        || terms.own.contains(&address)
-        || (terms.offered)(address, client)
-    {
-        return Ok(Use::Taken);
-    }
-    if registry::by_address(view, address.into())?.is_some() {
-        return Ok(Use::Taken);
-    }
-    Ok(match leases::get(view, address.into())? {
-        None => Use::Free,
-        Some(lease) if lease.client == Some(client) => Use::Free,
-        Some(lease) if lease.until <= terms.now => Use::RunOut,
-        Some(_) => Use::Taken,
-    })
 }

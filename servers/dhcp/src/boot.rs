@@ -1,11 +1,13 @@
 //! The choice of a boot loader from the firmware's options 60, 77, 93 and 175 (RFC 4578, RFC 3004, UEFI 2.10 24.7).
 
-use dhcproto::v4::{Architecture, DhcpOption, DhcpOptions, Message, OptionCode, UnknownOption};
+use crate::reply::Reply;
+use crate::request::{Request, code};
+use dhcproto::v4::Architecture;
 use serde::{Deserialize, Serialize};
 use std::net::Ipv4Addr;
 
-/// The option that encapsulates iPXE's own options.
-const IPXE: u8 = 175;
+/// U-Boot on 64-bit ARM, which starts programs of UEFI too.
+const U_BOOT_ARM64: Architecture = Architecture(0x16);
 /// The iPXE option not to wait for another server's answer.
 const NO_PROXY: [u8; 3] = [176, 1, 1];
 
@@ -44,26 +46,34 @@ pub(crate) enum Firmware {
 
 impl Firmware {
     /// The firmware that sent a request; `None` for an operating system.
-    pub(crate) fn of(options: &DhcpOptions) -> Option<Firmware> {
-        let user_class = match options.get(OptionCode::UserClass) {
-            Some(DhcpOption::UserClass(class)) => class.as_slice(),
-            _ => &[],
-        };
+    pub(crate) fn of(request: &Request) -> Option<Firmware> {
         // The user class has a length prefix or, as iPXE writes it, none.
-        let is_ipxe = user_class.ends_with(b"iPXE") || options.contains(OptionCode::from(IPXE));
-        if is_ipxe {
+        let user_class = request.option(code::USER_CLASS).unwrap_or_default();
+        if user_class.ends_with(b"iPXE") || request.option(code::IPXE).is_some() {
             return Some(Firmware::Ipxe);
         }
-        let Some(DhcpOption::ClassIdentifier(class)) = options.get(OptionCode::ClassIdentifier) else {
-            return None;
-        };
-        let architecture = match options.get(OptionCode::ClientSystemArchitecture) {
-            Some(DhcpOption::ClientSystemArchitecture(architecture)) => *architecture,
-            _ => Architecture::X86_Bios,
-        };
-        match class {
-            class if class.starts_with(b"HTTPClient") => Some(Firmware::Http(architecture)),
-            class if class.starts_with(b"PXEClient") => Some(Firmware::Pxe(architecture)),
+        let class = String::from_utf8_lossy(request.option(code::VENDOR_CLASS)?);
+        // The first of a list; without one, the class has it: `PXEClient:Arch:00007:UNDI:003016`.
+        let listed = request
+            .option(code::ARCHITECTURE)
+            .and_then(|list| list.first_chunk());
+        let named = || class.split(':').nth(2)?.parse().ok();
+        let architecture = listed
+            .copied()
+            .map(u16::from_be_bytes)
+            .or_else(named)
+            .map(Architecture);
+        match class.split(':').next()? {
+            class if class.starts_with("HTTPClient") => {
+                Some(Firmware::Http(architecture.unwrap_or(Architecture::X86_Bios)))
+            }
+            class if class.starts_with("PXEClient") => {
+                Some(Firmware::Pxe(architecture.unwrap_or(Architecture::X86_Bios)))
+            }
+            class if class.starts_with("U-Boot.armv8") => Some(Firmware::Pxe(U_BOOT_ARM64)),
+            class if class.starts_with("U-Boot") => {
+                architecture.filter(|is| *is == U_BOOT_ARM64).map(Firmware::Pxe)
+            }
             _ => None,
         }
     }
@@ -79,36 +89,37 @@ impl Firmware {
             Architecture::X64 | Architecture::BC | Architecture::X64_Http | Architecture::BC_Http => {
                 Some(&loaders.x86_64)
             }
-            Architecture::Arm64 | Architecture::Arm64_Http => Some(&loaders.arm64),
+            Architecture::Arm64 | Architecture::Arm64_Http | U_BOOT_ARM64 => Some(&loaders.arm64),
             _ => None,
         }
     }
 
     /// Adds to a reply the file to load from `server`, which serves HTTP on `port`.
-    pub(crate) fn lead(self, reply: &mut Message, server: Ipv4Addr, port: u16, loaders: &Loaders) {
+    pub(crate) fn lead(self, reply: &mut Reply, server: Ipv4Addr, port: u16, loaders: &Loaders) {
         let file = match (self, self.loader(loaders)) {
             (Firmware::Ipxe, _) => format!("http://{server}:{port}/boot/v1/ipxe"),
             (Firmware::Http(_), Some(loader)) => format!("http://{server}:{port}/boot/v1/files/{loader}"),
             (Firmware::Pxe(_), Some(loader)) => loader.to_owned(),
             (Firmware::Http(_) | Firmware::Pxe(_), None) => return,
         };
-        reply.set_siaddr(server);
+        reply.message.set_siaddr(server);
         if file.len() < 128 {
-            reply.set_fname_str(&file);
+            reply.message.set_fname_str(&file);
         }
-        let options = reply.opts_mut();
-        options.insert(DhcpOption::BootfileName(file.into_bytes()));
         match self {
             Firmware::Ipxe => {
-                let quick = UnknownOption::new(OptionCode::from(IPXE), NO_PROXY.to_vec());
-                options.insert(DhcpOption::Unknown(quick));
+                reply.set(code::BOOT_FILE, file);
+                reply.set(code::IPXE, NO_PROXY);
             }
-            // Without this option the firmware ignores the reply as meant for another client.
             Firmware::Http(_) => {
-                options.insert(DhcpOption::ClassIdentifier(b"HTTPClient".to_vec()));
+                reply.set(code::BOOT_FILE, file);
+                // Without this option the firmware ignores the reply as meant for another client.
+                reply.set(code::VENDOR_CLASS, "HTTPClient");
             }
+            // Some ROMs read these up to a zero, whatever their length is.
             Firmware::Pxe(_) => {
-                options.insert(DhcpOption::TFTPServerName(server.to_string().into_bytes()));
+                reply.set(code::TFTP_SERVER, format!("{server}\0"));
+                reply.set(code::BOOT_FILE, format!("{file}\0"));
             }
         }
     }
@@ -117,17 +128,16 @@ impl Firmware {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::request::tests::discover;
 
     fn firmware(class: &[u8], user: &[u8], architecture: u16) -> Option<Firmware> {
-        let mut options = DhcpOptions::new();
-        if !class.is_empty() {
-            options.insert(DhcpOption::ClassIdentifier(class.to_vec()));
-        }
-        if !user.is_empty() {
-            options.insert(DhcpOption::UserClass(user.to_vec()));
-        }
-        options.insert(DhcpOption::ClientSystemArchitecture(Architecture(architecture)));
-        Firmware::of(&options)
+        let architecture = architecture.to_be_bytes();
+        let options = [
+            (code::VENDOR_CLASS, class),
+            (code::USER_CLASS, user),
+            (code::ARCHITECTURE, &architecture),
+        ];
+        Firmware::of(&discover(&options))
     }
 
     #[test]
@@ -169,6 +179,7 @@ mod tests {
                 19,
                 Some("ipxe-arm64.efi"),
             ),
+            (b"U-Boot.armv8", b"", 22, Some("ipxe-arm64.efi")),
             (b"PXEClient:Arch:00006:UNDI:003016", b"", 6, None),
         ] {
             let found = firmware(class, user, architecture);
@@ -181,6 +192,8 @@ mod tests {
         for user in [&b"iPXE"[..], b"\x04iPXE"] {
             assert_eq!(firmware(b"PXEClient", user, 7), Some(Firmware::Ipxe));
         }
+        let by_class = discover(&[(code::VENDOR_CLASS, b"PXEClient:Arch:00011:UNDI:003000")]);
+        assert_eq!(Firmware::of(&by_class), Some(Firmware::Pxe(Architecture::Arm64)));
         assert_eq!(firmware(b"udhcp 1.35", b"", 0), None);
         assert_eq!(firmware(b"", b"", 0), None);
     }

@@ -8,22 +8,28 @@
 //! identifier (RFC 5107). Clients without an address are answered by broadcast. Beside another server
 //! ([`Mode::Proxy`]), only firmware is answered, with a boot file and no address.
 //!
+//! One client cannot empty a pool: it has one lease and one offer in a subnet, and one address that it declined.
+//!
 //! Limit: [`REQUESTS_MAX`] in flight; more are dropped, and their clients retry.
 
 mod answer;
 mod boot;
+mod config;
+mod declines;
 mod link;
 mod offers;
+mod options;
 mod pools;
+mod reply;
 mod request;
 mod socket;
 
-use answer::{Answer, Assignment, Terms, answer};
+use answer::{Answer, Assignment, Terms, answer, identify};
 use boot::Firmware;
 pub use boot::Loaders;
-use dhcproto::Encodable;
-use dhcproto::v4::relay::RelayCode;
-use dhcproto::v4::{DhcpOption, Flags, Message, MessageType, Opcode, OptionCode};
+pub use config::{Config, DhcpError, Mode};
+use declines::Declines;
+use dhcproto::v4::MessageType;
 use link::{Interfaces, Link};
 use offers::Offers;
 use onward_node::{Listener, NodeContext, Proposal, Task};
@@ -33,10 +39,11 @@ use onward_servers_boot::uuids::Uuids;
 use onward_statemachine::apply::rehearse;
 use onward_statemachine::machines::leases::{self, Command};
 use onward_statemachine::machines::progress::Stage;
-use onward_statemachine::{Actor, Outcome, Stop};
-use pools::Pool;
-use request::Request;
-use serde::{Deserialize, Serialize};
+use onward_statemachine::{Actor, Outcome, Stop, system};
+use options::{Registered, Rules};
+use pools::{Pool, Subnet};
+use reply::Reply;
+use request::{Request, code};
 use socket::PacketInfo;
 pub use socket::Socket;
 use std::io;
@@ -51,87 +58,6 @@ const REQUESTS_MAX: usize = 4096;
 const REQUEST_BYTES_MAX: usize = 4096;
 /// The deadline for committing a DHCP lease: clients retry after 4 s.
 const PROPOSE_MS: u64 = 3_000;
-/// How long a declined address is quarantined.
-const DECLINED_MS: u64 = 24 * 3_600_000;
-/// The ports of clients and relays.
-const CLIENT_PORT: u16 = 68;
-const RELAY_PORT: u16 = 67;
-/// The sub-option of option 82 by which a relay asks for replies at its source port.
-const SOURCE_PORT: u8 = 19;
-/// The port at which firmware repeats its request to a proxy.
-const PROXY_PORT: u16 = 4011;
-
-/// The settings of the DHCP server.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Config {
-    /// The address and port that the DHCP server listens on; `0.0.0.0:67` serves clients on all interfaces.
-    pub listen: SocketAddr,
-    /// The names of the network interfaces to serve; all by default.
-    pub interfaces: Vec<String>,
-    /// Whether addresses are given, or only what to load.
-    pub mode: Mode,
-    /// The address ranges leased to unregistered machines, such as `10.0.0.100-10.0.0.200`. Append `/24 via 10.0.0.1`
-    /// if the address plan does not give the subnet and router.
-    pub pools: Vec<String>,
-    /// The duration of a DHCP lease, in seconds.
-    pub lease_s: u32,
-    /// The addresses of the DNS servers that are announced to clients.
-    pub dns: Vec<Ipv4Addr>,
-}
-
-/// The role of the DHCP server.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Mode {
-    /// Hands out addresses and boot files.
-    #[default]
-    Server,
-    /// Hands out only boot files, beside another server that assigns the addresses.
-    Proxy,
-}
-
-impl Default for Config {
-    fn default() -> Self {
-        Config {
-            listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 7467)),
-            interfaces: Vec::new(),
-            mode: Mode::default(),
-            pools: Vec::new(),
-            lease_s: 3600,
-            dns: Vec::new(),
-        }
-    }
-}
-
-/// Why DHCP is not served.
-#[derive(Debug, thiserror::Error)]
-pub enum DhcpError {
-    #[error("dhcp.pools: {0}")]
-    Pool(String),
-    #[error("dhcp.lease_s: takes 60 to 2592000")]
-    Lease,
-    #[error("dhcp.listen: takes an IPv4 address and a port, such as 0.0.0.0:67")]
-    Family,
-}
-
-impl Config {
-    /// The rule that a setting breaks, if one does.
-    pub fn check(&self) -> Result<(), DhcpError> {
-        for pool in &self.pools {
-            pool.parse::<Pool>().map_err(DhcpError::Pool)?;
-        }
-        if !(60..=2_592_000).contains(&self.lease_s) {
-            return Err(DhcpError::Lease);
-        }
-        self.listen.is_ipv4().then_some(()).ok_or(DhcpError::Family)
-    }
-
-    /// Where firmware asks a proxy again; `None` for a server.
-    pub fn proxy_listen(&self) -> Option<SocketAddr> {
-        (self.mode == Mode::Proxy).then(|| SocketAddr::new(self.listen.ip(), PROXY_PORT))
-    }
-}
 
 /// Takes a port. To be called within a tokio runtime.
 pub fn bind(listen: SocketAddr) -> io::Result<Socket> {
@@ -156,12 +82,14 @@ pub async fn serve(
     let server = Arc::new(Server {
         actor: Actor::new("applier:dhcp"),
         pools: config.pools.iter().filter_map(|pool| pool.parse().ok()).collect(),
+        rules: config.rules().unwrap_or_default(),
         config,
         context,
         http_port,
         loaders,
         interfaces: Interfaces::default(),
         offers: Offers::default(),
+        declines: Declines::default(),
         uuids: Uuids::default(),
         slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
         allowance: Allowance::default(),
@@ -180,6 +108,8 @@ struct Server {
     loaders: Loaders,
     interfaces: Interfaces,
     offers: Offers,
+    declines: Declines,
+    rules: Rules,
     uuids: Uuids,
     slots: Arc<Semaphore>,
     allowance: Allowance,
@@ -198,7 +128,7 @@ impl Server {
                     continue;
                 }
             };
-            let Some(request) = Request::read(&mut bytes[..length]) else {
+            let Some(request) = Request::read(&bytes[..length]) else {
                 continue;
             };
             let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
@@ -222,12 +152,17 @@ impl Server {
             return;
         }
         let (client, kind) = (request.client, request.kind);
-        let Some(link) = Link::of(&request.message, &interface.addresses, packet_info.to) else {
+        let Some(link) = Link::of(request, &interface.addresses, packet_info.to) else {
             tracing::warn!(%client, interface = interface.name, "DHCP: the interface has no IPv4 address to answer from");
             return;
         };
+        let known = self
+            .context
+            .reader
+            .read(|view| identify(view, &self.uuids, request));
+        let known = known.as_ref();
         let reply = match self.config.mode {
-            Mode::Server => self.reply(request, &link).await,
+            Mode::Server => self.reply(request, &link, known).await,
             Mode::Proxy => self.proxy(request, &link),
         };
         let reply = match reply {
@@ -237,20 +172,15 @@ impl Server {
                 return;
             }
         };
-        // Behind a relay that overrides the server identifier, the client gets the relay's address.
-        let is_own = |address: &Ipv4Addr| interface.addresses.iter().any(|(own, _)| own == address);
-        let own = [link.server, packet_info.to].into_iter().find(is_own);
-        let from = own.unwrap_or(interface.addresses[0].0);
-        let (to, through) = destination(&reply, &packet_info);
-        let answer = reply.opts().msg_type();
-        let sent = match reply.to_vec() {
-            Ok(bytes) => socket.send(&bytes, to, from, through).await,
-            Err(error) => Err(io::Error::other(error)),
+        let (to, through) = reply.destination(request, &packet_info);
+        let sent = match reply.encode(request) {
+            Ok(bytes) => socket.send(&bytes, to, link.server, through).await,
+            Err(error) => Err(error),
         };
         match sent {
             Ok(()) => {
-                tracing::info!(%client, ?kind, ?answer, address = %reply.yiaddr(), %to, "DHCP");
-                self.note(request, &reply);
+                tracing::info!(%client, ?kind, answer = ?reply.kind, address = %reply.message.yiaddr(), %to, "DHCP");
+                self.note(request, known, &reply);
             }
             Err(error) => self
                 .task
@@ -258,27 +188,52 @@ impl Server {
         }
     }
 
+    /// The addresses that are in use without a lease, as far as this server knows.
+    fn reserved(&self, request: &Request, link: &Link) -> Vec<Ipv4Addr> {
+        let interfaces = self.interfaces.all();
+        let own = interfaces.values().flat_map(|interface| &interface.addresses);
+        let members = self.context.cluster.status().members;
+        let members = members
+            .iter()
+            .filter_map(|member| member.peer_address.parse::<SocketAddrV4>().ok());
+        own.map(|(address, _)| *address)
+            .chain(members.map(|member| *member.ip()))
+            .chain([request.message.giaddr(), link.identifier])
+            .chain(self.config.dns.iter().chain(&self.config.ntp).copied())
+            .collect()
+    }
+
     /// Decides a request from the replica's state.
-    fn decide(&self, request: &Request, link: &Link) -> Answer {
-        let own = self.interfaces.all();
-        let own = own.values().flat_map(|interface| &interface.addresses);
-        let own: Vec<Ipv4Addr> = own.map(|(address, _)| *address).collect();
+    fn decide(&self, request: &Request, link: &Link, known: Option<&Registered>) -> Answer {
         let terms = Terms {
             pools: &self.pools,
-            own: &own,
-            offered: &|address, client| self.offers.has_other(address, client),
+            reserved: &|| self.reserved(request, link),
+            withheld: &|address, client| {
+                self.offers.has_other(address, client) || self.declines.has(address, client)
+            },
             now: self.context.proposer.now(),
-            uuids: &self.uuids,
         };
+        let machine = known.map(|known| &known.machine);
         self.context
             .reader
-            .read(|view| answer(view, &terms, request, link))
+            .read(|view| answer(view, &terms, request, link, machine))
     }
 
     /// The answer to a request; `Err` says why there is none.
-    async fn reply(&self, request: &Request, link: &Link) -> Result<Message, String> {
+    async fn reply(
+        &self,
+        request: &Request,
+        link: &Link,
+        known: Option<&Registered>,
+    ) -> Result<Reply, String> {
         let client = request.client;
-        match self.decide(request, link) {
+        let give = |kind, given: &Assignment| {
+            let mut reply = Reply::new(request, link, kind);
+            reply.message.set_yiaddr(given.address);
+            reply.set(code::LEASE_TIME, self.config.lease_s.to_be_bytes());
+            Ok(self.configured(reply, (request, link, known), given.address, Some(given.subnet)))
+        };
+        match self.decide(request, link, known) {
             Answer::Silence(why) => Err(why.to_owned()),
             Answer::Nothing(why) => {
                 self.task
@@ -286,29 +241,18 @@ impl Server {
                 Err(why.to_owned())
             }
             Answer::Offer(given) => {
-                self.offers.add(given.address, client);
-                Ok(self.give(request, link, MessageType::Offer, &given))
+                self.offers.add(given.address, client, given.subnet.net);
+                give(MessageType::Offer, &given)
             }
-            Answer::Acknowledge(given) => Ok(self.give(request, link, MessageType::Ack, &given)),
-            Answer::Lease(given) => {
-                let take = Command::Take {
-                    address: given.address.into(),
-                    client,
-                    host: request.host(),
-                    // Longer than the duration that the client gets, so that the two clocks need not agree.
-                    duration_ms: u64::from(self.config.lease_s) * 1000 + 60_000,
-                };
-                match self.propose(take).await? {
-                    Ok(()) => Ok(self.give(request, link, MessageType::Ack, &given)),
-                    Err(refusal) => Ok(refused(request, link, &refusal)),
-                }
-            }
-            Answer::Refuse(why) => Ok(refused(request, link, why)),
-            Answer::Inform => {
-                let mut reply = begun(request, link, MessageType::Ack);
-                reply.set_ciaddr(request.message.ciaddr());
-                self.tell(request, link, &mut reply);
-                Ok(reply)
+            Answer::Acknowledge(given) => give(MessageType::Ack, &given),
+            Answer::Lease(given) => match self.propose(self.take(request, &given)).await? {
+                Ok(()) => give(MessageType::Ack, &given),
+                Err(refusal) => Ok(Reply::refusal(request, link, &refusal)),
+            },
+            Answer::Refuse(why) => Ok(Reply::refusal(request, link, why)),
+            Answer::Inform(subnet) => {
+                let reply = Reply::new(request, link, MessageType::Ack);
+                Ok(self.configured(reply, (request, link, known), request.message.ciaddr(), subnet))
             }
             Answer::Release(address) => {
                 let address = address.into();
@@ -317,73 +261,107 @@ impl Server {
             }
             Answer::Decline(address) => {
                 tracing::warn!(%client, %address, "DHCP: the client found that somebody else uses its address");
-                let decline = Command::Decline {
-                    address: address.into(),
-                    client,
-                    duration_ms: DECLINED_MS,
-                };
-                let _ = self.propose(decline).await?;
+                let _ = self.propose(self.declines.add(address, client)).await?;
                 Err("it declined its address".to_owned())
             }
         }
     }
 
+    /// The command that leases an address to the client.
+    fn take(&self, request: &Request, given: &Assignment) -> Command {
+        let (address, client, host) = (given.address.into(), request.client, request.host());
+        // Longer than the duration that the client gets, so that the two clocks need not agree.
+        let duration_ms = u64::from(self.config.lease_s) * 1000 + 60_000;
+        match self.context.reader.read(system::gate).feature_level >= leases::HOSTS_FEATURE_LEVEL {
+            true => Command::Exchange {
+                address,
+                client,
+                host,
+                duration_ms,
+                cidr: given.subnet.net.into(),
+            },
+            false => Command::Take {
+                address,
+                client,
+                host,
+                duration_ms,
+            },
+        }
+    }
+
     /// A proxy reply: a boot file and no address.
-    fn proxy(&self, request: &Request, link: &Link) -> Result<Message, String> {
+    fn proxy(&self, request: &Request, link: &Link) -> Result<Reply, String> {
         let kind = match request.kind {
             MessageType::Discover => MessageType::Offer,
-            MessageType::Request if request.server().is_none_or(|server| server == link.server) => {
+            MessageType::Request if request.server().is_none_or(|server| server == link.identifier) => {
                 MessageType::Ack
             }
             _ => return Err("it is for the server that has the addresses".to_owned()),
         };
-        let firmware = Firmware::of(request.message.opts()).ok_or("it does not boot")?;
-        let mut reply = begun(request, link, kind);
-        reply.set_ciaddr(request.message.ciaddr());
+        let firmware = Firmware::of(request).ok_or("it does not boot")?;
+        let mut reply = Reply::new(request, link, kind);
+        reply.message.set_ciaddr(request.message.ciaddr());
         // Boot server discovery is off (RFC 4578 and PXE 2.1, 2.4.4): the firmware needs only the file name.
-        let options = reply.opts_mut();
-        options.insert(DhcpOption::VendorExtensions(vec![6, 1, 8, 255]));
-        options.insert(DhcpOption::ClassIdentifier(b"PXEClient".to_vec()));
+        reply.set(code::VENDOR_OPTIONS, [6, 1, 8, 255]);
+        reply.set(code::VENDOR_CLASS, "PXEClient");
         firmware.lead(&mut reply, link.server, self.http_port, &self.loaders);
         Ok(reply)
     }
 
-    fn give(&self, request: &Request, link: &Link, kind: MessageType, given: &Assignment) -> Message {
-        let mut reply = begun(request, link, kind);
-        reply.set_yiaddr(given.address);
-        if kind == MessageType::Ack {
-            reply.set_ciaddr(request.message.ciaddr());
+    /// Adds what the client needs besides its address; the most important first, since not all may fit.
+    fn configured(
+        &self,
+        mut reply: Reply,
+        (request, link, known): (&Request, &Link, Option<&Registered>),
+        address: Ipv4Addr,
+        subnet: Option<Subnet>,
+    ) -> Reply {
+        if reply.kind == MessageType::Ack {
+            reply.message.set_ciaddr(request.message.ciaddr());
         }
-        let options = reply.opts_mut();
-        options.insert(DhcpOption::SubnetMask(given.subnet.net.netmask()));
-        if let Some(router) = given.subnet.router {
-            options.insert(DhcpOption::Router(vec![router]));
+        if let Some(subnet) = subnet {
+            reply.set(code::NETMASK, subnet.net.netmask().octets());
         }
-        options.insert(DhcpOption::AddressLeaseTime(self.config.lease_s));
-        self.tell(request, link, &mut reply);
+        if let Some(router) = subnet.and_then(|subnet| subnet.router) {
+            reply.set(code::ROUTER, router.octets());
+        }
+        if !self.config.dns.is_empty() {
+            reply.set(
+                code::DNS,
+                Vec::from_iter(self.config.dns.iter().flat_map(Ipv4Addr::octets)),
+            );
+        }
+        let firmware = Firmware::of(request);
+        if let Some(firmware) = firmware {
+            firmware.lead(&mut reply, link.server, self.http_port, &self.loaders);
+        }
+        if let Some(name) = known.and_then(|known| known.name.as_deref()) {
+            reply.set(code::HOST_NAME, name);
+        }
+        for (code, value) in self.rules.of(address, known) {
+            // Firmware boots what the cluster says.
+            let is_for_booting = [
+                code::VENDOR_OPTIONS,
+                code::VENDOR_CLASS,
+                code::TFTP_SERVER,
+                code::BOOT_FILE,
+            ]
+            .contains(&code);
+            if request.asks_for(code) && !(is_for_booting && firmware.is_some()) {
+                reply.set(code, value);
+            }
+        }
         reply
     }
 
-    /// Adds the options that do not depend on the address.
-    fn tell(&self, request: &Request, link: &Link, reply: &mut Message) {
-        if !self.config.dns.is_empty() {
-            let servers = DhcpOption::DomainNameServer(self.config.dns.clone());
-            reply.opts_mut().insert(servers);
-        }
-        if let Some(firmware) = Firmware::of(request.message.opts()) {
-            firmware.lead(reply, link.server, self.http_port, &self.loaders);
-        }
-    }
-
     /// Records in the log that a machine boots.
-    fn note(&self, request: &Request, reply: &Message) {
-        let boots = Firmware::of(request.message.opts()).is_some();
-        if boots && reply.opts().has_msg_type(MessageType::Ack) {
+    fn note(&self, request: &Request, known: Option<&Registered>, reply: &Reply) {
+        if reply.kind == MessageType::Ack && Firmware::of(request).is_some() {
             let seen = Observation {
+                serial: known.map(|known| known.machine.serial.0.clone()),
                 mac: Some(request.client),
                 text: request.host().unwrap_or_default(),
-                address: Some(reply.yiaddr().into()),
-                ..Observation::default()
+                address: Some(reply.message.yiaddr().into()),
             };
             note(&self.context, &self.allowance, Stage::Address, seen);
         }
@@ -391,9 +369,7 @@ impl Server {
 
     /// Proposes a command; the inner error is its refusal. A command that would change nothing is not proposed.
     async fn propose(&self, command: leases::Command) -> Result<Result<(), String>, String> {
-        let (Command::Take { address, .. }
-        | Command::Release { address, .. }
-        | Command::Decline { address, .. }) = command;
+        let (address, _) = command.lease();
         let command = onward_statemachine::Command::Leases(command);
         let now = self.context.proposer.now();
         let outcome = self
@@ -418,58 +394,5 @@ impl Server {
                 Err(error.to_string())
             }
         }
-    }
-}
-
-/// A reply with the fields that all replies share.
-fn begun(request: &Request, link: &Link, kind: MessageType) -> Message {
-    let (asked, none) = (&request.message, Ipv4Addr::UNSPECIFIED);
-    let mut reply = Message::new_with_id(asked.xid(), none, none, none, asked.giaddr(), asked.chaddr());
-    reply.set_opcode(Opcode::BootReply).set_flags(asked.flags());
-    let options = reply.opts_mut();
-    options.insert(DhcpOption::MessageType(kind));
-    options.insert(DhcpOption::ServerIdentifier(link.server));
-    // RFC 3046, RFC 6842, and PXE 2.1 for the identity of the machine.
-    for code in [
-        OptionCode::RelayAgentInformation,
-        OptionCode::ClientIdentifier,
-        OptionCode::ClientMachineIdentifier,
-        OptionCode::SubnetSelection,
-    ] {
-        if let Some(option) = asked.opts().get(code) {
-            options.insert(option.clone());
-        }
-    }
-    reply
-}
-
-fn refused(request: &Request, link: &Link, why: &str) -> Message {
-    let mut reply = begun(request, link, MessageType::Nak);
-    reply.opts_mut().insert(DhcpOption::Message(why.to_owned()));
-    if !request.message.giaddr().is_unspecified() {
-        // The client may have an address that is wrong: the relay has to broadcast (RFC 2131, 4.3.2).
-        reply.set_flags(Flags::default().set_broadcast());
-    }
-    reply
-}
-
-/// The destination of a reply, and the interface to use if no route determines it.
-fn destination(reply: &Message, packet_info: &PacketInfo) -> (SocketAddrV4, u32) {
-    let (refuses, interface) = (reply.opts().has_msg_type(MessageType::Nak), packet_info.interface);
-    if !reply.giaddr().is_unspecified() {
-        let port = match reply.opts().get(OptionCode::RelayAgentInformation) {
-            // RFC 8357: the relay listens on a non-standard port.
-            Some(DhcpOption::RelayAgentInformation(relay))
-                if relay.get(RelayCode::from(SOURCE_PORT)).is_some() =>
-            {
-                packet_info.from
-            }
-            _ => RELAY_PORT,
-        };
-        return (SocketAddrV4::new(reply.giaddr(), port), 0);
-    }
-    match !refuses && !reply.ciaddr().is_unspecified() {
-        true => (SocketAddrV4::new(reply.ciaddr(), CLIENT_PORT), 0),
-        false => (SocketAddrV4::new(Ipv4Addr::BROADCAST, CLIENT_PORT), interface),
     }
 }

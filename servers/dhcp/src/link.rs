@@ -1,7 +1,6 @@
 //! A client's link: its subnet, and the address by which it knows this server.
 
-use dhcproto::v4::relay::{RelayCode, RelayInfo};
-use dhcproto::v4::{DhcpOption, Message, OptionCode};
+use crate::request::{Request, address, code, relay};
 use ipnet::Ipv4Net;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -14,7 +13,9 @@ const REMEMBERED: Duration = Duration::from_secs(2);
 /// The link that a request came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Link {
-    /// The address that the client is to use for this server.
+    /// The address at which the client renews: this server's, or that of a relay which asks to be in between (RFC 5107).
+    pub(crate) identifier: Ipv4Addr,
+    /// This server's address, from which the client loads.
     pub(crate) server: Ipv4Addr,
     /// An address in the subnet of the client.
     pub(crate) place: Ipv4Addr,
@@ -75,41 +76,31 @@ fn look() -> ByIndex {
 impl Link {
     /// The link of a request that an interface received, at one of its addresses or as a broadcast. `None` if the
     /// interface has no address to reply from.
-    pub(crate) fn of(request: &Message, addresses: &Addresses, to: Ipv4Addr) -> Option<Link> {
-        let relay = match request.opts().get(OptionCode::RelayAgentInformation) {
-            Some(DhcpOption::RelayAgentInformation(relay)) => Some(relay),
-            _ => None,
-        };
+    pub(crate) fn of(request: &Request, addresses: &Addresses, to: Ipv4Addr) -> Option<Link> {
         // RFC 3527, and RFC 3011 for clients that ask on behalf of others.
-        let selected = match relay.and_then(|relay| relay.get(RelayCode::LinkSelection)) {
-            Some(RelayInfo::LinkSelection(place)) => Some(*place),
-            _ => match request.opts().get(OptionCode::SubnetSelection) {
-                Some(DhcpOption::SubnetSelection(place)) => Some(*place),
-                _ => None,
-            },
-        };
+        let selected = address(request.of_relay(relay::LINK)).or(address(request.option(code::SUBNET)));
         let asked = addresses.iter().find(|(address, _)| *address == to);
         let own = |(address, _): &(Ipv4Addr, Ipv4Net)| *address;
-        if !request.giaddr().is_unspecified() {
-            // RFC 5107: the client renews with the relay, which asks this server.
-            let server = match relay.and_then(|relay| relay.get(RelayCode::ServerIdentifierOverride)) {
-                Some(RelayInfo::ServerIdentifierOverride(server)) => *server,
-                _ => asked.or(addresses.first()).map(own)?,
-            };
+        let relay = request.message.giaddr();
+        if !relay.is_unspecified() {
+            let server = asked.or(addresses.first()).map(own)?;
             return Some(Link {
+                identifier: address(request.of_relay(relay::SERVER)).unwrap_or(server),
                 server,
-                place: selected.unwrap_or(request.giaddr()),
+                place: selected.unwrap_or(relay),
                 net: None,
             });
         }
         // A renewing client already has an address, in whichever subnet.
-        let renews = Some(request.ciaddr()).filter(|address| !address.is_unspecified());
+        let renews = Some(request.message.ciaddr()).filter(|address| !address.is_unspecified());
         let place = selected.or(renews);
         let at_place = |(_, net): &&(Ipv4Addr, Ipv4Net)| place.is_some_and(|place| net.contains(&place));
         let near = addresses.iter().find(at_place).or(asked).or(addresses.first())?;
         let place = place.unwrap_or(near.0);
+        let server = asked.map_or(near.0, own);
         Some(Link {
-            server: asked.map_or(near.0, own),
+            identifier: server,
+            server,
             place,
             net: Some(near.1).filter(|net| net.contains(&place)),
         })

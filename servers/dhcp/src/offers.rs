@@ -1,5 +1,7 @@
-//! Recent offers: an offered address is reserved for its client until the offer expires.
+//! Recent offers: an offered address is reserved for its client until the offer expires, or that client gets
+//! another one in the subnet.
 
+use ipnet::Ipv4Net;
 use onward_statemachine::machines::registry::MacAddress;
 use std::collections::HashMap;
 use std::net::Ipv4Addr;
@@ -17,6 +19,7 @@ pub(crate) struct Offers(Mutex<OfferTable>);
 #[derive(Debug, Default)]
 struct OfferTable {
     to: HashMap<Ipv4Addr, (MacAddress, Instant)>,
+    of: HashMap<(MacAddress, Ipv4Net), Ipv4Addr>,
     /// The number of offers at which expired ones are next purged.
     look_at: usize,
 }
@@ -26,13 +29,19 @@ impl Offers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn add(&self, address: Ipv4Addr, client: MacAddress) {
-        let (mut kept, now) = (self.kept(), Instant::now());
-        if kept.to.len() >= kept.look_at.max(FEW) {
-            kept.to.retain(|_, (_, until)| *until > now);
-            kept.look_at = kept.to.len() * 2;
+    pub(crate) fn add(&self, address: Ipv4Addr, client: MacAddress, subnet: Ipv4Net) {
+        let (OfferTable { to, of, look_at }, now) = (&mut *self.kept(), Instant::now());
+        if of.len() >= (*look_at).max(FEW) {
+            to.retain(|_, (_, until)| *until > now);
+            of.retain(|(client, _), address| to.get(address).is_some_and(|(to, _)| to == client));
+            *look_at = of.len() * 2;
         }
-        kept.to.insert(address, (client, now + HOLDS));
+        if let Some(before) = of.insert((client, subnet), address)
+            && to.get(&before).is_some_and(|(to, _)| *to == client)
+        {
+            to.remove(&before);
+        }
+        to.insert(address, (client, now + HOLDS));
     }
 
     /// Whether an address was offered to another client.

@@ -37,7 +37,7 @@ pub(crate) struct Resolution {
     pub(crate) source: Option<Source>,
     pub(crate) code: OptRcode,
     pub(crate) is_authoritative: bool,
-    /// Whether the answer comes from upstream servers.
+    /// Whether this server resolves for the client (RA).
     pub(crate) is_resolved: bool,
     /// Whether the upstream servers validated its signatures.
     pub(crate) is_authentic: bool,
@@ -61,6 +61,15 @@ impl Resolution {
             additionals: Vec::new(),
             needs_additionals: false,
         }
+    }
+
+    /// The name at which this answer hands over to other servers, if it is a referral.
+    pub(crate) fn cut(&self) -> Option<&Name> {
+        let has = |kind| self.authorities.iter().find(|set| set.kind == kind);
+        let is_empty = self.code == OptRcode::NOERROR && self.answers.is_empty() && has(kind::SOA).is_none();
+        has(kind::NS)
+            .filter(|_| is_empty && !self.is_authoritative)
+            .map(|set| &set.name)
     }
 
     /// An answer from upstream servers.

@@ -1,7 +1,7 @@
 //! A cache of encoded answers, each valid until its zone changes.
 //!
-//! The key is taken from a query's first bytes, so a hit costs no decoding or encoding. The client's address and the
-//! EDNS options, which vary by client, do not affect the answer.
+//! The key is taken from a query's first bytes, so a hit costs no decoding or encoding. The client counts by its class, and
+//! its EDNS options not at all.
 
 use crate::responder::Transport;
 use foldhash::fast::RandomState;
@@ -11,7 +11,7 @@ use std::collections::HashMap;
 use std::hash::BuildHasher;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const HEADER_BYTES: usize = 12;
 /// An OPT record without options (RFC 6891, 6.1.2).
@@ -19,8 +19,10 @@ const OPT_BYTES: usize = 11;
 /// The longest question: a name, a type and a class.
 const QUESTION_BYTES_MAX: usize = 255 + 4;
 const SHARDS: usize = 16;
-/// The most answers in a shard; a full shard is cleared.
-const ANSWERS_MAX: usize = 8192;
+/// The most bytes in a shard; a full shard is cleared.
+const SHARD_BYTES_MAX: usize = 4 << 20;
+/// What an answer takes besides its own bytes: its place in a table, and at worst a group of its own.
+const ENTRY_BYTES: usize = 128;
 
 /// The zone and revision that an answer is from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,19 +47,17 @@ pub(crate) struct Question {
     length: usize,
 }
 
-/// The key's bytes besides the question: the flags, the transport, and four bytes of EDNS.
-const ABOUT_BYTES: usize = 3 + 4;
+/// The key's bytes besides the question: the flags, the transport, the class of the client, and four bytes of EDNS.
+const ABOUT_BYTES: usize = 4 + 4;
 const KEY_BYTES_MAX: usize = ABOUT_BYTES + QUESTION_BYTES_MAX;
 
 impl Question {
     fn as_slice(&self) -> &[u8] {
         &self.bytes[..self.length]
     }
-}
 
-impl Question {
     /// Parses an ordinary query and its EDNS options; `None` for any other query, which is not an error.
-    pub(crate) fn read(query: &[u8], transport: Transport) -> Option<(Question, &[u8])> {
+    pub(crate) fn read(query: &[u8], transport: Transport, class: u8) -> Option<(Question, &[u8])> {
         let (header, rest) = query.split_first_chunk::<HEADER_BYTES>()?;
         let [_, _, first, second, counts @ ..] = header;
         // A standard query with one question, and at most one record behind it.
@@ -90,34 +90,59 @@ impl Question {
             _ => return None,
         };
         let mut bytes = [0; KEY_BYTES_MAX];
-        bytes[..3].copy_from_slice(&[*first, *second, u8::from(transport == Transport::Udp)]);
-        bytes[3..ABOUT_BYTES].copy_from_slice(&edns);
+        bytes[..4].copy_from_slice(&[*first, *second, u8::from(transport == Transport::Udp), class]);
+        bytes[4..ABOUT_BYTES].copy_from_slice(&edns);
         let length = ABOUT_BYTES + question.len();
         bytes[ABOUT_BYTES..length].copy_from_slice(question);
         Some((Question { bytes, length }, options))
     }
 }
 
-struct AnswerCounter {
+/// What the answers of one zone and type share.
+struct Group {
     source: Source,
-    /// Counts the queries of this zone and type.
+    /// Counts their queries.
     count: Arc<AtomicU64>,
-    answer: Vec<u8>,
-    /// The last revision at which the answer was known to be valid.
+    /// The last revision at which the source was known to be current.
     checked: AtomicU64,
 }
 
-type Answers = HashMap<Box<[u8]>, Arc<AnswerCounter>, RandomState>;
+/// An answer in one allocation: the key's bytes besides the question, and the message, which has the question.
+struct Entry {
+    bytes: Box<[u8]>,
+    group: Arc<Group>,
+}
+
+impl Entry {
+    /// The message, if it is the answer to this question.
+    fn answer(&self, question: &Question) -> Option<&[u8]> {
+        let (about, asked) = question.as_slice().split_at(ABOUT_BYTES);
+        let answer = self.bytes.strip_prefix(about)?;
+        answer.get(HEADER_BYTES..)?.starts_with(asked).then_some(answer)
+    }
+}
+
+#[derive(Default)]
+struct Shard {
+    /// By the hash of their keys; of two with one hash, the later stays.
+    entries: HashMap<u64, Entry, RandomState>,
+    /// The latest group of each counter, by its address.
+    groups: HashMap<usize, Arc<Group>, RandomState>,
+    /// What was put in, whether it was replaced since or not.
+    bytes: usize,
+}
 
 #[derive(Default)]
 pub(crate) struct Cache {
     hasher: RandomState,
-    shards: [Mutex<Answers>; SHARDS],
+    shards: [Mutex<Shard>; SHARDS],
 }
 
 impl Cache {
-    fn shard(&self, question: &Question) -> &Mutex<Answers> {
-        &self.shards[self.hasher.hash_one(question.as_slice()) as usize % SHARDS]
+    fn shard(&self, question: &Question) -> (u64, MutexGuard<'_, Shard>) {
+        let hash = self.hasher.hash_one(question.as_slice());
+        let shard = self.shards[hash as usize % SHARDS].lock();
+        (hash, shard.unwrap_or_else(PoisonError::into_inner))
     }
 
     /// The cached answer to a query, if its source `is_present`; that is checked once per `applied` revision.
@@ -128,42 +153,44 @@ impl Cache {
         applied: impl FnOnce() -> Revision,
         is_present: impl FnOnce(&Source) -> bool,
     ) -> Option<Vec<u8>> {
-        let shard = self
-            .shard(question)
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let given = Arc::clone(shard.get(question.as_slice())?);
+        let (hash, shard) = self.shard(question);
+        let entry = shard.entries.get(&hash)?;
+        let (mut answer, group) = (entry.answer(question)?.to_vec(), Arc::clone(&entry.group));
         drop(shard);
         let applied = applied();
-        if given.checked.load(Relaxed) != applied.0 {
-            if !is_present(&given.source) {
+        if group.checked.load(Relaxed) != applied.0 {
+            if !is_present(&group.source) {
                 return None;
             }
-            given.checked.store(applied.0, Relaxed);
+            group.checked.store(applied.0, Relaxed);
         }
-        given.count.fetch_add(1, Relaxed);
-        let mut answer = given.answer.clone();
+        group.count.fetch_add(1, Relaxed);
         answer.get_mut(..2)?.copy_from_slice(query.get(..2)?);
         Some(answer)
     }
 
     pub(crate) fn put(&self, question: &Question, source: Source, count: Arc<AtomicU64>, answer: &[u8]) {
-        let answer = answer.to_vec();
-        let mut shard = self
-            .shard(question)
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        if shard.len() >= ANSWERS_MAX {
-            shard.clear();
+        let bytes = [&question.as_slice()[..ABOUT_BYTES], answer].concat().into();
+        let (hash, mut shard) = self.shard(question);
+        if shard.bytes >= SHARD_BYTES_MAX {
+            *shard = Shard::default();
         }
-        let checked = AtomicU64::default();
-        let given = AnswerCounter {
-            source,
-            count,
-            answer,
-            checked,
+        shard.bytes += answer.len() + ENTRY_BYTES;
+        let address = Arc::as_ptr(&count).addr();
+        let group = match shard.groups.get(&address) {
+            Some(group) if group.source == source => Arc::clone(group),
+            _ => {
+                let checked = AtomicU64::default();
+                let group = Arc::new(Group {
+                    source,
+                    count,
+                    checked,
+                });
+                shard.groups.insert(address, Arc::clone(&group));
+                group
+            }
         };
-        shard.insert(question.as_slice().into(), Arc::new(given));
+        shard.entries.insert(hash, Entry { bytes, group });
     }
 }
 
@@ -179,7 +206,7 @@ mod tests {
 
     #[test]
     fn only_what_the_answer_depends_on_tells_questions_apart() {
-        let read = |query: &[u8]| Question::read(query, Transport::Udp).map(|(question, _)| question);
+        let read = |query: &[u8]| Question::read(query, Transport::Udp, 0).map(|(question, _)| question);
         let one = [0, 1, 0, 0, 0, 0, 0, 0];
         let more = [0, 1, 0, 0, 0, 0, 0, 1];
         let plain = read(&query([1, 0], one, &[]));
@@ -188,7 +215,7 @@ mod tests {
         let stream = query([1, 0], one, &[]);
         assert_ne!(
             plain,
-            Question::read(&stream, Transport::Tcp).map(|(question, _)| question)
+            Question::read(&stream, Transport::Tcp, 0).map(|(question, _)| question)
         );
         let edns = |behind: &[u8]| {
             read(&query(

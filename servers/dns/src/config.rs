@@ -2,12 +2,15 @@
 
 use crate::zone::Zone;
 use onward_access::Networks;
+use onward_statemachine::check_label;
 use onward_statemachine::dns::zones::Name;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
+
+const VIEWS_MAX: usize = 100;
 
 /// The settings of the DNS server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +40,16 @@ pub struct Config {
     pub roots: Vec<IpAddr>,
     /// The name servers that queries for external names are forwarded to, by domain suffix; `.` matches all names.
     pub forward: BTreeMap<String, Vec<Server>>,
+    /// The most connections over TCP, and over TLS.
+    pub connections_max: usize,
+    /// Whether clients with a lease of DHCP have names.
+    pub leases: bool,
+    /// The client addresses or networks of each view.
+    pub views: BTreeMap<String, Networks>,
+    /// The name of the catalog zone that lists all zones; empty for none.
+    pub catalog: String,
+    /// The catalog zones of other servers whose zones are followed too.
+    pub follow_catalogs: Vec<String>,
 }
 
 /// The address of another name server; the port is 53 by default.
@@ -106,6 +119,11 @@ impl Default for Config {
             recursion: false,
             roots: Vec::new(),
             forward: BTreeMap::new(),
+            connections_max: 500,
+            leases: false,
+            views: BTreeMap::new(),
+            catalog: String::new(),
+            follow_catalogs: Vec::new(),
         }
     }
 }
@@ -136,6 +154,30 @@ impl Config {
             if servers.iter().any(|server| server.0 == self.listen) {
                 return wrong(format!("`{suffix}` would be asked of this server itself"));
             }
+        }
+        if self.connections_max == 0 {
+            return Err("dns.connections_max: takes 1 at least".to_owned());
+        }
+        if self.views.len() > VIEWS_MAX {
+            return Err(format!("dns.views: takes {VIEWS_MAX} views at most"));
+        }
+        for view in self.views.keys() {
+            check_label("the name", view).map_err(|error| format!("dns.views: {error}"))?;
+        }
+        if !self.catalog.is_empty()
+            && self
+                .catalog
+                .parse::<Name>()
+                .map_err(|error| format!("dns.catalog: {error}"))?
+                .depth()
+                == 0
+        {
+            return Err("dns.catalog: takes a name of its own, as catalog.invalid".to_owned());
+        }
+        for catalog in &self.follow_catalogs {
+            catalog
+                .parse::<Name>()
+                .map_err(|error| format!("dns.follow_catalogs: {error}"))?;
         }
         let asks = self.recursion || !self.forward.is_empty();
         match self.resolve.is_empty() != asks {

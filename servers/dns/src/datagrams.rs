@@ -46,12 +46,14 @@ impl Datagrams {
             runtime: Handle::current(),
         });
         let cores = thread::available_parallelism().map_or(1, usize::from);
+        // Threads that wait beside each other take smaller batches, and the log needs cores too.
+        let threads = cores.div_ceil(2).min(THREADS_MAX);
         let start = |_| {
             let shared = Arc::clone(&shared);
             let thread = thread::Builder::new().name("onward-dns".to_owned());
             thread.spawn(move || answer_all(&shared))
         };
-        let threads = (0..cores.min(THREADS_MAX)).map(start);
+        let threads = (0..threads).map(start);
         let threads = threads.filter_map(|started| {
             started
                 .inspect_err(|error| {

@@ -8,7 +8,8 @@
 //! | `SERVICE.svc` | `A`, `AAAA`, `SRV` of the instances that serve, `TXT` of all |
 //! | `_PORT._tcp.SERVICE.svc` | `SRV` of those that serve on the port, by its name or number |
 //! | `INSTANCE.SERVICE.svc` | `A`, `AAAA` while it serves; `TXT` |
-//! | `SERIAL.node` | `A`, `AAAA` of the machine |
+//! | `SERIAL.node`, `NAME.node` | `A`, `AAAA` of the machine |
+//! | `NAME.dhcp` | `A` of the client that has a lease under this name, with `dns.leases` |
 //!
 //! A name exists while something is registered under it, and has addresses while that serves: what is registered but
 //! does not serve is answered "no data", not "no such name" (RFC 2308), and what lies between names and the zone is
@@ -18,18 +19,21 @@
 //! Answers are as fresh as this node's replica and are given without asking any other node: names resolve while there
 //! is no leader. Several instances come in the order of a lottery by weight, within their priority.
 //!
-//! Limits: [`UDP_BYTES_MAX`], [`TCP_CONNECTIONS_MAX`], [`TCP_IDLE`], [`ANSWERS_MAX`], [`ZONE_BYTES_MAX`].
+//! Limits: [`UDP_BYTES_MAX`], [`Config::connections_max`], [`TCP_IDLE`], [`ANSWERS_MAX`], [`ZONE_BYTES_MAX`].
 
 mod answer;
+mod authority;
 mod cache;
 pub mod client;
 mod config;
 mod cookies;
 mod datagrams;
 mod limits;
+mod lookup;
 mod notifications;
 mod proofs;
 mod records;
+mod request;
 mod resolve;
 mod responder;
 mod reverse;
@@ -51,6 +55,7 @@ pub use config::{Config, Flags, Server};
 pub use notifications::Notifications;
 use onward_node::{BoxFuture, Listener, Live, Metric, Names, NodeContext, QueryTrace, RecentQuery};
 use onward_statemachine::dns::zones::Name;
+pub use records::target_of;
 use responder::{Ends, Reply, Responder, Transport};
 use rustls::ServerConfig;
 pub use signer::apex;
@@ -66,8 +71,6 @@ use zone::Zone;
 
 /// The largest answer over UDP, in bytes: what fits into one IPv6 packet on any link, so that nothing is fragmented.
 pub const UDP_BYTES_MAX: u16 = 1232;
-/// The most TCP connections at a time. A further one replaces the oldest, so that idle clients cannot lock others out.
-pub const TCP_CONNECTIONS_MAX: usize = 256;
 /// How long a TCP connection may take for its next message.
 pub const TCP_IDLE: Duration = Duration::from_secs(10);
 /// The most records in one answer. Of more instances, the lottery draws as many.
@@ -171,11 +174,11 @@ impl Queries {
 
 impl Names for Queries {
     fn explain(&self, name: Name, kind: u16, client: IpAddr) -> BoxFuture<'_, QueryTrace> {
-        Box::pin(async move { self.0.get().explain(name, kind, client).await })
+        Box::pin(async move { self.0.get().lookup.explain(name, kind, client).await })
     }
 
     fn own_zone(&self) -> Name {
-        self.0.get().own_zone()
+        self.0.get().lookup.authority.zone.name().clone()
     }
 
     fn seen(&self) -> Vec<RecentQuery> {

@@ -11,23 +11,38 @@ use onward_statemachine::{Fault, View};
 use std::collections::BTreeSet;
 
 /// The most aliases that are followed; a loop ends here.
-const ALIASES_MAX: usize = 16;
+pub(crate) const ALIASES_MAX: usize = 16;
 const HINFO: u16 = 13;
-const A: u16 = 1;
-const AAAA: u16 = 28;
-const ANY: u16 = 255;
+pub(crate) const ANY: u16 = 255;
 /// The `HINFO` data for `ANY` queries (RFC 8482): `RFC8482` and an empty string.
 const HINFO_8482: &[u8] = b"\x07RFC8482\x00";
 
-/// The answer of a zone. With a signer, the client wants signatures.
+/// How a zone is asked.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Terms<'a> {
+    /// Present if the client wants signatures.
+    pub(crate) signer: Option<&'a Signer>,
+    /// Whether the answer ends with the first alias, since its target may be answered from elsewhere.
+    pub(crate) stops_at_alias: bool,
+    /// The `PTR` record of the name, which the zone lacks and the cluster knows.
+    pub(crate) pointer: Option<&'a Set>,
+    pub(crate) notes: Notes<'a>,
+}
+
+/// The answer of a zone.
 pub(crate) fn answer(
     view: &dyn View,
     top: &Apex,
     name: &Name,
     kind: u16,
-    signer: Option<&Signer>,
-    notes: Notes<'_>,
+    terms: Terms<'_>,
 ) -> Result<Resolution, Fault> {
+    let Terms {
+        signer,
+        stops_at_alias,
+        pointer,
+        notes,
+    } = terms;
     let (origin, zone) = (&top.name, &top.zone);
     notes.add(|| {
         format!(
@@ -49,6 +64,8 @@ pub(crate) fn answer(
         top,
         content: zone.content(origin),
         kind,
+        aliases_max: if stops_at_alias { 1 } else { ALIASES_MAX },
+        pointer,
         prover: signer.and_then(|signer| Prover::new(view, top, signer)),
         notes,
     };
@@ -71,6 +88,8 @@ struct Question<'a> {
     top: &'a Apex,
     content: Content,
     kind: u16,
+    aliases_max: usize,
+    pointer: Option<&'a Set>,
     /// Present if the client wants signatures and the zone is signed.
     prover: Option<Prover<'a>>,
     notes: Notes<'a>,
@@ -100,7 +119,7 @@ impl Question<'_> {
         });
         found.is_authoritative = true;
         let mut seen = BTreeSet::new();
-        while name.is_within(self.origin) && seen.len() < ALIASES_MAX && seen.insert(name.clone()) {
+        while name.is_within(self.origin) && seen.len() < self.aliases_max && seen.insert(name.clone()) {
             name = match self.descend(&name)? {
                 End::Sets(sets, encloser) => {
                     self.notes.add(|| match &encloser {
@@ -172,7 +191,11 @@ impl Question<'_> {
                     None => continue,
                 }
             }
-            let sets = match zones::node(self.view, &self.content, &at)? {
+            let mut node = zones::node(self.view, &self.content, &at)?;
+            if let Some(pointer) = self.pointer {
+                node = with_pointer(node, (depth == last).then_some(pointer));
+            }
+            let sets = match node {
                 Node::Sets(sets) => sets,
                 Node::Empty if depth == last => return Ok(End::Empty(None)),
                 Node::Empty => continue,
@@ -362,7 +385,7 @@ impl Question<'_> {
                 continue;
             }
             if let Node::Sets(sets) = zones::node(self.view, &self.content, &target)? {
-                for kind in [A, AAAA] {
+                for kind in [kind::A, kind::AAAA] {
                     let set = sets.get(&kind).map(|set| Rrset::new(&target, kind, set));
                     found.additionals.extend(set);
                 }
@@ -372,13 +395,27 @@ impl Question<'_> {
     }
 }
 
+/// A node on the way to a name that has a `PTR` record from elsewhere; with `pointer`, that of the name itself.
+fn with_pointer(node: Node, pointer: Option<&Set>) -> Node {
+    let mut sets = match node {
+        Node::Sets(sets) => sets,
+        Node::None | Node::Empty => Sets::new(),
+    };
+    sets.extend(pointer.map(|set| (kind::PTR, set.clone())));
+    if sets.is_empty() {
+        Node::Empty
+    } else {
+        Node::Sets(sets)
+    }
+}
+
 /// The next closer name: the first nonexistent name on the way down from `encloser`.
 fn next_closer(name: &Name, encloser: &Name) -> Name {
     name.up_to(encloser.depth() + 1)
 }
 
 /// The name at the start of record data, which is never compressed.
-pub(crate) fn target_of(data: &[u8]) -> Option<Name> {
+pub fn target_of(data: &[u8]) -> Option<Name> {
     let mut end = 0;
     loop {
         let length = usize::from(*data.get(end)?);

@@ -1,36 +1,33 @@
 //! From the bytes of a query to those of its answer.
 
-use crate::answer::{self, Builder, Form, Notes, Resolution, Rrset, finish};
+use crate::answer::Resolution;
+use crate::authority::{Asker, Authority};
 use crate::cache::{Cache, Question, Source};
 use crate::config::Config;
 use crate::cookies::{self, Cookies};
 use crate::limits::{Limits, Verdict};
+use crate::lookup::{Chain, Lookup};
 use crate::notifications::Notifications;
-use crate::resolve::Resolver;
+use crate::request::Request;
 use crate::signer::Signer;
 use crate::trace::Tally;
 use crate::tsig::{Keys, TsigKey, now};
 use crate::zone::Zone;
-use crate::zone_index::ZoneIndex;
-use crate::{UDP_BYTES_MAX, records, reverse, transfer, updates};
+use crate::{transfer, updates};
 use domain::base::Message;
 use domain::base::iana::{Class, Opcode, OptRcode, Rtype};
 use domain::base::message_builder::MessageBuilder;
-use domain::base::opt::{Opt, OptRecord, UnknownOptData};
 use domain::tsig::ServerSequence;
 use onward_access::Networks;
-use onward_node::{BoxFuture, NodeContext, QueryTrace};
-use onward_statemachine::dns::zones::{self, Name};
-use std::cell::RefCell;
+use onward_node::{BoxFuture, NodeContext};
+use onward_statemachine::dns::zones::{self, Name, kind};
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The largest answer over UDP to a client that does not name a larger size (RFC 1035, 4.2.1).
-const PLAIN_BYTES_MAX: u16 = 512;
 const HEADER_BYTES: usize = 12;
 
 /// The transport of a query.
@@ -62,36 +59,20 @@ pub(crate) enum Reply {
 
 /// Answers queries.
 pub(crate) struct Responder {
-    zone: Zone,
+    pub(crate) lookup: Arc<Lookup>,
+    pub(crate) connections_max: usize,
     pub(crate) context: NodeContext,
     /// The clients that are answered; others are refused.
     networks: Networks,
     /// The clients that may transfer zones.
     transfers: Networks,
-    /// A counter that varies each lottery.
-    turn: AtomicU64,
     cache: Cache,
-    zone_index: ZoneIndex,
     signer: Arc<Signer>,
     pub(crate) keys: Keys,
     cookies: Cookies,
     limits: Limits,
     pub(crate) notifications: Arc<Notifications>,
-    resolver: Option<Resolver>,
     pub(crate) tally: Arc<Tally>,
-}
-
-/// A parsed request.
-struct Request {
-    message: Message<Vec<u8>>,
-    name: Name,
-    kind: u16,
-    /// With EDNS: the size that fits, and whether signatures are wanted.
-    edns: Option<(u16, bool)>,
-    transport: Transport,
-    ends: Ends,
-    /// Signs the answer, where the request was signed.
-    sequence: Option<ServerSequence<TsigKey>>,
 }
 
 impl Responder {
@@ -104,18 +85,19 @@ impl Responder {
             None => RandomState::new().hash_one(0).to_be_bytes().repeat(2),
         };
         Responder {
-            zone,
+            lookup: Arc::new(Lookup::new(
+                Authority::new(zone, config, &context, signer.clone()),
+                config,
+            )),
+            connections_max: config.connections_max,
             networks: config.networks.clone(),
             transfers: config.transfers.clone(),
-            turn: AtomicU64::new(RandomState::new().hash_one(0)),
             cache: Cache::default(),
-            zone_index: ZoneIndex::default(),
             notifications: Arc::default(),
             signer,
             keys,
             cookies: Cookies::new(secret.try_into().expect("16 bytes")),
             limits: Limits::new(config.rate_limit),
-            resolver: Resolver::new(config),
             tally: Arc::default(),
             context,
         }
@@ -128,10 +110,6 @@ impl Responder {
             tally: Arc::clone(&self.tally),
             ..Responder::new(zone, config, self.context.clone())
         }
-    }
-
-    pub(crate) fn own_zone(&self) -> Name {
-        self.zone.name().clone()
     }
 
     /// The reply to `query`. Responses, and anything shorter than a header, get none.
@@ -149,7 +127,8 @@ impl Responder {
     }
 
     fn process(self: &Arc<Self>, query: &[u8], transport: Transport, ends: Ends) -> Reply {
-        let usual = Question::read(query, transport).filter(|_| self.allows(ends));
+        let usual =
+            Question::read(query, transport, self.lookup.class_of(ends.client)).filter(|_| self.allows(ends));
         let usual = usual.and_then(|(question, options)| Some((question, cookies::read(options).ok()?)));
         let known = usual.as_ref().and_then(|(question, _)| {
             let applied = || self.context.reader.stamp().applied;
@@ -234,120 +213,71 @@ impl Responder {
         if !self.allows(request.ends) && request.sequence.is_none() {
             return request.reply(&Resolution::new(OptRcode::REFUSED));
         }
-        let wants_signatures = request.edns.is_some_and(|(_, wanted)| wanted);
-        let (name, kind, here) = (&request.name, request.kind, request.ends.here);
-        if let Some(found) = self.find(name, kind, here, wants_signatures, Notes::default()) {
-            let zone = found
-                .source
-                .as_ref()
-                .map_or(self.zone.name(), |source| &source.zone);
-            let count = self.tally.of(zone, kind);
+        let (header, client) = (request.message.header(), request.ends.client);
+        let asker = Asker {
+            here: request.ends.here,
+            wants_signatures: request.edns.is_some_and(|(_, wanted)| wanted),
+            is_unchecked: header.cd(),
+            is_trusted: self.may_transfer(&request),
+            ..self.lookup.asker(client, header.rd())
+        };
+        let mut chain = Chain::new(request.name.clone(), request.kind, asker);
+        let open = self.lookup.walk(&mut chain);
+        let count = self.tally.of(&chain.zone, request.kind);
+        if chain.found.code != OptRcode::REFUSED || open.is_some() {
             count.fetch_add(1, Ordering::Relaxed);
-            let reply = request.reply(&found);
-            if let (Some(Reply::Now(answer)), Some(source), None) = (&reply, found.source, &request.sequence)
-                && let Some((question, _)) = Question::read(request.message.as_slice(), request.transport)
+        }
+        let Some(open) = open else {
+            let reply = request.reply(&chain.found);
+            let class = self.lookup.class_of(client);
+            if let (Some(Reply::Now(answer)), Some(source), None) =
+                (&reply, chain.found.source, &request.sequence)
+                && let Some((question, _)) =
+                    Question::read(request.message.as_slice(), request.transport, class)
             {
                 self.cache.put(&question, source, count, answer);
             }
             return reply;
-        }
-        let resolver = self.resolver.as_ref().filter(|resolver| {
-            request.message.header().rd() && request.ends.client.is_some_and(|client| resolver.serves(client))
-        });
-        match resolver {
-            Some(_) => {
-                self.tally
-                    .of(&Name::default(), kind)
-                    .fetch_add(1, Ordering::Relaxed);
-                let this = Arc::clone(self);
-                Some(Reply::Later(Box::pin(async move {
-                    let form = request.form();
-                    let resolver = this.resolver.as_ref()?;
-                    let answer = resolver.resolve(&request.message, &request.name, form).await?;
-                    this.tally
-                        .count(request.transport, request.ends, &answer, seconds());
-                    Some(vec![answer])
-                })))
-            }
-            None => request.reply(&Resolution::new(OptRcode::REFUSED)),
-        }
+        };
+        let this = Arc::clone(self);
+        Some(Reply::Later(Box::pin(async move {
+            this.lookup.complete(&mut chain, open).await;
+            let Reply::Now(answer) = request.reply(&chain.found)? else {
+                return None;
+            };
+            this.tally
+                .count(request.transport, request.ends, &answer, seconds());
+            Some(vec![answer])
+        })))
     }
 
-    /// The authoritative answer; `None` for external names.
-    fn find(
-        &self,
-        name: &Name,
-        kind: u16,
-        here: Option<IpAddr>,
-        wants_signatures: bool,
-        notes: Notes<'_>,
-    ) -> Option<Resolution> {
-        let signer = wants_signatures.then(|| {
-            // Load the seed before reading the state, since loading reads the state too.
-            self.signer.seed();
-            &*self.signer
-        });
-        let is_own = self.zone.contains(name);
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-        // A zone of the log that is below that of services and machines has its own names.
-        let depth = if is_own { self.zone.depth() + 1 } else { 0 };
-        self.context.reader.read(|view| {
-            let top = self.zone_index.of(view, name, kind)?;
-            match top.filter(|top| top.name.depth() >= depth) {
-                Some(top) => records::answer(view, &top, name, kind, signer, notes).map(Some),
-                None if is_own => self.zone.answer(view, name, kind, turn, here, notes).map(Some),
-                None => reverse::answer(view, &self.zone, name, kind, notes),
-            }
-        })
-    }
-
-    /// The answer that a client would get, with an explanation.
-    pub(crate) async fn explain(&self, name: Name, kind: u16, client: IpAddr) -> QueryTrace {
-        let notes = RefCell::default();
-        let found = self.find(&name, kind, None, false, Notes(Some(&notes)));
-        let mut steps = notes.into_inner();
-        let found = match (found, &self.resolver) {
-            (Some(found), _) => found,
-            (None, Some(resolver)) if resolver.serves(client) => {
-                steps.push("no zone here has it".to_owned());
-                let (found, how) = resolver.explain(&name, kind).await;
-                steps.extend(how);
-                found
-            }
-            (None, _) => {
-                steps.push(format!("no zone here has it, and {client} is not in dns.resolve, which may ask for names of others"));
-                Resolution::new(OptRcode::REFUSED)
-            }
-        };
-        let shown = |sets: Vec<Rrset>| {
-            sets.into_iter()
-                .map(|set| (set.name, set.kind, set.set))
-                .collect()
-        };
-        QueryTrace {
-            code: found.code.to_string(),
-            is_authoritative: found.is_authoritative,
-            answers: shown(found.answers),
-            authorities: shown(found.authorities),
-            steps,
-        }
+    /// Whether the client may have the whole zone that it names.
+    fn may_transfer(&self, request: &Request) -> bool {
+        let by_key =
+            |sequence: &ServerSequence<TsigKey>| sequence.wrapped_key().row.may_transfer(&request.name);
+        request.sequence.as_ref().is_some_and(by_key)
+            || request
+                .ends
+                .client
+                .is_some_and(|client| self.transfers.contain(client))
     }
 
     /// Serves a full or incremental zone transfer.
     fn transfer(self: &Arc<Self>, mut request: Request) -> Option<Reply> {
-        let by_key = request.sequence.as_ref().is_some_and(|sequence| {
-            let key = sequence.wrapped_key();
-            key.row.may_transfer(&request.name)
-        });
-        let by_address = request
-            .ends
-            .client
-            .is_some_and(|client| self.transfers.contain(client));
-        let is_allowed = (by_key || by_address) && request.transport != Transport::Udp;
-        if !is_allowed {
+        let is_whole = request.kind == Rtype::AXFR.to_int();
+        if !self.may_transfer(&request) || is_whole && request.transport == Transport::Udp {
             return request.reply(&Resolution::new(OptRcode::REFUSED));
         }
-        let is_whole = request.kind == Rtype::AXFR.to_int();
+        if request.transport == Transport::Udp {
+            // The start of authority alone has a client that lags come again over TCP (RFC 1995, 2).
+            let asker = Asker {
+                is_trusted: true,
+                ..Asker::default()
+            };
+            let mut chain = Chain::new(request.name.clone(), kind::SOA, asker);
+            self.lookup.walk(&mut chain);
+            return request.reply(&chain.found);
+        }
         let serial = transfer::serial(&request.message).filter(|_| !is_whole);
         let this = Arc::clone(self);
         let work = move || {
@@ -360,7 +290,7 @@ impl Responder {
                 ..
             } = request;
             let reader = &this.context.reader;
-            let own = (&this.zone, ends.here);
+            let own = (&this.lookup.authority.zone, ends.here);
             reader
                 .read(|view| transfer::transfer(view, &message, &name, serial, (&this.signer, own), sequence))
         };
@@ -419,80 +349,6 @@ impl Responder {
     }
 }
 
-impl Request {
-    /// Reads the EDNS record and returns its version; an error for a malformed message.
-    fn read_edns(&mut self) -> Result<u8, ()> {
-        let mut version = None;
-        for record in self.message.iter() {
-            let (record, _) = record.map_err(drop)?;
-            if record.rtype() != Rtype::OPT {
-                continue;
-            }
-            let opt = record.to_record::<Opt<_>>().ok().flatten().ok_or(())?;
-            let opt = OptRecord::from(opt);
-            let mut options = opt.opt().iter::<UnknownOptData<_>>();
-            let is_sound = |option: Result<UnknownOptData<&[u8]>, _>| {
-                option.is_ok_and(|option| {
-                    option.code().to_int() != cookies::OPTION || cookies::is_sound(option.data().len())
-                })
-            };
-            // There is one at most (RFC 6891, 6.1.1).
-            if version.replace(opt.version()).is_some() || !options.all(is_sound) {
-                return Err(());
-            }
-            self.edns = Some((opt.udp_payload_size(), opt.dnssec_ok()));
-        }
-        Ok(version.unwrap_or_default())
-    }
-
-    /// Reads the question and returns its class; `None` unless there is exactly one.
-    fn read_question(&mut self) -> Option<Class> {
-        let asked = self.message.sole_question().ok()?;
-        let (name, kind, class) = (updates::name_of(asked.qname())?, asked.qtype(), asked.qclass());
-        (self.name, self.kind) = (name, kind.to_int());
-        Some(class)
-    }
-
-    fn form(&self) -> Form {
-        let is_udp = self.transport == Transport::Udp;
-        let size = self.edns.map_or(PLAIN_BYTES_MAX, |(size, _)| size);
-        let limit = match is_udp {
-            true => size.clamp(PLAIN_BYTES_MAX, UDP_BYTES_MAX),
-            false => u16::MAX,
-        };
-        let signature = self
-            .sequence
-            .as_ref()
-            .map_or(0, |sequence| sequence.key().compose_len());
-        let cookie = if self.edns.is_some() {
-            cookies::ANSWER_BYTES
-        } else {
-            0
-        };
-        Form {
-            limit: limit.into(),
-            is_udp,
-            edns: self.edns.map(|(_, wants_signatures)| wants_signatures),
-            reserve: usize::from(signature) + cookie,
-        }
-    }
-
-    fn reply(&mut self, found: &Resolution) -> Option<Reply> {
-        let built = answer::message(self.message.for_slice(), found, self.form());
-        let mut built: Builder = match built {
-            Ok(built) => built,
-            Err(error) => {
-                tracing::warn!(%error, "a DNS answer does not encode");
-                return None;
-            }
-        };
-        if let Some(sequence) = &mut self.sequence {
-            sequence.answer(&mut built, now()).ok()?;
-        }
-        Some(Reply::Now(finish(built)))
-    }
-}
-
 /// The rate-limiting key of an answer: its code and, if it has records, its question.
 fn kind_of(answer: &[u8]) -> &[u8] {
     let has_records = answer.get(6..8).is_some_and(|count| count != [0, 0]);
@@ -521,7 +377,7 @@ fn cut(answer: &mut Vec<u8>) {
     }
 }
 
-fn seconds() -> u32 {
+pub(crate) fn seconds() -> u32 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     since.as_secs() as u32
 }

@@ -134,7 +134,14 @@ pub(crate) async fn update(context: &NodeContext, key: &Name, command: Command) 
                 Err(_) => OptRcode::SERVFAIL,
             }
         }
-        Ok(Outcome::Refused { refusal, .. }) => code(&refusal),
+        Ok(Outcome::Refused { refusal, .. }) => {
+            let code = code(&refusal);
+            // The client learns the code alone. Conditions that do not hold are its own business.
+            if [OptRcode::REFUSED, OptRcode::NOTAUTH, OptRcode::NOTZONE].contains(&code) {
+                tracing::warn!(%key, %refusal, "a dynamic update is refused");
+            }
+            code
+        }
         Err(ProposeError::TooLarge { .. }) => OptRcode::REFUSED,
         Err(error) => {
             tracing::debug!(%key, %error, "a dynamic update was not made");

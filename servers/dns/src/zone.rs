@@ -1,14 +1,16 @@
 //! The records of each name in the zone, as a function of the state.
 
 use crate::answer::{Notes, Resolution, Rrset, one};
-use crate::records::everything;
+use crate::records::{ANY, everything};
 use crate::{ANSWERS_MAX, Config, TTL_SECONDS, ZONE_BYTES_MAX, ZoneError};
 use domain::base::iana::OptRcode;
 use onward_statemachine::deployments::apps;
+use onward_statemachine::dns::zones::kind::{A, AAAA};
 use onward_statemachine::dns::zones::{Data, DomainError, Name, Set, kind};
-use onward_statemachine::machines::registry::{self, Serial};
+use onward_statemachine::machines::leases;
+use onward_statemachine::machines::registry;
 use onward_statemachine::services::catalog::{self, Filter, Health, Id, Instance, SERVICE_INSTANCES_MAX};
-use onward_statemachine::{Fault, View, every, system};
+use onward_statemachine::{Fault, Millis, View, every, system};
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
@@ -39,6 +41,8 @@ pub(crate) struct Zone {
     server: Name,
     hostmaster: Name,
     addresses: Vec<IpAddr>,
+    /// Whether clients with a lease have names.
+    has_leases: bool,
 }
 
 impl Zone {
@@ -65,13 +69,32 @@ impl Zone {
             hostmaster: below(&origin, &["hostmaster"]),
             origin,
             addresses: config.addresses.clone(),
+            has_leases: config.leases,
         })
     }
 
-    /// The name of a machine; `None` if its serial is not a valid label.
-    pub(crate) fn machine(&self, serial: &Serial) -> Option<Name> {
-        let label = Name::from_labels([serial.0.as_bytes(), b"node"])?;
-        self.origin.join(&label)
+    /// The name that leads to an address: that of a machine, by its host name or else its serial, or of a client with a lease.
+    pub(crate) fn name_of(&self, view: &dyn View, address: IpAddr) -> Result<Option<Name>, Fault> {
+        let (label, domain) = match registry::by_address(view, address)? {
+            Some(machine) => (
+                registry::host_name(view, &machine.serial)?.or(Some(machine.serial.0)),
+                "node",
+            ),
+            None if self.has_leases => match leases::get(view, address)?.and_then(|lease| lease.name()) {
+                Some(name) if leases::address_of(view, &name, now())? == Some(address) => {
+                    (Some(name), "dhcp")
+                }
+                _ => return Ok(None),
+            },
+            None => return Ok(None),
+        };
+        let inside = label.and_then(|label| Name::from_labels([label.as_bytes(), domain.as_bytes()]));
+        Ok(inside.and_then(|inside| self.origin.join(&inside)))
+    }
+
+    /// The `NS` record of this zone, and of the reverse zones that it stands in for.
+    pub(crate) fn name_server(&self) -> Set {
+        one(TTL_SECONDS, self.server.wire())
     }
 
     /// All records of the zone as queries would return them, for zone transfers.
@@ -111,7 +134,11 @@ impl Zone {
         }
         let machines = registry::Selector::default();
         for machine in every(|after| registry::list(view, &machines, after, PAGE)) {
-            add(&["node", &machine?.serial.0], &[A, AAAA])?;
+            let serial = machine?.serial;
+            add(&["node", &serial.0], &[A, AAAA])?;
+            if let Some(name) = registry::host_name(view, &serial)?.filter(|name| *name != serial.folded()) {
+                add(&["node", &name], &[A, AAAA])?;
+            }
         }
         for app in every(|after| apps::list(view, after, PAGE)) {
             add(&["apps", &app?.0.0], &[A, AAAA])?;
@@ -213,6 +240,11 @@ impl Zone {
             ["svc", service, "_tcp", port] => question.port(service, port)?,
             ["svc", service, instance] => question.instance(&Id::new(service, instance))?,
             ["node", serial] => question.machine(serial)?,
+            ["dhcp"] if self.has_leases => Answer::NoData,
+            ["dhcp", host] if self.has_leases => match leases::address_of(view, host, now())? {
+                Some(address) => question.addresses(&[address]),
+                None => Answer::NoName,
+            },
             ["apps"] => Answer::NoData,
             // Every node leads to every app.
             ["apps", app] => match apps::get(view, &apps::Name(app.to_owned()))? {
@@ -245,7 +277,7 @@ impl Question<'_> {
                 let server = &self.zone.server;
                 let addresses = self.zone.server_addresses(asked);
                 Answer::Found {
-                    answers: vec![Rrset::new(self.name, kind::NS, &one(TTL_SECONDS, server.wire()))],
+                    answers: vec![Rrset::new(self.name, kind::NS, &self.zone.name_server())],
                     additionals: addresses.into_iter().map(|ip| address_of(server, ip)).collect(),
                 }
             }
@@ -436,14 +468,16 @@ impl Question<'_> {
     }
 }
 
-const A: u16 = 1;
-const AAAA: u16 = 28;
 const HTTPS: u16 = 65;
-const ANY: u16 = 255;
 /// Keys of service parameters (RFC 9460, 14.3.2).
 const SVC_PORT: u16 = 3;
 const SVC_IPV4_HINT: u16 = 4;
 const SVC_IPV6_HINT: u16 = 6;
+
+/// The time by which leases end. Log time stands still while nothing is written.
+fn now() -> Millis {
+    Millis(u64::from(crate::responder::seconds()) * 1000)
+}
 
 fn address(address: IpAddr) -> (u16, Vec<u8>) {
     match address {

@@ -6,6 +6,7 @@
 //! locks others out; if each client has only one, the new client is asked to retry.
 
 mod packet;
+mod socket;
 mod transfer;
 
 use onward_access::Networks;
@@ -16,6 +17,7 @@ use onward_statemachine::files;
 use onward_statemachine::machines::progress::Stage;
 use packet::{Opening, Options, error};
 use serde::{Deserialize, Serialize};
+pub use socket::bind;
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -45,13 +47,6 @@ impl Default for Config {
         let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 7469));
         Config { listen }
     }
-}
-
-/// Takes a port. To be called within a tokio runtime.
-pub fn bind(listen: SocketAddr) -> io::Result<UdpSocket> {
-    let socket = std::net::UdpSocket::bind(listen)?;
-    socket.set_nonblocking(true)?;
-    UdpSocket::from_std(socket)
 }
 
 /// Serves the clients in `networks` for as long as it is polled. Transfers that are under way go on after that.
@@ -84,13 +79,10 @@ struct Server {
 impl Server {
     async fn serve(self: Arc<Self>, socket: Arc<UdpSocket>) {
         let socket = &*socket;
-        let here = socket
-            .local_addr()
-            .map_or(Ipv4Addr::UNSPECIFIED.into(), |here| here.ip());
         let mut bytes = [0; 2048];
         let mut transfers = Transfers::default();
         loop {
-            let (length, client) = match socket.recv_from(&mut bytes).await {
+            let (length, client, here) = match socket::receive(socket, &mut bytes).await {
                 Ok(received) => received,
                 Err(error) => {
                     self.task.failed(format_args!("receiving: {error}"));
@@ -99,7 +91,11 @@ impl Server {
             };
             let refuse = |code, why: &str| {
                 let packet = error(code, why);
-                async move { drop(socket.send_to(&packet, client).await) }
+                async move {
+                    if let Ok(socket) = UdpSocket::bind((here, 0)).await {
+                        drop(socket.send_to(&packet, client).await);
+                    }
+                }
             };
             let (file, options) = match Opening::read(&bytes[..length]) {
                 Opening::Read { file, options } => (file, options),

@@ -70,7 +70,10 @@ impl Opening {
             options.take(&name.to_ascii_lowercase(), &value);
         }
         Opening::Read {
-            file: file.into_owned(),
+            // Old ROMs read past the name in DHCP's reply, into the 0xff that ends it; Windows separates by `\`.
+            file: file
+                .trim_end_matches(char::REPLACEMENT_CHARACTER)
+                .replace('\\', "/"),
             options,
         }
     }

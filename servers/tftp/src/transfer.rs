@@ -60,6 +60,8 @@ async fn exchange(
     options: &Options,
 ) -> Result<u64, TransferError> {
     let mut answer = [0; 600];
+    // Only once: each packet behind a lost one brings the same acknowledgement.
+    let mut may_hurry = options.window > 1;
     for _ in 0..TRIES {
         for packet in packets {
             socket.send(packet).await?;
@@ -71,6 +73,11 @@ async fn exchange(
             let numbers = begins..begins + packets.len() as u64;
             if let Some(number) = numbers.rev().find(|number| heard == Some(*number as u16)) {
                 return Ok(number);
+            }
+            // The first block of the window was lost (RFC 7440, 4).
+            if may_hurry && heard == Some(begins.wrapping_sub(1) as u16) {
+                may_hurry = false;
+                break;
             }
         }
     }

@@ -117,7 +117,11 @@ async fn census(app: &App) -> Summary {
 /// The alarms that only this node can see. Each member reports its own for the cluster status.
 fn own_alarms(app: &App, leads: bool) -> Vec<String> {
     let backups = backups::alarm(app, leads).into_iter();
-    backups.chain(certificates::alarms(app)).collect()
+    let of_tasks = app.dependencies.tasks.iter().flat_map(|tasks| tasks.alarms());
+    backups
+        .chain(certificates::alarms(app))
+        .chain(of_tasks.map(|(_, text)| text))
+        .collect()
 }
 
 /// Whether other machines reach a member at this URL.

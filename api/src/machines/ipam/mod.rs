@@ -9,8 +9,9 @@ use crate::areas::Subject;
 use crate::history::{AffectedObjects, HistoryObject, Life, shown, whole};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
-use onward_statemachine::machines::ipam;
-use onward_statemachine::{Event as Logged, Fault, View};
+use onward_access::AuthorizedView;
+use onward_statemachine::machines::{ipam, registry};
+use onward_statemachine::{Command, Event as Logged, Fault, View};
 pub(crate) use routes::routes;
 use serde_json::Value;
 use std::borrow::Cow;
@@ -25,6 +26,30 @@ codes!(ipam::Refusal {
     Renumbers => 409 "address_plan_renumbers",
     Unsuited => 409 "address_plan_unsuited",
 });
+
+/// A line for each machine that `command` would give another index, if it sets the plan.
+pub(crate) fn moves(view: &AuthorizedView<'_>, command: &Command) -> Result<Vec<String>, Fault> {
+    let Command::Ipam(ipam::Command::SetPlan { plan, .. }) = command else {
+        return Ok(Vec::new());
+    };
+    let mut moves = registry::moves(view, plan)?;
+    moves.retain(|(machine, _)| view.may_read(Kind::Machine, machine.serial.0.as_bytes()));
+    let line = |(before, after): &(registry::Machine, registry::Machine)| {
+        let address = after
+            .addresses
+            .first()
+            .map(|own| format!(", and gets {}", own.ip));
+        format!(
+            "machine `{}` moves from index {} to {} of rack {}{}",
+            before.serial,
+            before.index,
+            after.index,
+            after.rack,
+            address.unwrap_or_default()
+        )
+    };
+    Ok(moves.iter().map(line).collect())
+}
 
 impl AffectedObjects for ipam::Event {
     fn affected_objects(&self, found: &mut BTreeSet<Subject>) {

@@ -1,15 +1,15 @@
 //! Machines, for clients.
 
 use super::routes::{
-    MACHINE_DECLARE, MACHINE_DELETE, MACHINE_GET, MACHINE_LIST, MACHINE_REGISTER, MACHINE_RETIRE,
-    MACHINE_SET_LABELS, MACHINE_SET_STATE,
+    MACHINE_DECLARE, MACHINE_DELETE, MACHINE_GET, MACHINE_LIST, MACHINE_REGISTER, MACHINE_REHEARSE,
+    MACHINE_RETIRE, MACHINE_SET_LABELS, MACHINE_SET_STATE,
 };
-use super::wire::{Labels, Machine, Placements, Reason, Register, Spec, StateChange};
+use super::wire::{Labels, Machine, Placements, Reason, Register, Rehearsal, Spec, StateChange};
 use crate::client::{Answer, Client, Done, List, Paging};
 
 /// Machines.
 impl Client {
-    /// Reads a machine.
+    /// Reads a machine, by its serial or its host name.
     pub async fn machine_get(&self, serial: &str) -> Answer<Machine> {
         self.read(MACHINE_GET.with(&[&serial])?).await
     }
@@ -24,6 +24,17 @@ impl Client {
             call = call.query("fields", fields);
         }
         self.read(call).await
+    }
+
+    /// Lists the machine with a host name, or none.
+    pub async fn machine_named(&self, name: &str) -> List<Machine> {
+        self.read(MACHINE_LIST.call().query("name", name)).await
+    }
+
+    /// Shows where machines would be put, and changes nothing.
+    pub async fn machine_rehearse(&self, rehearsal: &Rehearsal) -> Answer<Placements> {
+        self.read(MACHINE_REHEARSE.call().read_only().json(rehearsal))
+            .await
     }
 
     /// Registers machines, all of them or none, by a [`Spec`] each.

@@ -4,69 +4,93 @@ use super::wire::Spec;
 use crate::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
 use crate::wire::Invalid;
-use onward_statemachine::machines::registry::{self, Notes, REGISTER_MAX, Selector};
-use onward_statemachine::{Command, Fault, Revision, View};
+use onward_statemachine::machines::registry::{self, Aliases, Declaration, Machine, REGISTER_MAX, Selector};
+use onward_statemachine::{Command, Fault, Revision, View, every, system};
+
+/// A machine of a manifest.
+#[derive(Clone)]
+pub(crate) struct Desired {
+    machine: Declaration,
+    /// The aliases that the machine has.
+    aliases: Aliases,
+    /// Whether all members know how to move machines.
+    can_move: bool,
+}
+
+fn declared(view: &dyn View, machine: &Machine) -> Result<Spec, Fault> {
+    let spec = Spec::from((machine.spec(), registry::notes(view, &machine.serial)?));
+    Ok(spec.with_aliases(&registry::aliases(view, &machine.serial)?))
+}
 
 impl Kind for Spec {
-    /// A declaration without notes leaves the machine's notes unchanged.
-    type Desired = (registry::Spec, Option<Notes>);
+    type Desired = Desired;
     const OF: access::Kind = access::Kind::Machine;
 
     fn name(&self) -> Result<String, Invalid> {
         Ok(self.serial.clone())
     }
-    fn wanted(self) -> Result<Self::Desired, Invalid> {
-        self.parts()
+    fn wanted(self) -> Result<Desired, Invalid> {
+        Ok(Desired {
+            machine: self.declaration(None)?,
+            aliases: Aliases::new(),
+            can_move: false,
+        })
     }
-    fn stored((mut spec, notes): Self::Desired, view: &dyn View) -> Result<Self::Desired, Fault> {
-        if let Some(machine) = registry::by_serial(view, &spec.serial)? {
-            spec.serial = machine.serial;
+    fn stored(mut wanted: Desired, view: &dyn View) -> Result<Desired, Fault> {
+        if let Some(machine) = registry::by_serial(view, &wanted.machine.spec.serial)? {
+            wanted.aliases = registry::aliases(view, &machine.serial)?;
+            wanted.machine.spec.serial = machine.serial;
         }
-        Ok((spec, notes))
+        wanted.can_move = system::gate(view)?.feature_level >= registry::ARRANGE_FEATURE_LEVEL;
+        Ok(wanted)
     }
-    fn present((spec, _): &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
-        let notes = registry::notes(view, &spec.serial)?;
-        let machine = registry::get(view, &spec.serial)?;
-        Ok(machine.map(|machine| ((machine.spec(), notes).into(), machine.modified)))
+    fn present(wanted: &Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
+        let machine = registry::get(view, &wanted.machine.spec.serial)?;
+        let present = machine.map(|machine| Ok((declared(view, &machine)?, machine.modified)));
+        present.transpose()
     }
-    fn shown((spec, notes): &Self::Desired, present: Option<&Self>) -> Self {
-        let mut shown = Spec::from((spec.clone(), notes.clone().unwrap_or_default()));
+    fn shown(wanted: &Desired, present: Option<&Self>) -> Self {
+        let Declaration {
+            spec, notes, aliases, ..
+        } = wanted.machine.clone();
+        let mut shown = Spec::from((spec, notes.clone().unwrap_or_default()));
         if let Some(present) = present {
-            shown.index = shown.index.or(present.index);
+            shown.index = shown
+                .index
+                .or(present.index.filter(|_| present.rack == shown.rack));
             if notes.is_none() {
                 shown.notes.clone_from(&present.notes);
             }
         }
-        shown
+        shown.with_aliases(&wanted.aliases.clone().into_iter().chain(aliases).collect())
     }
-    // New machines are registered in bulk, so that a whole site fits into one batch. A machine registered meanwhile is
-    // a conflict.
-    fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
+    // Machines are declared in bulk, so that a whole site fits into one batch. A machine registered meanwhile is a conflict.
+    fn commands(changes: Vec<(Desired, Revision)>) -> Vec<Command> {
+        let can_move = changes.iter().all(|(wanted, _)| wanted.can_move);
+        let conditional = |(wanted, modified): (Desired, Revision)| Declaration {
+            expect: Some(modified),
+            ..wanted.machine
+        };
         let (new, changed): (Vec<_>, Vec<_>) = changes
             .into_iter()
-            .partition(|(_, modified)| *modified == Revision(0));
-        let new: Vec<_> = new.into_iter().map(|(wanted, _)| wanted).collect();
-        let register = new
-            .chunks(REGISTER_MAX)
-            .map(|machines| registry::Command::register(machines.to_vec()));
-        let declare = changed
-            .into_iter()
-            .map(|(wanted, modified)| registry::Command::declare(wanted, Some(modified)));
-        register.chain(declare).map(Command::Registry).collect()
+            .map(conditional)
+            .partition(|machine| machine.expect == Some(Revision(0)));
+        let commands = match can_move {
+            true => super::arrange(&[changed, new].concat()),
+            false => {
+                let declare = changed.into_iter().map(registry::Command::declare);
+                let register = new.chunks(REGISTER_MAX).map(<[_]>::to_vec);
+                register.map(registry::Command::register).chain(declare).collect()
+            }
+        };
+        commands.into_iter().map(Command::Registry).collect()
     }
     fn all(view: &dyn View, _prefix: &[u8]) -> Result<Result<Vec<Self>, TooMuch>, Fault> {
-        let (mut found, mut after) = (Vec::new(), None);
-        loop {
-            let listing = registry::list(view, &Selector::default(), after.as_ref(), PAGE_ROWS)?;
-            let mut notes = registry::notes_of(view, &listing.items)?;
-            found.extend(listing.items.iter().map(|machine| {
-                let notes = notes.remove(&machine.serial).unwrap_or_default();
-                Spec::from((machine.spec(), notes))
-            }));
-            after = listing.next;
-            if after.is_none() {
-                return Ok(Ok(found));
-            }
-        }
+        let all = Selector::default();
+        let machines = every(|after| registry::list(view, &all, after, PAGE_ROWS));
+        machines
+            .map(|machine| declared(view, &machine?))
+            .collect::<Result<_, _>>()
+            .map(Ok)
     }
 }

@@ -41,7 +41,17 @@ codes!(registry::Refusal {
     Transition => 409 "machine_transition",
     NotRetired => 409 "machine_not_retired",
     SerialAlike => 409 "machine_serial_alike",
+    AliasTaken => 409 "machine_name_taken",
 });
+
+/// The commands that arrange any number of machines.
+fn arrange(machines: &[registry::Declaration]) -> Vec<registry::Command> {
+    let arrange = |machines: &[_]| registry::Command::Arrange {
+        machines: machines.to_vec(),
+        may_move: true,
+    };
+    machines.chunks(registry::REGISTER_MAX).map(arrange).collect()
+}
 
 /// A command's reply, as its own route would return it.
 pub(crate) fn reply(registry::Reply::Registered(placements): registry::Reply) -> Value {
@@ -78,7 +88,7 @@ impl HistoryObject for Serial {
         Ok(registry::get(view, self)?.map(|machine| whole(machine.created, machine.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        let notes = registry::notes(view, self)?;
-        Ok(registry::get(view, self)?.map(|row| shown(&Machine::from((row, notes)))))
+        let machine = registry::get(view, self)?.map(|row| Machine::read(view, row));
+        Ok(machine.transpose()?.as_ref().map(shown))
     }
 }

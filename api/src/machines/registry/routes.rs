@@ -1,20 +1,24 @@
 //! `/v1/machines`.
 
-use super::wire::{Labels, Machine, Placement, Placements, Reason, Register, Spec, StateChange};
+use super::wire::{
+    Labels, Machine, Placement, Placements, Reason, Register, Rehearsal, Spec, StateChange, declarations,
+};
 use crate::endpoint::endpoints;
 use crate::machines::same_name;
+use crate::manifest::tried;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{CursorKey, List as Cursors, visible};
 use crate::server::params::{Page, Read, query};
-use crate::server::problem::{NOT_FOUND, QUERY_INVALID};
+use crate::server::problem::{self, NOT_FOUND, QUERY_INVALID};
 use crate::server::request::{Call, Conditional, Fresh, Json, LargeJson, MaybeJson, Params, Path};
 use crate::wire::Invalid;
 use onward_access::AuthorizedView;
-use onward_statemachine::machines::progress;
-use onward_statemachine::machines::registry::{self, Command, Selector, SelectorError, Serial};
-use onward_statemachine::{Command as AnyCommand, Reply};
+use onward_statemachine::machines::registry::{
+    self, Alias, Command, REGISTER_MAX, Selector, SelectorError, Serial,
+};
+use onward_statemachine::{Command as AnyCommand, Outcome, Reply};
 use std::borrow::Cow;
 
 const MACHINES: Cursors = Cursors("machines");
@@ -30,7 +34,11 @@ endpoints! {
     MACHINE_REGISTER = POST "/v1/machines" => register,
         Some(Write, Machine), writes, body<Register>, answer<Placements>;
 
-    /// Reads a machine
+    /// Shows where machines would be put, and changes nothing
+    MACHINE_REHEARSE = POST "/v1/placements" => rehearse,
+        All(Read, Machine), query<Read>, body<Rehearsal>, answer<Placements>;
+
+    /// Reads a machine, by its serial or its host name
     MACHINE_GET = GET "/v1/machines/{serial}" => get,
         Named(Read, Machine), query<Read>, answer<Machine>;
 
@@ -65,6 +73,8 @@ query! {
         mac: Option<String>,
         /// the machine with this address, its own or its BMC's
         address: Option<String>,
+        /// the machine with this host name
+        name: Option<String>,
         fresh: Fresh,
         page: Page,
     }
@@ -93,46 +103,36 @@ async fn list(app: App, Params(which): Params<Which>) -> Answer {
     let address = address.transpose()?;
     let after = MACHINES.text(which.page.cursor.as_deref())?.map(Serial);
     let limit = which.page.limit;
-    let with_notes =
-        |view: &AuthorizedView<'_>, mut listing: onward_statemachine::Page<registry::Machine, Serial>| {
-            listing
-                .items
-                .retain(|machine| view.may_read(Kind::Machine, machine.serial.0.as_bytes()));
-            let notes = registry::notes_of(view, &listing.items)?;
-            let steps = listing.items.iter().map(|machine| progress::get(view, machine));
-            let steps = steps.collect::<Result<Vec<_>, _>>()?;
-            Ok((listing, notes, steps))
+    let name = which.name.map(|name| Alias::Name.spelled(&name));
+    let find = |view: &AuthorizedView<'_>| {
+        let found = [
+            mac.map(|mac| registry::by_mac(view, mac)),
+            address.map(|address| registry::by_address(view, address)),
+            name.as_ref()
+                .map(|name| registry::by_alias(view, Alias::Name, name)),
+        ];
+        let mut found = found.into_iter().flatten().collect::<Result<Vec<_>, _>>()?;
+        let Some(one) = found.pop() else {
+            let read = |after: Option<&Serial>| registry::list(view, &selector, after, limit);
+            return visible(view, Kind::Machine, after, read, |machine| machine.serial.clone());
         };
-    let seen = app
-        .read(which.fresh, |view| {
-            let one = match (mac, address) {
-                (None, None) => {
-                    let read = |after: Option<&Serial>| registry::list(view, &selector, after, limit);
-                    let place = |machine: &registry::Machine| machine.serial.clone();
-                    return with_notes(view, visible(view, Kind::Machine, after, read, place)?);
-                }
-                (Some(mac), None) => registry::by_mac(view, mac)?,
-                (None, Some(address)) => registry::by_address(view, address)?,
-                (Some(mac), Some(address)) => {
-                    registry::by_mac(view, mac)?.filter(|machine| has_address(machine, address))
-                }
-            };
-            let items = one
-                .filter(|machine| selector.matches(machine))
-                .into_iter()
-                .collect();
-            with_notes(view, onward_statemachine::Page { items, next: None })
+        let is_same = found.iter().all(|other| *other == one);
+        let one = one.filter(|machine| is_same && selector.matches(machine) && may_read(view, machine));
+        Ok(onward_statemachine::Page {
+            items: Vec::from_iter(one),
+            next: None,
         })
-        .await?;
-    seen.map(|(listing, mut notes, steps)| {
-        let mut steps = steps.into_iter();
+    };
+    let read = |view: &AuthorizedView<'_>| {
+        let listing = find(view)?;
+        let machines = listing
+            .items
+            .into_iter()
+            .map(|machine| Machine::with_progress(view, machine));
         let next = listing.next.map(|serial| MACHINES.cursor(serial.0.as_bytes()));
-        page(listing.items, next, |machine| {
-            let notes = notes.remove(&machine.serial).unwrap_or_default();
-            Machine::from((machine, notes)).with_progress(steps.next().flatten())
-        })
-    })
-    .answer()
+        Ok(page(machines.collect::<Result<_, _>>()?, next, |machine| machine))
+    };
+    app.read(which.fresh, read).await?.answer()
 }
 
 impl CursorKey for Serial {
@@ -141,21 +141,19 @@ impl CursorKey for Serial {
     }
 }
 
-fn has_address(machine: &registry::Machine, address: std::net::IpAddr) -> bool {
-    let bmc = machine.bmc.as_ref().and_then(|bmc| bmc.address);
-    bmc == Some(address) || machine.addresses.iter().any(|own| address == own.ip)
+fn may_read(view: &AuthorizedView<'_>, machine: &registry::Machine) -> bool {
+    view.may_read(Kind::Machine, machine.serial.0.as_bytes())
 }
 
 async fn get(app: App, Path(serial): Path<String>, Params(read): Params<Read>) -> Answer {
     let serial = Serial::unpadded(&serial);
     let found = app
-        .read(read.fresh, |view| match registry::by_serial(view, &serial)? {
-            Some(machine) => {
-                let notes = registry::notes(view, &machine.serial)?;
-                let step = progress::get(view, &machine)?;
-                Ok(Some(Machine::from((machine, notes)).with_progress(step)))
-            }
-            None => Ok(None),
+        .read(read.fresh, |view| {
+            let named = registry::by_alias(view, Alias::Name, &serial.folded())?;
+            let machine = registry::by_serial(view, &serial)?.or(named.filter(|named| may_read(view, named)));
+            machine
+                .map(|machine| Machine::with_progress(view, machine))
+                .transpose()
         })
         .await?;
     let found = found.or_else(|| NOT_FOUND.because(format!("there is no machine `{serial}`")))?;
@@ -166,12 +164,41 @@ async fn register(app: App, call: Call, LargeJson(register): LargeJson<Register>
     let done = app
         .propose(call, AnyCommand::Registry(register.try_into()?))
         .await?;
-    match &done.reply {
-        Reply::Registry(registry::Reply::Registered(placements)) => {
-            let placements = placements.iter().cloned().map(Placement::from).collect();
-            done.answer_with(&Placements { placements })
+    match placements(&done.reply) {
+        placements if placements.is_empty() => done.answer(),
+        placements => done.answer_with(&Placements { placements }),
+    }
+}
+
+async fn rehearse(app: App, Params(read): Params<Read>, LargeJson(asked): LargeJson<Rehearsal>) -> Answer {
+    let machines = declarations(asked.machines.into_iter().map(|spec| (spec, None)))?;
+    let commands = match asked.update {
+        true => super::arrange(&machines),
+        false => machines
+            .chunks(REGISTER_MAX)
+            .map(|some| Command::register(some.to_vec()))
+            .collect(),
+    };
+    let batch = AnyCommand::Batch(commands.into_iter().map(AnyCommand::Registry).collect());
+    let seen = app.read(read.fresh, |view| Ok(tried(view, batch)?.1)).await?;
+    let replies = match &seen.value {
+        Outcome::Refused { refusal, .. } => return Err(problem::refused(seen.revision, refusal)),
+        Outcome::Accepted {
+            reply: Reply::Batch(replies),
+            ..
+        } => &replies[..],
+        Outcome::Accepted { .. } => &[],
+    };
+    let placements = replies.iter().flat_map(placements).collect();
+    seen.map(|_| Placements { placements }).answer()
+}
+
+fn placements(reply: &Reply) -> Vec<Placement> {
+    match reply {
+        Reply::Registry(registry::Reply::Registered(all)) => {
+            all.iter().cloned().map(Placement::from).collect()
         }
-        _ => done.answer(),
+        _ => Vec::new(),
     }
 }
 
@@ -182,7 +209,7 @@ async fn declare(
     Json(spec): Json<Spec>,
 ) -> Answer {
     same_name("serial", &serial, &spec.serial)?;
-    let command = registry::Command::declare(spec.parts()?, expect);
+    let command = registry::Command::declare(spec.declaration(expect)?);
     app.propose(call, AnyCommand::Registry(command)).await?.answer()
 }
 

@@ -26,6 +26,8 @@ pub struct Config {
     /// The time that a controller may be silent before its machine is marked unreachable, in seconds; 0 turns polling
     /// off.
     pub silent_after_s: u64,
+    /// The time for which an order that fails is tried again, in seconds.
+    pub retry_s: u64,
 }
 
 impl Default for Config {
@@ -34,6 +36,7 @@ impl Default for Config {
             accounts_secret: "bmc".to_owned(),
             at_once: 50,
             silent_after_s: 0,
+            retry_s: 900,
         }
     }
 }
@@ -61,13 +64,19 @@ pub(super) struct Controller {
     pub(super) address: IpAddr,
     pub(super) account: Account,
     pub(super) serial: Serial,
+    /// Whether the machine has the label `firmware=bios`.
+    pub(super) boots_by_bios: bool,
     slots: Arc<Semaphore>,
 }
 
 impl Controller {
-    /// Waits for a permit to change the power of one more machine.
-    pub(super) async fn slot(&self) -> Option<SemaphorePermit<'_>> {
-        self.slots.acquire().await.ok()
+    /// Waits for a permit to change the power of one more machine, if this one `switches`. The boot device is set after
+    /// that: controllers forget it unless the power changes within a minute (IPMI 2.0, table 28-14).
+    pub(super) async fn slot(&self, switches: bool) -> Option<SemaphorePermit<'_>> {
+        match switches {
+            true => self.slots.acquire().await.ok(),
+            false => None,
+        }
     }
 }
 
@@ -128,6 +137,10 @@ impl Controllers {
             address,
             account: accounts.of(address).await?,
             serial: machine.serial.clone(),
+            boots_by_bios: machine
+                .labels
+                .get("firmware")
+                .is_some_and(|firmware| firmware == "bios"),
             slots: self.slots.get(),
         };
         let speaks = match bmc.kind.to_ascii_lowercase().starts_with("ipmi") {

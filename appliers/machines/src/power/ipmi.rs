@@ -25,22 +25,34 @@ pub(super) async fn carry_out(
         controller,
         is_old: AtomicBool::new(false),
     };
-    if let Some(device) = device {
-        let name = match device {
-            Device::Pxe => "pxe",
-            Device::Disk => "disk",
-            Device::Cd => "cdrom",
-            Device::Setup => "bios",
-            Device::Http => {
-                let what = "IPMI knows no boot over HTTP: say `pxe`";
-                return Err(PowerError::Refused(what.to_owned()));
-            }
-        };
-        tool.ask(&["chassis", "bootdev", name, "options=efiboot"]).await?;
-    }
+    let device = device.map(|device| match device {
+        Device::Pxe => Ok("pxe"),
+        Device::Disk => Ok("disk"),
+        Device::Cd => Ok("cdrom"),
+        Device::Setup => Ok("bios"),
+        Device::Http => Err(PowerError::Refused(
+            "IPMI knows no boot over HTTP: say `pxe`".to_owned(),
+        )),
+    });
+    let device = device.transpose()?;
     let is_on = || async { Ok(tool.ask(&["chassis", "power", "status"]).await?.contains("is on")) };
     let on = is_on().await?;
-    if is_done(action, on) {
+    let switches = !is_done(action, on);
+    let _slot = controller.slot(switches).await;
+    if let Some(device) = device {
+        if !switches || matches!(action, Action::Off | Action::Shutdown) {
+            // Parameter 3 keeps the device for a later start. Not every controller has it.
+            let _ = tool.ask(&["raw", "0x00", "0x08", "0x03", "0x08"]).await;
+        }
+        let mode: &[&str] = if controller.boots_by_bios {
+            &[]
+        } else {
+            &["options=efiboot"]
+        };
+        tool.ask(&[&["chassis", "bootdev", device], mode].concat())
+            .await?;
+    }
+    if !switches {
         return Ok(Some(on));
     }
     let (word, wanted) = match action {
@@ -50,7 +62,6 @@ pub(super) async fn carry_out(
         Action::Cycle if on => ("cycle", true),
         Action::Cycle | Action::Keep => ("on", true),
     };
-    let _slot = controller.slot().await;
     tool.ask(&["chassis", "power", word]).await?;
     Ok(until(wanted, is_on).await)
 }

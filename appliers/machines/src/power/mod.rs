@@ -5,11 +5,10 @@
 //! before it counts as done. An attempt that a killed leader had begun is repeated by the next leader: orders name a
 //! desired state, so they are idempotent; except `cycle`, which the machine then does twice.
 //!
-//! A controller that is silent or broken takes none of these slots.
+//! A controller that is silent or broken takes none of these slots, and is tried again for [`Config::retry_s`].
 
 mod accounts;
 mod controllers;
-mod hardware;
 mod ipmi;
 mod redfish;
 mod retiring;
@@ -125,7 +124,11 @@ impl Attempt {
         });
         let (on, failure, permanent) = match done {
             Ok(on) => (on, None, false),
-            Err(error) => (None, Some(error.to_string()), error.is_permanent()),
+            Err(error) => {
+                let patience_ms = self.controllers.config.get().retry_s.saturating_mul(1000);
+                let is_over = self.pass.now().since(order.at) >= patience_ms;
+                (None, Some(error.to_string()), error.is_permanent() || is_over)
+            }
         };
         match &failure {
             None => tracing::info!(%serial, action = %order.action, ?on, "power: done"),

@@ -1,15 +1,19 @@
 //! Machines that leave service are switched off.
 
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
-use onward_statemachine::machines::power::{self, Action, Command};
-use onward_statemachine::machines::registry::{self, Selector, Serial};
-use onward_statemachine::{Fault, View, secrets};
+use onward_statemachine::machines::power::{self, Action, Command, Order};
+use onward_statemachine::machines::registry::{self, Machine, Selector, Serial, State};
+use onward_statemachine::{Fault, Millis, View, every, secrets};
 use std::time::Duration;
 
-/// About how many are switched off between two looks.
+/// The most that are switched off between two looks.
 const AT_ONCE: usize = 100;
+/// The time from an order that failed to the next, in ms: a wrong password must not lock the account.
+const PAUSE_MS: u64 = 3_600_000;
+/// For how long a machine that became `retired` is switched off, in ms. Later its controller's address may be another's.
+const RETIRED_MS: u64 = 24 * 3_600_000;
 
-/// Orders machines that began to retire to be switched off.
+/// Orders machines that retire to be switched off.
 pub struct Retirement {
     /// The secret with the accounts of the controllers.
     pub accounts_secret: String,
@@ -22,12 +26,13 @@ impl Applier for Retirement {
     const INTERVAL: Duration = Duration::from_secs(5);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
-        for serial in pass.read(|view| plan(view, &self.accounts_secret)) {
+        let now = pass.now();
+        for (serial, reason) in pass.read(|view| plan(view, &self.accounts_secret, now)) {
             let order = Command::Order {
                 serial,
                 action: Action::Off,
                 device: None,
-                reason: "it leaves service; its disks are not wiped".to_owned(),
+                reason: reason.to_owned(),
             };
             pass.propose(onward_statemachine::Command::Power(order)).await?;
         }
@@ -35,29 +40,46 @@ impl Applier for Retirement {
     }
 }
 
-/// Machines that began to retire and were not switched off since.
-fn plan(view: &dyn View, accounts: &str) -> Result<Vec<Serial>, Fault> {
-    let (mut found, mut after) = (Vec::new(), None);
+/// The machines to switch off, with the reason.
+fn plan(view: &dyn View, accounts: &str, now: Millis) -> Result<Vec<(Serial, &'static str)>, Fault> {
+    let mut found = Vec::new();
     // Without accounts, this cluster carries out no orders.
     if secrets::get(view, accounts)?.is_none() {
         return Ok(found);
     }
-    let leaving = Selector::parse("state=retiring").expect("it is sound");
-    while found.len() < AT_ONCE {
-        let page = registry::list(view, &leaving, after.as_ref(), AT_ONCE)?;
-        for machine in page.items {
-            let has_address = machine.bmc.is_some_and(|bmc| bmc.address.is_some());
-            // A machine that was switched on again since has work to do, such as wiping its disks.
-            let since = machine.status.since;
-            let is_done = power::get(view, &machine.serial)?.is_some_and(|power| power.order.at >= since);
-            if has_address && !is_done {
-                found.push(machine.serial);
-            }
+    let leaving = Selector::parse("state in (retiring, retired)").expect("it is sound");
+    for machine in every(|after| registry::list(view, &leaving, after, AT_ONCE)) {
+        let machine = machine?;
+        let order = power::get(view, &machine.serial)?.map(|power| power.order);
+        if is_due(&machine, order.as_ref(), now) {
+            let reason = match machine.status.state {
+                State::Retiring => "it leaves service; its disks are not wiped",
+                _ => "it is retired",
+            };
+            found.push((machine.serial, reason));
         }
-        after = page.next;
-        if after.is_none() {
+        if found.len() == AT_ONCE {
             break;
         }
     }
     Ok(found)
+}
+
+/// Whether a machine that leaves service, and whose last order is `order`, is to be switched off now.
+fn is_due(machine: &Machine, order: Option<&Order>, now: Millis) -> bool {
+    let (since, is_retired) = (machine.status.since, machine.status.state == State::Retired);
+    if machine.bmc.as_ref().is_none_or(|bmc| bmc.address.is_none())
+        || is_retired && now.since(since) > RETIRED_MS
+    {
+        return false;
+    }
+    let Some(order) = order else { return true };
+    match (order.action, &order.state) {
+        (Action::Off | Action::Shutdown, power::State::Failed { .. }) => {
+            order.at < since || now.since(order.at) >= PAUSE_MS
+        }
+        (Action::Off | Action::Shutdown, _) => order.at < since && !is_retired,
+        // A machine that was switched on since has work to do, such as wiping its disks.
+        _ => order.at < since,
+    }
 }

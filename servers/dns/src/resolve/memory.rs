@@ -1,7 +1,8 @@
 //! A cache of upstream answers, kept for their TTL, and longer if no server answers.
 
-use crate::answer::{Resolution, Rrset};
+use crate::answer::Resolution;
 use crate::proofs::negative_ttl;
+use domain::base::iana::OptRcode;
 use onward_statemachine::dns::zones::{Name, kind};
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -19,12 +20,12 @@ const STALE_TTL: u32 = 30;
 
 /// A question for upstream servers.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct Question {
-    pub(super) name: Name,
-    pub(super) kind: u16,
-    pub(super) wants_signatures: bool,
+pub(crate) struct Question {
+    pub(crate) name: Name,
+    pub(crate) kind: u16,
+    pub(crate) wants_signatures: bool,
     /// Whether the client checks signatures itself.
-    pub(super) is_unchecked: bool,
+    pub(crate) is_unchecked: bool,
 }
 
 struct CacheEntry {
@@ -67,7 +68,7 @@ impl Memory {
     }
 
     pub(super) fn keep(&self, question: Question, found: &Resolution) {
-        let Some(ttl) = ttl_of(found).filter(|ttl| *ttl > 0) else {
+        let Some(ttl) = ttl_of(found, question.kind).filter(|ttl| *ttl > 0) else {
             return;
         };
         let kept = Arc::new(CacheEntry {
@@ -98,12 +99,14 @@ fn aged(found: &Resolution, ttl: impl Fn(u32) -> u32) -> Resolution {
     found
 }
 
-/// The TTL of an answer: that of its records, or for a negative answer that given by its SOA record (RFC 2308, 5).
-fn ttl_of(found: &Resolution) -> Option<u32> {
-    let shortest = |sets: &[Rrset]| sets.iter().map(|set| set.set.ttl).min();
-    if !found.answers.is_empty() {
-        return shortest(&found.answers);
+/// The TTL of an answer: that of its records and, where it is negative, at most that of its SOA record (RFC 2308, 5).
+fn ttl_of(found: &Resolution, asked: u16) -> Option<u32> {
+    let shortest = found.answers.iter().map(|set| set.set.ttl).min();
+    let soa = found.authorities.iter().find(|set| set.kind == kind::SOA);
+    let negative = soa.map(|soa| negative_ttl(&soa.set));
+    match found.answers.iter().any(|set| set.kind == asked) {
+        true => shortest,
+        false if found.code == OptRcode::NOERROR && negative.is_none() => shortest,
+        false => shortest.into_iter().chain([negative?]).min(),
     }
-    let soa = found.authorities.iter().find(|set| set.kind == kind::SOA)?;
-    Some(negative_ttl(&soa.set))
 }

@@ -1,7 +1,7 @@
 //! Connections of clients, also of slow ones and of many.
 
+use super::Running;
 use super::raw::query;
-use super::{Running, TCP_CONNECTIONS_MAX};
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -40,13 +40,30 @@ async fn an_idle_connection_is_closed() {
 
 #[tokio::test]
 async fn silent_connections_keep_nobody_out() {
-    let site = Running::start().await;
+    let site = Running::with(|config| config.connections_max = 3).await;
+    let bytes = query("web.svc.onward.internal.", RecordType::A)
+        .to_vec()
+        .expect("it encodes");
+    let ask = async |stream: &mut TcpStream| {
+        stream
+            .write_all(&[&(bytes.len() as u16).to_be_bytes()[..], &bytes].concat())
+            .await
+            .expect("it reads");
+        let mut answer = vec![0; stream.read_u16().await.expect("a length").into()];
+        stream.read_exact(&mut answer).await.expect("an answer");
+    };
     let mut open = Vec::new();
-    for _ in 0..TCP_CONNECTIONS_MAX {
+    for place in 0..3 {
         open.push(TcpStream::connect(site.address).await.expect("it listens"));
+        ask(&mut open[place]).await;
     }
+    ask(&mut open[0]).await;
     assert_eq!(site.dig("web.svc@ AAAA +tcp").await.status, "NOERROR");
-    let ended = open[0].read(&mut [0]).await;
-    assert_eq!(ended.unwrap_or(0), 0, "it was the oldest");
+    assert_eq!(
+        open[1].read(&mut [0]).await.unwrap_or(0),
+        0,
+        "it was idle longest"
+    );
+    ask(&mut open[0]).await;
     site.stop().await;
 }

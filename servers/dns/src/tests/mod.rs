@@ -105,15 +105,20 @@ impl Running {
     }
 
     async fn start_at(listen: &str) -> Self {
+        Running::with(|config| config.listen = listen.parse().expect("an address")).await
+    }
+
+    async fn with(change: impl FnOnce(&mut Config)) -> Self {
         let node = site();
         let token = CancellationToken::new();
-        let listen = listen.parse().expect("an address");
-        let (address, sockets) = bind(listen).expect("any port will do");
+        let mut config = config("127.0.0.1:0".parse().expect("an address"), ZONE);
+        change(&mut config);
+        let (address, sockets) = bind(config.listen).expect("any port will do");
         let keys = KeyRing::fixed(Keys::new().expect("keys are made")).expect("are whole");
         let tls = keys
             .api_tls(vec!["127.0.0.1".to_owned()], None)
             .expect("a certificate is issued");
-        let queries = Queries::new(&config(listen, ZONE), node.context()).expect("the zone is one");
+        let queries = Queries::new(&config, node.context()).expect("the zone is one");
         let serves = queries.serve(Listener::of(address, sockets), Listener::default(), tls.server);
         let serves = token.clone().run_until_cancelled_owned(serves);
         let task = tokio::spawn(async { serves.await.unwrap_or_default() });

@@ -21,6 +21,7 @@ mod refusal;
 mod signing;
 mod types;
 mod update;
+mod views;
 
 pub use chain::{after, at_or_before, before};
 pub use command::{Command, decide, differences};

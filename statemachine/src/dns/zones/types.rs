@@ -21,12 +21,14 @@ pub const TTL_MAX: u32 = i32::MAX as u32;
 
 /// Types with rules of their own, by number.
 pub mod kind {
+    pub const A: u16 = 1;
     pub const NS: u16 = 2;
     pub const CNAME: u16 = 5;
     pub const SOA: u16 = 6;
     pub const PTR: u16 = 12;
     pub const MX: u16 = 15;
     pub const TXT: u16 = 16;
+    pub const AAAA: u16 = 28;
     pub const SRV: u16 = 33;
     pub const NAPTR: u16 = 35;
     pub const DNAME: u16 = 39;

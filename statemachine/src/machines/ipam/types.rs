@@ -74,7 +74,7 @@ pub struct StoredPlan {
 pub struct Slots {
     /// The index of the `boot` machine.
     pub boot: u32,
-    /// The last index of the others, which begin after `boot`.
+    /// The last index of the others, which are given those after `boot`.
     pub last: u32,
 }
 

@@ -2,7 +2,7 @@ use super::types::*;
 use crate::core::{Fault, Range, View, Violation};
 use std::collections::BTreeSet;
 
-/// The client index matches the DHCP leases, and so does their count.
+/// The indexes match the DHCP leases, and so does their count.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let leases = LEASES.list(view, &Range::all(), usize::MAX)?;
     let held = leases
@@ -14,6 +14,17 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
     if held != named {
         let what = format!("clients have {named:?}, the leases say {held:?}");
         violations.push(Violation::new("leases", what));
+    }
+    for ((name, address), ()) in HOSTS.list(view, &Range::all(), usize::MAX)? {
+        if LEASES
+            .get(view, &address)?
+            .and_then(|lease| lease.name())
+            .as_ref()
+            != Some(&name)
+        {
+            let what = format!("`{name}` is listed at {address}, whose lease has another name");
+            violations.push(Violation::new("leases", what));
+        }
     }
     let count = COUNT.get(view, &())?.unwrap_or(0);
     if count != leases.len() as u64 {

@@ -3,6 +3,7 @@ use super::{Event, query};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Accepted, Context, Decision, DiskEffect, Properties, Stop, View};
 use crate::machines::registry::{self, MacAddress, Serial};
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
@@ -25,19 +26,42 @@ pub enum Command {
         client: MacAddress,
         duration_ms: u64,
     },
+    /// As [`Command::Take`], and release the client's other addresses in its subnet. From feature level 8 on.
+    Exchange {
+        address: IpAddr,
+        client: MacAddress,
+        host: Option<String>,
+        duration_ms: u64,
+        /// The subnet.
+        cidr: IpNet,
+    },
+}
+
+impl Command {
+    /// The address and the client that the command is about.
+    pub fn lease(&self) -> (IpAddr, MacAddress) {
+        let (Command::Take { address, client, .. }
+        | Command::Exchange { address, client, .. }
+        | Command::Release { address, client }
+        | Command::Decline { address, client, .. }) = self;
+        (*address, *client)
+    }
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Take { .. } => DiskEffect::Grows,
+            Command::Take { .. } | Command::Exchange { .. } => DiskEffect::Grows,
             Command::Decline { .. } => DiskEffect::Keeps,
             Command::Release { .. } => DiskEffect::Frees,
         }
     }
 
     fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
+        match self {
+            Command::Exchange { .. } => HOSTS_FEATURE_LEVEL,
+            Command::Take { .. } | Command::Release { .. } | Command::Decline { .. } => FEATURE_LEVEL,
+        }
     }
 }
 
@@ -68,10 +92,7 @@ fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
 }
 
 pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
-    let (Command::Take { address, client, .. }
-    | Command::Release { address, client }
-    | Command::Decline { address, client, .. }) = command;
-    let (address, client) = (*address, *client);
+    let (address, client) = command.lease();
     let lease = query::get(view, address)?;
     let is_own = lease.as_ref().is_some_and(|lease| lease.client == Some(client));
     let duration_ms = match command {
@@ -81,13 +102,15 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
                 false => Accepted::unchanged(),
             });
         }
-        Command::Take { duration_ms, .. } | Command::Decline { duration_ms, .. } => *duration_ms,
+        Command::Take { duration_ms, .. }
+        | Command::Exchange { duration_ms, .. }
+        | Command::Decline { duration_ms, .. } => *duration_ms,
     };
     if !(1..=DURATION_MS_MAX).contains(&duration_ms) {
         return refuse(Refusal::Duration { duration_ms });
     }
     let until = ctx.now.plus(duration_ms);
-    let Command::Take { host, .. } = command else {
+    let (Command::Take { host, .. } | Command::Exchange { host, .. }) = command else {
         return Ok(match is_own {
             true => Accepted::event(Event::Declined { address, until }),
             false => Accepted::unchanged(),
@@ -105,10 +128,18 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
     let host = host
         .as_ref()
         .map(|host| host[..host.floor_char_boundary(HOST_BYTES_MAX)].to_owned());
-    Ok(Accepted::event(Event::Taken {
+    let mut accepted = Accepted::event(Event::Taken {
         address,
         client,
         host,
         until,
-    }))
+    });
+    if let Command::Exchange { cidr, .. } = command {
+        let held = query::held_by(view, client)?.into_iter();
+        let others = held.filter(|other| *other != address && cidr.contains(other));
+        accepted
+            .events
+            .extend(others.map(|address| Event::Released { address }));
+    }
+    Ok(accepted)
 }

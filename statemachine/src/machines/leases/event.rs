@@ -1,5 +1,6 @@
 use super::types::*;
 use crate::core::{Context, Fault, Millis, Txn};
+use crate::log::system;
 use crate::machines::registry::MacAddress;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -28,6 +29,11 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
     if let Some(client) = before.as_ref().and_then(|lease| lease.client) {
         CLIENTS.delete(txn, &(client, address));
     }
+    if let Some(name) = before.as_ref().and_then(Lease::name)
+        && HOSTS.contains(txn, &(name.clone(), address))?
+    {
+        HOSTS.delete(txn, &(name, address));
+    }
     let after = match event {
         Event::Taken {
             client, host, until, ..
@@ -51,6 +57,11 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         }),
         Event::Released { .. } => None,
     };
+    if let Some(name) = after.as_ref().and_then(Lease::name)
+        && system::gate(txn)?.feature_level >= HOSTS_FEATURE_LEVEL
+    {
+        HOSTS.put(txn, &(name, address), &());
+    }
     let count = COUNT.get(txn, &())?.unwrap_or(0);
     match (&before, &after) {
         (None, Some(_)) => COUNT.put(txn, &(), &(count + 1)),

@@ -5,7 +5,7 @@
 //! one address to two clients. An expired lease stays until another client needs its address: a client that comes back
 //! finds it.
 //!
-//! Owns the tables `leases` and `lease_clients`. Limits: [`LEASES_MAX`], [`DURATION_MS_MAX`].
+//! Owns the tables `leases`, `lease_clients` and `lease_hosts`. Limits: [`LEASES_MAX`], [`DURATION_MS_MAX`].
 
 mod check;
 mod command;
@@ -17,6 +17,6 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub use query::{get, held_by, held_within, list};
+pub use query::{address_of, get, held_by, held_within, list};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -15,6 +15,16 @@ pub fn held_by(view: &dyn View, client: MacAddress) -> Result<Vec<IpAddr>, Fault
     Ok(rows.into_iter().map(|((_, address), ())| address).collect())
 }
 
+/// The address of the client that calls itself `name` at `now`; of several, that with the oldest lease.
+pub fn address_of(view: &dyn View, name: &str, now: Millis) -> Result<Option<IpAddr>, Fault> {
+    let mut holders = Vec::new();
+    for ((_, address), ()) in HOSTS.list(view, &Range::within(&name.to_owned()), usize::MAX)? {
+        let lease = LEASES.expect(view, &address)?;
+        holders.extend((lease.until > now).then_some((lease.since, address)));
+    }
+    Ok(holders.into_iter().min().map(|(_, address)| address))
+}
+
 /// The leases after `after`, at most `limit`.
 pub fn list(
     view: &dyn View,

@@ -1,4 +1,4 @@
-use crate::core::{Millis, Revision, Table, Tables};
+use crate::core::{Millis, Revision, Table, Tables, check_label};
 use crate::keys;
 use crate::machines::registry::MacAddress;
 use serde::{Deserialize, Serialize};
@@ -6,6 +6,8 @@ use std::net::IpAddr;
 
 /// The feature level from which on the log knows leases.
 pub const FEATURE_LEVEL: u32 = 5;
+/// The feature level from which on a client has one address in a subnet, and leases are found by host name.
+pub const HOSTS_FEATURE_LEVEL: u32 = 8;
 /// The most leases, those that have run out among them.
 pub const LEASES_MAX: u64 = 1 << 20;
 /// The longest lease, in ms: 30 days.
@@ -27,11 +29,21 @@ pub struct Lease {
     pub modified: Revision,
 }
 
+impl Lease {
+    /// The client's host name as a label of DNS, if it makes one.
+    pub fn name(&self) -> Option<String> {
+        let first = self.host.as_ref()?.split(['.', '\0']).next()?;
+        Some(first.to_ascii_lowercase()).filter(|name| check_label("host name", name).is_ok())
+    }
+}
+
 pub(super) const LEASES: Table<IpAddr, Lease> = Table::new(keys::LEASES, "leases");
 /// Addresses by client.
 pub(super) const CLIENTS: Table<(MacAddress, IpAddr), ()> = Table::new(keys::LEASE_CLIENTS, "lease_clients");
+/// Addresses by [`Lease::name`]. A lease of before [`HOSTS_FEATURE_LEVEL`] is listed once it is renewed.
+pub(super) const HOSTS: Table<(String, IpAddr), ()> = Table::new(keys::LEASE_HOSTS, "lease_hosts");
 /// How many leases there are, one row.
 pub(super) const COUNT: Table<(), u64> = Table::new(keys::LEASE_COUNT, "lease_count");
 
 /// This area's tables.
-pub(crate) const TABLES: Tables = &[&LEASES, &CLIENTS, &COUNT];
+pub(crate) const TABLES: Tables = &[&LEASES, &CLIENTS, &COUNT, &HOSTS];

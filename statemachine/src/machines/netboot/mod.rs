@@ -6,7 +6,8 @@
 //! the log does not.
 //!
 //! A machine gets, of the templates of a kind whose selector chooses it, the one with the highest priority; among
-//! those the one whose selector says most (has the most requirements); among those the first by name.
+//! those the one whose selector says most (has the most requirements); among those the first by name. A machine that retires
+//! gets only templates whose selector says `state=retiring`.
 //!
 //! Limits: [`BODY_BYTES_MAX`], [`TEMPLATES_MAX`], [`VERSIONS_KEPT_MAX`].
 
@@ -19,6 +20,6 @@ pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use query::check;
-pub use query::{body, choose, get, list, versions};
+pub use query::{body, choose, get, list, versions, wipes};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -3,6 +3,7 @@ use super::{Event, query};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Accepted, Context, Decision, DiskEffect, Properties, Revision, Stop, View};
 use crate::deployments::instances::backoff_ms;
+use crate::log::system;
 use crate::machines::registry::{self, Serial};
 use serde::{Deserialize, Serialize};
 
@@ -107,14 +108,16 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
                 return refuse(Refusal::Stale { serial });
             };
             let failures = failures + 1;
+            let (is_last, pause_ms) = match system::gate(view)?.feature_level >= PATIENCE_FEATURE_LEVEL {
+                true => (false, PAUSE_MS_MAX.min(500 << failures.min(16))),
+                false => (failures >= ATTEMPTS_MAX, backoff_ms(failures)),
+            };
             let state = match failure {
                 None => State::Done,
-                Some(reason) if *permanent || failures >= ATTEMPTS_MAX => {
-                    State::Failed { reason: cut(reason) }
-                }
+                Some(reason) if *permanent || is_last => State::Failed { reason: cut(reason) },
                 Some(reason) => State::Pending {
                     failures,
-                    next_attempt_at: ctx.now.plus(backoff_ms(failures)),
+                    next_attempt_at: ctx.now.plus(pause_ms),
                     failure: Some(cut(reason)),
                 },
             };

@@ -1,7 +1,7 @@
 //! Power of machines: the latest order for each, and the state that its management controller last reported.
 //!
 //! An order is pending until the applier has carried it out and read back the result. A newer order replaces an
-//! unfinished one. A failed order is tried again after a growing delay, [`ATTEMPTS_MAX`] times.
+//! unfinished one. A failed order is tried again after a growing delay, until a report calls the failure permanent.
 //!
 //! Owns the table `power`.
 

@@ -6,8 +6,12 @@ use std::str::FromStr;
 
 /// The feature level from which on the log knows power.
 pub const FEATURE_LEVEL: u32 = 5;
-/// How often an order is attempted before it has failed.
+/// The feature level from which on an order is attempted until its applier gives up.
+pub const PATIENCE_FEATURE_LEVEL: u32 = 8;
+/// How often an order is attempted below that level.
 pub const ATTEMPTS_MAX: u32 = 5;
+/// The longest pause between two attempts, in ms.
+pub const PAUSE_MS_MAX: u64 = 30_000;
 /// The longest text of a reason, in bytes; longer ones are cut.
 pub const REASON_BYTES_MAX: usize = 1024;
 

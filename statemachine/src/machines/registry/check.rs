@@ -1,5 +1,6 @@
 //! Invariants of machines.
 
+use super::aliases::{ALIASES, OWNERS};
 use super::notes::{NOTES, check_notes};
 use super::rules::check_spec;
 use super::types::*;
@@ -74,9 +75,19 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
         }
         Ok(ControlFlow::Continue(()))
     })?;
-    if !same || !same_names {
+    let mut owners = Vec::new();
+    for (serial, aliases) in ALIASES.list(view, &Range::all(), usize::MAX)? {
+        let is_sound = aliases.iter().all(|(alias, text)| alias.check(text).is_ok());
+        if aliases.is_empty() || !is_sound || !MACHINES.contains(view, &serial)? {
+            broken(format!("the aliases of `{serial}` are none that a machine has"));
+        }
+        let owned = |(alias, text)| ((alias as u8, text), Serial::new(&serial));
+        owners.extend(aliases.into_iter().map(owned));
+    }
+    owners.sort();
+    if !same || !same_names || OWNERS.list(view, &Range::all(), usize::MAX)? != owners {
         broken(
-            "the indexes of names, slots, hardware addresses and addresses are not those of the machines"
+            "the indexes of names, aliases, slots, hardware addresses and addresses are not those of the machines"
                 .to_owned(),
         );
     }

@@ -1,3 +1,5 @@
+use super::aliases::Alias;
+use super::arrange::{Declaration, arrange};
 use super::draft::Draft;
 use super::notes::{SpecWithNotes, check_notes, notes};
 use super::rules::{check_labels, check_reason, check_serial, check_spec};
@@ -73,6 +75,13 @@ pub enum Command {
         /// Only if the machine's modified revision is this; 0 for "does not exist".
         expect: Option<Revision>,
     },
+    /// Register or change machines: all of them or none. Each may take what another one gives up. From feature level 8 on.
+    Arrange {
+        /// 1 to [`REGISTER_MAX`] of them.
+        machines: Vec<Declaration>,
+        /// Whether registered machines may get another slot, and so other addresses.
+        may_move: bool,
+    },
 }
 
 impl Properties for Command {
@@ -82,7 +91,8 @@ impl Properties for Command {
             | Command::Declare { .. }
             | Command::SetLabels { .. }
             | Command::RegisterWithNotes { .. }
-            | Command::DeclareWithNotes { .. } => DiskEffect::Grows,
+            | Command::DeclareWithNotes { .. }
+            | Command::Arrange { .. } => DiskEffect::Grows,
             Command::SetState { .. } | Command::Retire { .. } => DiskEffect::Keeps,
             Command::Delete { .. } => DiskEffect::Frees,
         }
@@ -91,6 +101,7 @@ impl Properties for Command {
     fn feature_level(&self) -> u32 {
         match self {
             Command::RegisterWithNotes { .. } | Command::DeclareWithNotes { .. } => FEATURE_LEVEL,
+            Command::Arrange { .. } => ARRANGE_FEATURE_LEVEL,
             Command::Register { .. }
             | Command::Declare { .. }
             | Command::SetLabels { .. }
@@ -108,6 +119,9 @@ impl Needs for Command {
             Command::Register { machines } => machines.iter().for_each(|machine| write(&machine.serial)),
             Command::RegisterWithNotes { machines } => {
                 machines.iter().for_each(|noted| write(&noted.spec.serial));
+            }
+            Command::Arrange { machines, .. } => {
+                machines.iter().for_each(|machine| write(&machine.spec.serial));
             }
             Command::Declare { machine, .. } => write(&machine.serial),
             Command::DeclareWithNotes { machine, .. } => write(&machine.spec.serial),
@@ -230,9 +244,10 @@ pub enum Refusal {
         /// The current revision; 0 if the machine does not exist.
         actual: Revision,
     },
-    /// Machines do not move.
+    /// The command moves no machine.
     #[error(
-        "machine `{serial}` is at index {index} of rack {rack} and does not move: delete it and register it again"
+        "machine `{serial}` is at index {index} of rack {rack} and its addresses follow from that: `onward machine set` and \
+         `onward apply` move it"
     )]
     Moved {
         serial: Serial,
@@ -241,10 +256,10 @@ pub enum Refusal {
         /// The index that it has.
         index: u32,
     },
-    /// The boot role is fixed at registration.
+    /// The boot role goes with a slot, and the command moves no machine.
     #[error(
-        "machine `{serial}` cannot take or leave the role `{ROLE_BOOT}`, which goes with its index: delete it and \
-         register it again"
+        "machine `{serial}` cannot take or leave the role `{ROLE_BOOT}`, which goes with its index: `onward machine \
+         set` and `onward apply` change both"
     )]
     RoleFixed { serial: Serial },
     /// The transition is not allowed.
@@ -266,6 +281,14 @@ pub enum Refusal {
     /// The serial is in use, in another spelling.
     #[error("machine `{serial}` is registered as `{owner}`: letter case does not make it another one")]
     SerialAlike { serial: Serial, owner: Serial },
+    /// The alias is in use; a host name also as a serial, and the other way round.
+    #[error("{alias} `{text}` of machine `{serial}` stands for machine `{owner}` already")]
+    AliasTaken {
+        serial: Serial,
+        alias: Alias,
+        text: String,
+        owner: Serial,
+    },
 }
 
 pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -291,6 +314,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             annotate(view, &serial, notes, &mut accepted)?;
             Ok(accepted)
         }
+        Command::Arrange { machines, may_move } => arrange(view, machines, *may_move),
         Command::SetLabels {
             serial,
             set,
@@ -336,11 +360,15 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
     }
 }
 
-fn register(view: &dyn View, specs: &[Spec]) -> Decision<Event, Refusal, Reply> {
-    let count = specs.len();
-    if !(1..=REGISTER_MAX).contains(&count) {
-        return refuse(Refusal::RegisterLength { count });
+pub(super) fn check_count(count: usize) -> Result<(), Stop<Refusal>> {
+    match (1..=REGISTER_MAX).contains(&count) {
+        true => Ok(()),
+        false => refuse(Refusal::RegisterLength { count }),
     }
+}
+
+fn register(view: &dyn View, specs: &[Spec]) -> Decision<Event, Refusal, Reply> {
+    check_count(specs.len())?;
     let (events, placements) = Draft::new(view)?.place(specs)?;
     Ok(Accepted {
         events,
@@ -349,7 +377,7 @@ fn register(view: &dyn View, specs: &[Spec]) -> Decision<Event, Refusal, Reply> 
 }
 
 /// Adds the event that sets these notes, unless the machine already has them.
-fn annotate(
+pub(super) fn annotate(
     view: &dyn View,
     serial: &Serial,
     wanted: &Notes,
@@ -378,20 +406,8 @@ fn declare(view: &dyn View, spec: &Spec, expect: Option<Revision>) -> Decision<E
         ..spec.clone()
     };
     check_spec(spec)?;
-    let Machine {
-        serial, rack, index, ..
-    } = machine.clone();
-    if spec.rack != rack || spec.index.is_some_and(|wanted| wanted != index) {
-        return refuse(Refusal::Moved { serial, rack, index });
-    }
-    if spec.role != machine.role
-        && [&spec.role, &machine.role]
-            .into_iter()
-            .any(|role| role == ROLE_BOOT)
-    {
-        return refuse(Refusal::RoleFixed { serial });
-    }
-    let bmc = Draft::new(view)?.redeclare(spec, index)?;
+    check_stays(&machine, spec)?;
+    let bmc = Draft::new(view)?.redeclare(spec, machine.index)?;
     let same = spec.role == machine.role
         && spec.labels == machine.labels
         && spec.macs == machine.macs
@@ -400,12 +416,24 @@ fn declare(view: &dyn View, spec: &Spec, expect: Option<Revision>) -> Decision<E
         return Ok(Accepted::unchanged());
     }
     Ok(Accepted::event(Event::Redeclared {
-        serial,
+        serial: machine.serial,
         role: spec.role.clone(),
         labels: spec.labels.clone(),
         macs: spec.macs.clone(),
         bmc,
     }))
+}
+
+/// Checks that `spec` leaves the machine in its slot.
+pub(super) fn check_stays(machine: &Machine, spec: &Spec) -> Result<(), Stop<Refusal>> {
+    let (serial, rack, index) = (machine.serial.clone(), machine.rack, machine.index);
+    if spec.rack != rack || spec.index.is_some_and(|wanted| wanted != index) {
+        return refuse(Refusal::Moved { serial, rack, index });
+    }
+    if (spec.role == ROLE_BOOT) != (machine.role == ROLE_BOOT) {
+        return refuse(Refusal::RoleFixed { serial });
+    }
+    Ok(())
 }
 
 fn set_state(machine: Machine, to: State, reason: &str) -> Decision<Event, Refusal, Reply> {
@@ -448,7 +476,7 @@ fn find(view: &dyn View, serial: &Serial, expect: Option<Revision>) -> Result<Ma
     })
 }
 
-fn check_expected(
+pub(super) fn check_expected(
     serial: &Serial,
     machine: Option<&Machine>,
     expect: Option<Revision>,

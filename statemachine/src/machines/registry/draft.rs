@@ -1,5 +1,6 @@
 //! Assigning slots to machines, given the free slots in the state and those taken earlier in the same command.
 
+use super::aliases::{self, Alias};
 use super::command::{Refusal, refuse};
 use super::rules::check_spec;
 use super::types::*;
@@ -16,8 +17,10 @@ pub(super) struct Draft<'a> {
     view: &'a dyn View,
     plan: Option<AddressPlan>,
     slots: Slots,
-    /// Whether the rules of [`FEATURE_LEVEL`] are in force.
-    level: bool,
+    /// The feature level in force.
+    level: u32,
+    /// The registered machines that are placed anew: what they have in the state counts as free.
+    leaving: BTreeSet<Serial>,
     racks: BTreeMap<u32, Rack>,
     /// The boot machines of this command, by rack, where there is no plan.
     boots: BTreeMap<u32, (u32, Serial)>,
@@ -38,7 +41,8 @@ impl<'a> Draft<'a> {
             view,
             plan: ipam::plan(view)?.map(|stored| stored.plan),
             slots: ipam::slots(view)?,
-            level: system::gate(view)?.feature_level >= FEATURE_LEVEL,
+            level: system::gate(view)?.feature_level,
+            leaving: BTreeSet::new(),
             racks: BTreeMap::new(),
             boots: BTreeMap::new(),
             macs: BTreeMap::new(),
@@ -46,26 +50,18 @@ impl<'a> Draft<'a> {
         })
     }
 
+    /// Takes these machines out, to place them anew.
+    pub(super) fn without(self, leaving: BTreeSet<Serial>) -> Self {
+        Draft { leaving, ..self }
+    }
+
+    fn stays(&self, serial: &Serial) -> bool {
+        !self.leaving.contains(serial)
+    }
+
     /// Finds a slot for every machine. Machines that ask for an index go first, so that no other machine takes it.
     pub(super) fn place(mut self, specs: &[Spec]) -> Result<(Vec<Event>, Vec<Placement>), Stop<Refusal>> {
-        let mut serials = BTreeSet::new();
-        let mut folded = BTreeMap::new();
-        for spec in specs {
-            check_spec(spec)?;
-            if !serials.insert(&spec.serial) || query::get(self.view, &spec.serial)?.is_some() {
-                let serial = spec.serial.clone();
-                return refuse(Refusal::SerialTaken { serial });
-            }
-            if !self.level {
-                continue;
-            }
-            let before = folded.insert(spec.serial.folded(), &spec.serial).cloned();
-            let stored = query::alike(self.view, &spec.serial)?.into_iter().next();
-            if let Some(owner) = before.or(stored) {
-                let serial = spec.serial.clone();
-                return refuse(Refusal::SerialAlike { serial, owner });
-            }
-        }
+        self.check_serials(specs)?;
         let mut indices = Vec::with_capacity(specs.len());
         for spec in specs {
             let wanted = spec
@@ -88,6 +84,37 @@ impl<'a> Draft<'a> {
             placements.push(placement);
         }
         Ok((events, placements))
+    }
+
+    /// Checks the declarations, and that the serial of each new machine is new.
+    fn check_serials(&self, specs: &[Spec]) -> Result<(), Stop<Refusal>> {
+        let mut serials = BTreeSet::new();
+        let mut folded = BTreeMap::new();
+        for spec in specs {
+            check_spec(spec)?;
+            let (serial, is_new) = (spec.serial.clone(), self.stays(&spec.serial));
+            if !serials.insert(&spec.serial) || is_new && query::get(self.view, &serial)?.is_some() {
+                return refuse(Refusal::SerialTaken { serial });
+            }
+            if self.level < FEATURE_LEVEL || !is_new {
+                continue;
+            }
+            let before = folded.insert(serial.folded(), &spec.serial).cloned();
+            let stored = query::alike(self.view, &serial)?.into_iter().next();
+            if let Some(owner) = before.or(stored) {
+                return refuse(Refusal::SerialAlike { serial, owner });
+            }
+            let (alias, text) = (Alias::Name, serial.folded());
+            if let Some(owner) = aliases::owner(self.view, alias, &text)?.filter(|owner| self.stays(owner)) {
+                return refuse(Refusal::AliasTaken {
+                    serial,
+                    alias,
+                    text,
+                    owner,
+                });
+            }
+        }
+        Ok(())
     }
 
     /// The BMC of a registered machine at `index`, once `spec` is applied.
@@ -151,6 +178,7 @@ impl<'a> Draft<'a> {
     fn rack(&mut self, number: u32) -> Result<&mut Rack, Fault> {
         if !self.racks.contains_key(&number) {
             let mut taken = query::indices(self.view, number)?;
+            taken.retain(|(_, serial)| self.stays(serial));
             if mutant::on(Mutant::IpamNotUnique) {
                 taken.clear();
             }
@@ -168,11 +196,12 @@ impl<'a> Draft<'a> {
         let Slots { boot, last } = self.slots;
         let (first, last) = match spec.role.as_str() {
             // Its required index depends on a plan, which may come later.
-            ROLE_BOOT if self.plan.is_none() && self.level => {
+            ROLE_BOOT if self.plan.is_none() && self.level >= FEATURE_LEVEL => {
                 self.take_boot(spec)?;
                 (boot, last)
             }
             ROLE_BOOT => (boot, boot),
+            _ if self.level >= ARRANGE_FEATURE_LEVEL => (boot, last),
             _ => (boot + 1, last),
         };
         if !(first..=last).contains(&index) {
@@ -201,12 +230,11 @@ impl<'a> Draft<'a> {
 
     /// Makes this the boot machine of its rack, of which there is one.
     fn take_boot(&mut self, spec: &Spec) -> Result<(), Stop<Refusal>> {
-        let view = self.view;
         let mut boot = None;
-        for (index, serial) in &self.rack(spec.rack)?.taken {
-            let stored = query::get(view, serial)?;
-            if stored.is_some_and(|machine| machine.role == ROLE_BOOT) {
-                boot = Some((*index, serial.clone()));
+        for (index, serial) in self.rack(spec.rack)?.taken.clone() {
+            let stored = query::get(self.view, &serial)?;
+            if self.stays(&serial) && stored.is_some_and(|machine| machine.role == ROLE_BOOT) {
+                boot = Some((index, serial));
             }
         }
         let boot = boot.or_else(|| self.boots.get(&spec.rack).cloned());
@@ -243,7 +271,8 @@ impl<'a> Draft<'a> {
     fn take_macs(&mut self, spec: &Spec) -> Result<(), Stop<Refusal>> {
         let mut own = BTreeSet::new();
         for &mac in &spec.macs {
-            let stored = query::mac_owner(self.view, mac)?.filter(|owner| *owner != spec.serial);
+            let stored = query::mac_owner(self.view, mac)?;
+            let stored = stored.filter(|owner| *owner != spec.serial && self.stays(owner));
             let twice = (!own.insert(mac)).then(|| spec.serial.clone());
             if let Some(owner) = stored.or(twice).or_else(|| self.macs.get(&mac).cloned()) {
                 let serial = spec.serial.clone();
@@ -259,7 +288,7 @@ impl<'a> Draft<'a> {
             return Ok(());
         };
         let serial = spec.serial.clone();
-        let stored = query::address_owner(self.view, address)?;
+        let stored = query::address_owner(self.view, address)?.filter(|owner| self.stays(owner));
         // A registered machine may keep its BMC's address, but not give its BMC one of its own.
         let kept = stored.as_ref() == Some(&serial) && !self.is_own(spec, address)?;
         if let Some(owner) = stored

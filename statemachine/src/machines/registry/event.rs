@@ -1,6 +1,7 @@
+use super::aliases::{self, Aliases};
 use super::notes::{NOTES, Notes};
 use super::types::*;
-use crate::core::{Context, Fault, Generation, Txn};
+use crate::core::{Context, Fault, Generation, Key, Table, Txn};
 use crate::machines::ipam;
 use serde::{Deserialize, Serialize};
 
@@ -52,6 +53,24 @@ pub enum Event {
         /// All its notes from now on.
         notes: Notes,
     },
+    /// A machine was put into another slot, with this declaration.
+    Moved {
+        serial: Serial,
+        rack: u32,
+        /// Its index in the rack.
+        index: u32,
+        role: String,
+        labels: Labels,
+        macs: Vec<MacAddress>,
+        bmc: Option<Bmc>,
+        addresses: Vec<ipam::Address>,
+    },
+    /// The aliases of a machine changed.
+    Aliased {
+        serial: Serial,
+        /// All its aliases from now on.
+        aliases: Aliases,
+    },
 }
 
 impl Event {
@@ -63,7 +82,9 @@ impl Event {
             | Event::Relabelled { serial, .. }
             | Event::StateChanged { serial, .. }
             | Event::Deleted { serial }
-            | Event::Annotated { serial, .. } => serial,
+            | Event::Annotated { serial, .. }
+            | Event::Moved { serial, .. }
+            | Event::Aliased { serial, .. } => serial,
         }
     }
 }
@@ -105,7 +126,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         return Ok(());
     }
     let mut machine = MACHINES.expect(txn, &event.serial().0)?;
-    remove(txn, &machine);
+    remove(txn, &machine)?;
     match event {
         Event::Registered { .. } => unreachable!("returned above"),
         Event::Deleted { serial } => {
@@ -113,7 +134,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             if NOTES.contains(txn, &serial.0)? {
                 NOTES.delete(txn, &serial.0);
             }
-            return Ok(());
+            return aliases::replace(txn, serial, &Aliases::new());
         }
         Event::Annotated { serial, notes } if notes.is_empty() => NOTES.delete(txn, &serial.0),
         Event::Annotated { serial, notes } => NOTES.put(txn, &serial.0, notes),
@@ -123,11 +144,32 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             macs,
             bmc,
             ..
+        }
+        | Event::Moved {
+            role,
+            labels,
+            macs,
+            bmc,
+            ..
         } => {
+            if let Event::Moved {
+                rack,
+                index,
+                addresses,
+                ..
+            } = event
+            {
+                (machine.rack, machine.index) = (*rack, *index);
+                machine.addresses.clone_from(addresses);
+            }
             machine.role.clone_from(role);
             machine.labels.clone_from(labels);
             machine.macs.clone_from(macs);
             machine.bmc.clone_from(bmc);
+            machine.generation = machine.generation.next();
+        }
+        Event::Aliased { serial, aliases } => {
+            aliases::replace(txn, serial, aliases)?;
             machine.generation = machine.generation.next();
         }
         Event::Relabelled { labels, .. } => {
@@ -164,14 +206,29 @@ pub(super) fn insert(txn: &mut Txn<'_>, machine: &Machine) {
 }
 
 /// Takes a machine and its index rows away.
-pub(super) fn remove(txn: &mut Txn<'_>, machine: &Machine) {
-    MACHINES.delete(txn, &machine.serial.0);
-    NAMES.delete(txn, &name_key(&machine.serial));
-    SLOTS.delete(txn, &(machine.rack, machine.index));
+pub(super) fn remove(txn: &mut Txn<'_>, machine: &Machine) -> Result<(), Fault> {
+    let serial = &machine.serial;
+    MACHINES.delete(txn, &serial.0);
+    NAMES.delete(txn, &name_key(serial));
+    release(txn, &SLOTS, &(machine.rack, machine.index), serial)?;
     for mac in &machine.macs {
-        MACS.delete(txn, mac);
+        release(txn, &MACS, mac, serial)?;
     }
     for address in machine.all_addresses() {
-        ADDRESSES.delete(txn, &address);
+        release(txn, &ADDRESSES, &address, serial)?;
     }
+    Ok(())
+}
+
+/// Deletes a row of an index, unless an earlier event of the same command gave it to another machine.
+pub(super) fn release<K: Key>(
+    txn: &mut Txn<'_>,
+    index: &Table<K, Serial>,
+    key: &K,
+    serial: &Serial,
+) -> Result<(), Fault> {
+    if index.get(txn, key)?.is_none_or(|owner| owner == *serial) {
+        index.delete(txn, key);
+    }
+    Ok(())
 }

@@ -1,11 +1,10 @@
 //! Notes: free text that people keep about a machine. Nothing is computed from them, and no selector reads them.
 
 use super::types::*;
-use crate::core::{Fault, NameError, Order, Range, Table, View, check_length};
+use crate::core::{Fault, NameError, Table, View, check_length};
 use crate::keys;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 
 /// The longest title of a note, in bytes.
 pub const NOTE_TITLE_BYTES_MAX: usize = 128;
@@ -28,26 +27,6 @@ pub(super) const NOTES: Table<String, Notes> = Table::new(keys::MACHINE_NOTES, "
 /// The notes of a machine; none where there is no such machine.
 pub fn notes(view: &dyn View, serial: &Serial) -> Result<Notes, Fault> {
     Ok(NOTES.get(view, &serial.0)?.unwrap_or_default())
-}
-
-/// The notes of `machines`, which are in order of serial, as a listing has them.
-pub fn notes_of(view: &dyn View, machines: &[Machine]) -> Result<BTreeMap<Serial, Notes>, Fault> {
-    let mut found = BTreeMap::new();
-    let (Some(first), Some(last)) = (machines.first(), machines.last()) else {
-        return Ok(found);
-    };
-    let mut wanted = machines.iter().map(|machine| &machine.serial).peekable();
-    let range = Range::all().at_least(&first.serial.0);
-    NOTES.scan(view, &range, Order::Ascending, |serial, notes| {
-        while wanted.next_if(|wanted| wanted.0 < serial).is_some() {}
-        if wanted.next_if(|wanted| wanted.0 == serial).is_some() {
-            found.insert(Serial(serial), notes);
-        } else if last.serial.0 <= serial {
-            return Ok(ControlFlow::Break(()));
-        }
-        Ok(ControlFlow::Continue(()))
-    })?;
-    Ok(found)
 }
 
 /// Whether a machine can have these notes.

@@ -1,3 +1,4 @@
+use super::aliases::{self, Alias};
 use super::selector::Selector;
 use super::types::*;
 use crate::core::{Fault, Order, Page, Range, View};
@@ -33,13 +34,17 @@ pub(super) fn alike(view: &dyn View, serial: &Serial) -> Result<Vec<Serial>, Fau
         .collect())
 }
 
-/// The machine whose serial this is in lower case; of several, the first in order of serial.
+/// The machine whose host name this is, or whose serial in lower case; of several, the first in order of serial.
 pub fn by_name(view: &dyn View, name: &str) -> Result<Option<Machine>, Fault> {
-    let names = NAMES.list(view, &Range::within(&name.to_owned()), 1)?;
-    follow(
-        view,
-        names.into_iter().next().map(|((_, serial), ())| Serial(serial)),
-    )
+    match NAMES.list(view, &Range::within(&name.to_owned()), 1)?.pop() {
+        Some(((_, serial), ())) => follow(view, Some(Serial(serial))),
+        None => by_alias(view, Alias::Name, name),
+    }
+}
+
+/// The machine that has this alias, in its [stored spelling](Alias::spelled).
+pub fn by_alias(view: &dyn View, alias: Alias, text: &str) -> Result<Option<Machine>, Fault> {
+    follow(view, aliases::owner(view, alias, text)?)
 }
 
 /// The machine that has this hardware address.

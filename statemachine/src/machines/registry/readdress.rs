@@ -4,14 +4,29 @@
 use super::command::Refusal;
 use super::types::*;
 use crate::core::{Context, Fault, Range, Stop, Txn, View};
+use crate::log::system;
 use crate::machines::ipam::{self, AddressPlan, Slots};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 /// Checks that `plan` suits the existing machines.
 pub(crate) fn check_plan(view: &dyn View, plan: &AddressPlan) -> Result<(), Stop<ipam::Refusal>> {
     follow(view, plan).map(drop)
+}
+
+/// The machines that `plan` would give another index, before and after; none where it would be refused.
+pub fn moves(view: &dyn View, plan: &AddressPlan) -> Result<Vec<(Machine, Machine)>, Fault> {
+    if plan.check().is_err() {
+        return Ok(Vec::new());
+    }
+    let mut changed = match follow(view, plan) {
+        Ok(changed) => changed,
+        Err(Stop::Fault(fault)) => return Err(fault),
+        Err(Stop::Refuse(_)) => Vec::new(),
+    };
+    changed.retain(|(before, after)| before.index != after.index);
+    Ok(changed)
 }
 
 /// Gives the machines their addresses under `plan`, which `decide` has checked. Without machines, as always before
@@ -23,7 +38,7 @@ pub(crate) fn readdress(txn: &mut Txn<'_>, ctx: &Context, plan: &AddressPlan) ->
         Err(Stop::Refuse(refusal)) => return Err(Fault::invariant(refusal.to_string())),
     };
     for (before, _) in &changed {
-        super::event::remove(txn, before);
+        super::event::remove(txn, before)?;
     }
     for (_, mut after) in changed {
         after.modified = ctx.revision;
@@ -40,8 +55,15 @@ fn follow(view: &dyn View, plan: &AddressPlan) -> Result<Vec<(Machine, Machine)>
     let machines = MACHINES.list(view, &Range::all(), usize::MAX)?;
     let machines: Vec<Machine> = machines.into_iter().map(|(_, machine)| machine).collect();
     let slots = plan.slots();
+    let boots = machines.iter().filter(|machine| machine.role == ROLE_BOOT);
+    let with_boot: BTreeSet<u32> = boots.map(|machine| machine.rack).collect();
+    let first_is_free = system::gate(view)?.feature_level >= ARRANGE_FEATURE_LEVEL;
+    let suits = |machine: &Machine| {
+        indices(machine, slots).contains(&machine.index)
+            || first_is_free && machine.index == slots.boot && !with_boot.contains(&machine.rack)
+    };
     let mut racks: BTreeMap<u32, BTreeMap<u32, Serial>> = BTreeMap::new();
-    for machine in machines.iter().filter(|machine| suits(machine, slots)) {
+    for machine in machines.iter().filter(|machine| suits(machine)) {
         let rack = racks.entry(machine.rack).or_default();
         rack.insert(machine.index, machine.serial.clone());
     }
@@ -49,7 +71,7 @@ fn follow(view: &dyn View, plan: &AddressPlan) -> Result<Vec<(Machine, Machine)>
     let mut changed = Vec::new();
     for before in machines {
         let mut after = before.clone();
-        if !suits(&before, slots) {
+        if !suits(&before) {
             after.index = place(&before, slots, racks.entry(before.rack).or_default())?;
         }
         address(&before, &mut after, plan)?;
@@ -74,12 +96,7 @@ fn unsuited<T>(refusal: Refusal) -> Result<T, Stop<ipam::Refusal>> {
     Err(Stop::Refuse(ipam::Refusal::Unsuited(Box::new(refusal))))
 }
 
-/// Whether the plan has the index of the machine for its role.
-fn suits(machine: &Machine, slots: Slots) -> bool {
-    indices(machine, slots).contains(&machine.index)
-}
-
-/// The indices that a machine of its role can have.
+/// The indices that a machine of its role is given.
 fn indices(machine: &Machine, Slots { boot, last }: Slots) -> RangeInclusive<u32> {
     match machine.role.as_str() {
         ROLE_BOOT => boot..=boot,

@@ -144,6 +144,14 @@ impl Selector {
         )
     }
 
+    /// Whether the selector says `name=value`.
+    pub fn requires(&self, name: &str, value: &str) -> bool {
+        let wanted = Operator::In([value.to_owned()].into());
+        self.requirements
+            .iter()
+            .any(|it| it.name == name && it.operator == wanted)
+    }
+
     /// Whether the selector matches only objects that have some label.
     pub fn needs_labels(&self) -> bool {
         let needs = |it: &Requirement| matches!(it.operator, Operator::In(_) | Operator::Exists);

@@ -1,3 +1,4 @@
+use super::aliases::{ALIASES, OWNERS};
 use super::notes::NOTES;
 use crate::core::{Actor, Fault, Generation, Key, Millis, Revision, Table, Tables, take_array};
 use crate::keys;
@@ -11,6 +12,8 @@ use std::str::FromStr;
 /// The feature level from which on machines have notes, letter case does not tell serials apart, and an address plan can
 /// come after the machines.
 pub const FEATURE_LEVEL: u32 = 4;
+/// The feature level from which on machines have aliases and can move, and any of them may ask for the first slot of a rack.
+pub const ARRANGE_FEATURE_LEVEL: u32 = 8;
 /// The longest serial, in bytes.
 pub const SERIAL_BYTES_MAX: usize = 64;
 /// The most labels of a machine.
@@ -25,7 +28,7 @@ pub const REASON_BYTES_MAX: usize = 256;
 pub const BMC_KIND_BYTES_MAX: usize = 63;
 /// The highest index in a rack where no address plan sets a lower one.
 pub const INDEX_MAX: u32 = 4095;
-/// The role that has the first slot of a rack to itself.
+/// The role that has the first slot of a rack.
 pub const ROLE_BOOT: &str = "boot";
 
 /// An SMBIOS serial: printable ASCII, 1 to [`SERIAL_BYTES_MAX`] bytes, no space at either end.
@@ -324,7 +327,7 @@ pub struct Machine {
     pub status: Status,
     /// When it was registered, on log time.
     pub registered_at: Millis,
-    /// Counts changes to the declaration: role, labels, hardware addresses, BMC.
+    /// Counts changes to the declaration: slot, role, labels, hardware addresses, BMC, aliases.
     pub generation: Generation,
     pub created: Revision,
     /// When anything about it last changed.
@@ -382,7 +385,9 @@ pub(super) const ADDRESSES: Table<IpAddr, Serial> = Table::new(keys::MACHINE_ADD
 pub(super) const NAMES: Table<(String, String), ()> = Table::new(keys::MACHINE_NAMES, "machine_names");
 
 /// This area's tables.
-pub(crate) const TABLES: Tables = &[&MACHINES, &NOTES, &MACS, &SLOTS, &ADDRESSES, &NAMES];
+pub(crate) const TABLES: Tables = &[
+    &MACHINES, &NOTES, &MACS, &SLOTS, &ADDRESSES, &NAMES, &ALIASES, &OWNERS,
+];
 
 /// The key of a machine among the names.
 pub(super) fn name_key(serial: &Serial) -> (String, String) {

@@ -1,7 +1,7 @@
 //! The events of machines.
 
 use super::{Address, Bmc, texts};
-use onward_statemachine::machines::registry;
+use onward_statemachine::machines::registry::{self, Alias};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -73,6 +73,36 @@ pub enum Event {
         /// All its notes from now on.
         notes: BTreeMap<String, String>,
     },
+    /// A machine was put into another slot, with this declaration.
+    Moved {
+        /// The machine's serial.
+        serial: String,
+        /// The number of its rack.
+        rack: u32,
+        /// The machine's index in the rack.
+        index: u32,
+        /// The machine's role.
+        role: String,
+        /// All labels of the machine from now on.
+        labels: BTreeMap<String, String>,
+        /// The hardware addresses of its network interfaces.
+        macs: Vec<String>,
+        /// The machine's management controller; null where it has none.
+        bmc: Option<Bmc>,
+        /// The machine's addresses by the address plan.
+        addresses: Vec<Address>,
+    },
+    /// The names of a machine changed.
+    Named {
+        /// The machine's serial.
+        serial: String,
+        /// Its host name from now on; null where it has none.
+        name: Option<String>,
+        /// Its DHCP client identifier.
+        client_id: Option<String>,
+        /// Its switch port.
+        switch_port: Option<String>,
+    },
 }
 
 impl From<registry::Event> for Event {
@@ -124,6 +154,31 @@ impl From<registry::Event> for Event {
                 from: from.to_string(),
                 to: to.to_string(),
                 reason,
+            },
+            registry::Event::Moved {
+                serial,
+                rack,
+                index,
+                role,
+                labels,
+                macs,
+                bmc,
+                addresses,
+            } => Event::Moved {
+                serial: serial.0,
+                rack,
+                index,
+                role,
+                labels,
+                macs: texts(&macs),
+                bmc: bmc.map(Bmc::from),
+                addresses: addresses.into_iter().map(Address::from).collect(),
+            },
+            registry::Event::Aliased { serial, mut aliases } => Event::Named {
+                serial: serial.0,
+                name: aliases.remove(&Alias::Name),
+                client_id: aliases.remove(&Alias::ClientId),
+                switch_port: aliases.remove(&Alias::SwitchPort),
             },
             registry::Event::Deleted { serial } => Event::Deleted { serial: serial.0 },
             registry::Event::Annotated { serial, notes } => Event::Annotated {

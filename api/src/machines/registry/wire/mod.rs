@@ -1,14 +1,17 @@
 //! Machines.
 
 mod event;
+mod placing;
 
 use crate::machines::ipam::wire::Address;
 use crate::machines::progress::wire::Progress;
 use crate::wire::{Invalid, Time, time};
 pub use event::Event;
-use onward_statemachine::Revision;
 use onward_statemachine::machines::progress;
-use onward_statemachine::machines::registry::{self, Serial};
+use onward_statemachine::machines::registry::{self, Alias, Declaration, Serial};
+use onward_statemachine::{Fault, Revision, View};
+pub(crate) use placing::declarations;
+pub use placing::{Arrange, Placement, Placements, Register, Rehearsal};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -45,6 +48,18 @@ pub struct Spec {
     /// All notes of the machine: free text, by title. If missing, the machine keeps its current notes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<BTreeMap<String, String>>,
+    /// The machine's host name, unique in the site: one label of DNS, as `hpc-08`.
+    /// If missing, the machine keeps the one that it has; if empty, it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The identifier by which DHCP knows the machine (option 61): text, or bytes as `01:52:54:00:00:00:01`.
+    /// Missing and empty as for `name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_id: Option<String>,
+    /// The port by which DHCP knows the machine (option 82): `CIRCUIT`, or `CIRCUIT@SWITCH`.
+    /// Missing and empty as for `name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub switch_port: Option<String>,
 }
 
 /// The declaration of a management controller.
@@ -70,13 +85,24 @@ impl Spec {
         }
     }
 
-    /// Splits into the declaration and the notes.
-    pub(crate) fn parts(mut self) -> Result<(registry::Spec, Option<registry::Notes>), Invalid> {
+    /// The declaration in the types of the log, on condition that the machine was last modified at `expect`.
+    pub(crate) fn declaration(mut self, expect: Option<Revision>) -> Result<Declaration, Invalid> {
         let notes = self.notes.take();
         if let Some(notes) = &notes {
             registry::check_notes(notes).map_err(|error| Invalid::new("notes", error.to_string()))?;
         }
-        Ok((self.declared()?, notes))
+        let aliases = [
+            (Alias::Name, &self.name),
+            (Alias::ClientId, &self.client_id),
+            (Alias::SwitchPort, &self.switch_port),
+        ];
+        let spelled = |(alias, text): (Alias, &Option<String>)| Some((alias, alias.spelled(text.as_ref()?)));
+        Ok(Declaration {
+            aliases: aliases.into_iter().filter_map(spelled).collect(),
+            spec: self.declared()?,
+            notes,
+            expect,
+        })
     }
 
     fn declared(self) -> Result<registry::Spec, Invalid> {
@@ -106,6 +132,19 @@ impl From<registry::Spec> for Spec {
     }
 }
 
+impl Spec {
+    /// With these aliases in the place of those that it has; empty ones are left out.
+    pub(crate) fn with_aliases(self, aliases: &registry::Aliases) -> Self {
+        let text = |alias| aliases.get(&alias).filter(|text| !text.is_empty()).cloned();
+        Spec {
+            name: text(Alias::Name),
+            client_id: text(Alias::ClientId),
+            switch_port: text(Alias::SwitchPort),
+            ..self
+        }
+    }
+}
+
 impl From<(registry::Spec, registry::Notes)> for Spec {
     fn from((spec, notes): (registry::Spec, registry::Notes)) -> Self {
         Spec {
@@ -120,6 +159,7 @@ impl From<(registry::Spec, registry::Notes)> for Spec {
                 kind: bmc.kind,
                 address: bmc.address,
             }),
+            ..Spec::default()
         }
     }
 }
@@ -156,6 +196,15 @@ pub struct Machine {
     /// The machine's notes: free text, by title.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub notes: BTreeMap<String, String>,
+    /// The machine's host name, unique in the site: one label of DNS, as `hpc-08`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The identifier by which DHCP knows the machine (option 61): text, or bytes as `01:52:54:00:00:00:01`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_id: Option<String>,
+    /// The port by which DHCP knows the machine (option 82): `CIRCUIT`, or `CIRCUIT@SWITCH`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub switch_port: Option<String>,
     /// The machine's last boot step, if it booted since it was registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
@@ -224,6 +273,9 @@ impl From<(registry::Machine, registry::Notes)> for Machine {
             },
             registered_at: time(machine.registered_at),
             notes,
+            name: None,
+            client_id: None,
+            switch_port: None,
             progress: None,
             generation: machine.generation.0,
             created: machine.created.0,
@@ -233,68 +285,37 @@ impl From<(registry::Machine, registry::Notes)> for Machine {
 }
 
 impl Machine {
-    pub(crate) fn with_progress(self, step: Option<progress::Step>) -> Self {
-        Machine {
-            progress: step.map(Progress::from),
-            ..self
-        }
+    /// A machine with its notes and aliases.
+    pub(crate) fn read(view: &dyn View, machine: registry::Machine) -> Result<Self, Fault> {
+        let notes = registry::notes(view, &machine.serial)?;
+        let mut aliases = registry::aliases(view, &machine.serial)?;
+        Ok(Machine {
+            name: aliases.remove(&Alias::Name),
+            client_id: aliases.remove(&Alias::ClientId),
+            switch_port: aliases.remove(&Alias::SwitchPort),
+            ..Machine::from((machine, notes))
+        })
     }
-}
 
-/// Registers new machines: all of them or none.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-#[schema(as = RegisterMachines)]
-pub struct Register {
-    /// 1 to 4096 machines.
-    pub machines: Vec<Spec>,
-}
-
-impl TryFrom<Register> for registry::Command {
-    type Error = Invalid;
-    fn try_from(register: Register) -> Result<Self, Invalid> {
-        let machines = register.machines.into_iter().enumerate().map(|(place, spec)| {
-            spec.parts().map_err(|invalid| Invalid {
-                field: format!("machines[{place}].{}", invalid.field),
-                ..invalid
-            })
-        });
-        let machines: Vec<_> = machines.collect::<Result<_, _>>()?;
-        Ok(registry::Command::register(machines))
+    /// The same with its last boot step.
+    pub(crate) fn with_progress(view: &dyn View, machine: registry::Machine) -> Result<Self, Fault> {
+        Ok(Machine {
+            progress: progress::get(view, &machine)?.map(Progress::from),
+            ..Machine::read(view, machine)?
+        })
     }
-}
 
-/// Where machines were put.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Placements {
-    /// In the order of the request.
-    pub placements: Vec<Placement>,
-}
-
-/// Where a machine was put.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Placement {
-    /// The machine's serial.
-    pub serial: String,
-    /// The number of its rack.
-    pub rack: u32,
-    /// The machine's index in the rack.
-    pub index: u32,
-    /// The machine's addresses by the address plan.
-    pub addresses: Vec<Address>,
-    /// The address of its management controller.
-    #[schema(value_type = Option<String>)]
-    pub bmc_address: Option<IpAddr>,
-}
-
-impl From<registry::Placement> for Placement {
-    fn from(placement: registry::Placement) -> Self {
-        Placement {
-            serial: placement.serial.0,
-            rack: placement.rack,
-            index: placement.index,
-            addresses: placement.addresses.into_iter().map(Address::from).collect(),
-            bmc_address: placement.bmc_address,
+    /// The declaration that leaves the machine as it is.
+    pub fn spec(&self) -> Spec {
+        Spec {
+            index: Some(self.index),
+            labels: self.labels.clone(),
+            macs: self.macs.clone(),
+            bmc: self.bmc.as_ref().map(|bmc| BmcSpec {
+                kind: bmc.kind.clone(),
+                address: bmc.address.filter(|_| !bmc.planned),
+            }),
+            ..Spec::new(self.serial.clone(), self.rack, self.role.clone())
         }
     }
 }
@@ -316,7 +337,7 @@ impl TryFrom<Declare> for registry::Command {
     type Error = Invalid;
     fn try_from(declare: Declare) -> Result<Self, Invalid> {
         let expect = declare.expect_revision.map(Revision);
-        Ok(registry::Command::declare(declare.machine.parts()?, expect))
+        Ok(registry::Command::declare(declare.machine.declaration(expect)?))
     }
 }
 
