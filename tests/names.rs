@@ -379,7 +379,7 @@ fn services_and_machines_are_a_zone_for_others_too() {
 
 /// A file with so many addresses.
 fn many(count: usize, last: u8) -> String {
-    let mut text = String::from("$TTL 1h\n@ SOA ns1 admin 1 1h 15m 1w 5m\n@ NS ns1\n");
+    let mut text = String::from("$TTL 1h\n@ SOA ns1 admin 1 1h 15m 1w 5m\n@ NS ns1.example.net.\n");
     for number in 0..count {
         text += &format!("h{number} A 10.{}.{}.{last}\n", number / 250 % 250, number % 250);
     }

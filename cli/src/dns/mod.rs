@@ -1,13 +1,17 @@
 //! `onward dns`: zones and their records.
 
 mod keys;
+mod records;
+mod reverse;
 
 use crate::documents;
 use crate::shell::{Cell, Failure, Result, Session, Table, commands, exact, examples, printable};
 use clap::Args;
 use keys::{Follow, KeyCommand, SignZone, run_key};
-use onward_api::wire::zones::{Changes, Difference, Question, Records, Text, Zone};
-use std::path::PathBuf;
+use onward_api::client::Error;
+use onward_api::wire::zones::{Difference, Question, Records, Text, Zone};
+use records::{RecordCommand, run_record};
+use std::path::{Path, PathBuf};
 
 commands! {
     /// Commands on DNS.
@@ -15,6 +19,7 @@ commands! {
         /// Ask a node for a name, as its clients do
         #[command(after_help = examples![
             "dns query www.example.org",
+            "dns query 10.0.0.7",
             "dns query web.svc.onward.internal SRV --trace",
         ])]
         Query(Query) => query,
@@ -53,7 +58,7 @@ commands! {
         Import(Import) => import,
         /// Print a zone as a master file
         #[command(after_help = examples!["dns zone export example.org > example.org.zone"])]
-        Export(Name) => export,
+        Export(InView) => export,
         /// Show what importing a file would change
         #[command(after_help = examples!["dns zone diff example.org example.org.zone"])]
         Diff(Compare) => diff,
@@ -84,32 +89,14 @@ commands! {
     }
 }
 
-commands! {
-    /// Commands on records.
-    RecordCommand by run_record {
-        /// Replace the records of a name and type
-        #[command(after_help = examples![
-            "dns record set example.org www A 10.0.0.7 10.0.0.8",
-            "dns record set example.org @ MX '10 mail' --ttl 300",
-        ])]
-        Set(Set) => set,
-        /// List the records of a zone
-        #[command(visible_alias = "ls", after_help = examples!["dns record list example.org"])]
-        List(Name) => list_records,
-        /// Remove all records of a name and type
-        #[command(visible_alias = "rm", alias = "delete", after_help = examples!["dns record remove example.org www A"])]
-        Remove(Gone) => remove_records,
-    }
-}
-
 /// Arguments of `dns query`.
 #[derive(Debug, Args)]
 pub struct Query {
-    /// The whole name
+    /// The whole name; or an address, whose name is asked for
     name: String,
-    /// The type: A, AAAA, CNAME, MX, TXT, SRV and others
-    #[arg(value_name = "TYPE", default_value = "A")]
-    kind: String,
+    /// The type: A, AAAA, CNAME, MX, TXT, SRV and others; by default A, or PTR for an address
+    #[arg(value_name = "TYPE")]
+    kind: Option<String>,
     /// Say which records, health checks and settings made the answer
     #[arg(long)]
     trace: bool,
@@ -125,6 +112,11 @@ async fn query(session: &mut Session<'_>, arguments: Query) -> Result {
         trace,
         client,
     } = arguments;
+    let (name, usual) = match name.parse() {
+        Ok(address) => (reverse::name(address), "PTR"),
+        Err(_) => (name, "A"),
+    };
+    let kind = kind.unwrap_or_else(|| usual.to_owned());
     let question = Question { name, kind, client };
     let explained = session.client.dns_query(&question).await?;
     session.say_whose();
@@ -183,23 +175,46 @@ pub struct Name {
     pub(super) zone: String,
 }
 
+/// A zone, or what a view has in its place.
+#[derive(Debug, Args)]
+pub struct InView {
+    /// The name of the zone
+    zone: String,
+    /// The records that the clients of this view get instead (the setting `dns.views`)
+    #[arg(long, value_name = "NAME")]
+    view: Option<String>,
+}
+
+impl InView {
+    /// The name of the zone that has the records.
+    fn stored(&self) -> String {
+        match &self.view {
+            Some(view) => format!("{}.{view}._view", self.zone.trim_end_matches('.')),
+            None => self.zone.clone(),
+        }
+    }
+}
+
 /// Arguments of `dns zone import`.
 #[derive(Debug, Args)]
 pub struct Import {
-    /// The name of the zone
-    zone: String,
+    #[command(flatten)]
+    zone: InView,
     /// The master file; `-` reads standard input
     file: PathBuf,
     /// Only if the zone was last modified at this revision; 0 for "does not exist"
     #[arg(long, value_name = "REVISION")]
     expect: Option<u64>,
+    /// Also take a file that other name servers do not load: without name servers, or with names that lack their last dot
+    #[arg(long)]
+    force: bool,
 }
 
 /// Arguments of `dns zone diff`.
 #[derive(Debug, Args)]
 pub struct Compare {
-    /// The name of the zone
-    zone: String,
+    #[command(flatten)]
+    zone: InView,
     /// The master file; `-` reads standard input
     file: PathBuf,
 }
@@ -207,46 +222,26 @@ pub struct Compare {
 /// Arguments of `dns zone remove`.
 #[derive(Debug, Args)]
 pub struct Remove {
-    /// The name of the zone
-    zone: String,
+    #[command(flatten)]
+    zone: InView,
     /// Skip the confirmation
     #[arg(short, long)]
     yes: bool,
 }
 
-/// Arguments of `dns record set`.
-#[derive(Debug, Args)]
-pub struct Set {
-    /// The name of the zone
-    zone: String,
-    /// The name in the zone; `@` is the zone itself
-    name: String,
-    /// The type: A, AAAA, CNAME, MX, TXT, SRV and others
-    #[arg(value_name = "TYPE")]
-    kind: String,
-    /// The data of each record, as a master file has it
-    #[arg(required = true)]
-    data: Vec<String>,
-    /// How long others may keep them, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
-    ttl: u32,
-}
-
-/// Arguments of `dns record remove`.
-#[derive(Debug, Args)]
-pub struct Gone {
-    /// The name of the zone
-    zone: String,
-    /// The name in the zone; `@` is the zone itself
-    name: String,
-    /// The type
-    #[arg(value_name = "TYPE")]
-    kind: String,
-}
-
-async fn import(session: &mut Session<'_>, Import { zone, file, expect }: Import) -> Result {
-    let text = documents::read_text(session.output, &file)?;
-    let done = session.client.zone_replace(&zone, &Text { text }, expect).await?;
+async fn import(session: &mut Session<'_>, arguments: Import) -> Result {
+    let Import {
+        zone,
+        file,
+        expect,
+        force,
+    } = arguments;
+    let (zone, text) = (zone.stored(), documents::read_text(session.output, &file)?);
+    let done = session
+        .client
+        .zone_import(&zone, &Text { text }, !force, expect)
+        .await;
+    let done = done.map_err(|error| in_file(error, &file))?;
     let found = session.client.zone_get(&zone).await?.value;
     session.output.done(&done, |done| {
         format!(
@@ -256,7 +251,24 @@ async fn import(session: &mut Session<'_>, Import { zone, file, expect }: Import
     })
 }
 
-async fn export(session: &mut Session<'_>, Name { zone }: Name) -> Result {
+/// Puts the name of a file before each fault that the cluster found in it.
+fn in_file(error: Error, file: &Path) -> Failure {
+    let faults = error
+        .problem()
+        .and_then(|problem| problem.detail.strip_prefix("field `text`: "));
+    let Some(faults) = faults else {
+        return error.into();
+    };
+    let file = documents::name(file);
+    let located = |fault: &str| match fault.starts_with("line ") {
+        true => format!("{file} {fault}"),
+        false => format!("{file}: {fault}"),
+    };
+    Failure::usage(faults.lines().map(located).collect::<Vec<_>>().join("\n"))
+}
+
+async fn export(session: &mut Session<'_>, zone: InView) -> Result {
+    let zone = zone.stored();
     let found = session.client.zone_get(&zone).await?;
     let records = records(session, &zone).await?;
     session.output.show(&records, |records| {
@@ -287,7 +299,8 @@ async fn records(session: &mut Session<'_>, zone: &str) -> Result<Vec<Records>> 
 
 async fn diff(session: &mut Session<'_>, Compare { zone, file }: Compare) -> Result {
     let text = documents::read_text(session.output, &file)?;
-    let difference = session.client.zone_diff(&zone, &Text { text }).await?;
+    let difference = session.client.zone_diff(&zone.stored(), &Text { text }).await;
+    let difference = difference.map_err(|error| in_file(error, &file))?;
     session.output.show(&difference, |difference| {
         let Difference { added, removed } = &difference.value;
         let lines = |sign: &str, lines: &[String]| -> String {
@@ -330,103 +343,12 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
 }
 
 async fn remove(session: &mut Session<'_>, Remove { zone, yes }: Remove) -> Result {
+    let zone = zone.stored();
     session
         .output
         .confirm(&format!("remove zone {zone} with all of its records"), yes)?;
     let done = session.client.zone_remove(&zone, None).await?;
     session.output.done(&done, |done| {
         format!("zone {zone} is removed at revision {}", done.revision)
-    })
-}
-
-async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
-    let Set {
-        zone,
-        name,
-        kind,
-        data,
-        ttl,
-    } = arguments;
-    change(
-        session,
-        &zone,
-        Records {
-            name,
-            kind,
-            ttl,
-            data,
-        },
-    )
-    .await
-}
-
-async fn remove_records(session: &mut Session<'_>, Gone { zone, name, kind }: Gone) -> Result {
-    let absolute = format!("{name}.{zone}.");
-    let is_it = |records: &Records| {
-        let whole = if name == "@" {
-            format!("{zone}.")
-        } else {
-            absolute.clone()
-        };
-        records.kind.eq_ignore_ascii_case(&kind)
-            && [&whole, &name]
-                .iter()
-                .any(|name| records.name.eq_ignore_ascii_case(name))
-    };
-    if !records(session, &zone).await?.iter().any(is_it) {
-        return Err(Failure::Refused(format!(
-            "zone {zone} has no {kind} records at {name}"
-        )));
-    }
-    let (ttl, data) = (0, Vec::new());
-    change(
-        session,
-        &zone,
-        Records {
-            name,
-            kind,
-            ttl,
-            data,
-        },
-    )
-    .await
-}
-
-async fn change(session: &mut Session<'_>, zone: &str, records: Records) -> Result {
-    let records = vec![records];
-    let done = session
-        .client
-        .zone_change(zone, &Changes { records }, None)
-        .await?;
-    let serial = session.client.zone_get(zone).await?.value.serial;
-    session.output.done(&done, |done| {
-        format!(
-            "zone {zone} has the serial {serial} at revision {}",
-            done.revision
-        )
-    })
-}
-
-async fn list_records(session: &mut Session<'_>, Name { zone }: Name) -> Result {
-    let records = records(session, &zone).await?;
-    session.output.show(&records, |records| {
-        let mut table = Table::new(&["NAME", "TTL", "TYPE", "DATA"], &[]);
-        for Records {
-            name,
-            kind,
-            ttl,
-            data,
-        } in records
-        {
-            for data in data {
-                table.push(vec![
-                    Cell::from(name),
-                    Cell::from(u64::from(*ttl)),
-                    Cell::from(kind),
-                    Cell::from(data),
-                ]);
-            }
-        }
-        table
     })
 }

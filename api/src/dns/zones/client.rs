@@ -34,7 +34,13 @@ impl Client {
 
     /// Creates or replaces a zone from a master file.
     pub async fn zone_replace(&self, zone: &str, text: &Text, expect: Option<u64>) -> Done {
+        self.zone_import(zone, text, false, expect).await
+    }
+
+    /// The same; if `is_strict`, a file that other name servers do not load is refused.
+    pub async fn zone_import(&self, zone: &str, text: &Text, is_strict: bool, expect: Option<u64>) -> Done {
         let call = ZONE_REPLACE.with(&[&zone])?.if_match(expect);
+        let call = call.maybe("strict", is_strict.then_some(true));
         let call = match text.text.len() > LARGE_BYTES {
             true => call.long().one_at_a_time(),
             false => call,

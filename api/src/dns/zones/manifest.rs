@@ -19,7 +19,7 @@ impl Kind for Spec {
     }
     fn wanted(self) -> Result<Self::Desired, Invalid> {
         let zone = name(&self.name)?;
-        let (soa, sets) = master::whole(&zone, &self.text).map_err(|why| Invalid::new("text", why))?;
+        let (soa, sets) = master::whole(&zone, &self.text, false).map_err(|why| Invalid::new("text", why))?;
         Ok((zone, soa, sets))
     }
     fn present((zone, ..): &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {

@@ -1,8 +1,6 @@
 //! Zones of DNS: `/v1/zones`.
 
 mod client;
-mod entries;
-mod forms;
 mod import;
 mod keys;
 mod keys_wire;

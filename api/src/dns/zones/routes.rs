@@ -8,7 +8,7 @@ use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{self, List as Cursors, visible};
-use crate::server::params::{List, Read};
+use crate::server::params::{List, Read, query};
 use crate::server::problem::{Coded, Problem, ZONE_RESERVED};
 use crate::server::request::{Conditional, Json, LargeJson, Params, Path, TextOr};
 use crate::wire::Invalid;
@@ -35,7 +35,7 @@ endpoints! {
 
     /// Creates or replaces a zone from a master file
     ZONE_REPLACE = PUT "/v1/zones/{zone}" => replace,
-        Named(Write, Zone), writes_if_match, body<Text>, body_bytes, done;
+        Named(Write, Zone), query<Import>, writes_if_match, body<Text>, body_bytes, done;
 
     /// Removes a zone with all of its records
     ZONE_REMOVE = DELETE "/v1/zones/{zone}" => remove,
@@ -149,10 +149,18 @@ fn sets(
     Ok(Page { items, next })
 }
 
+query! {
+    Import {
+        /// refuse what other name servers do not load, and names that lack their last dot
+        strict: Option<bool>,
+    }
+}
+
 async fn replace(
     app: App,
     Path(zone): Path<String>,
     Conditional { call, expect }: Conditional,
+    Params(Import { strict }): Params<Import>,
     body: TextOr<Text>,
 ) -> Answer {
     let text = match body {
@@ -161,7 +169,7 @@ async fn replace(
     };
     let zone = name(&zone)?;
     check_free(&app, &zone)?;
-    import(&app, call, zone, text, expect).await
+    import(&app, call, zone, text, strict.unwrap_or(false), expect).await
 }
 
 /// Refuses a zone that is reserved for the names of services and machines.

@@ -82,7 +82,7 @@ pub struct Difference {
 #[serde(deny_unknown_fields)]
 #[schema(as = ZoneRecords)]
 pub struct Records {
-    /// Their name: relative to the zone, or absolute with a dot at its end; `@` is the zone itself.
+    /// Their name: relative to the zone, or whole, ending with a dot or with the name of the zone; `@` is the zone itself.
     pub name: String,
     /// As `A`, `MX` or `TYPE1000`.
     #[serde(rename = "type")]
@@ -90,7 +90,7 @@ pub struct Records {
     /// In seconds.
     #[serde(default = "ttl")]
     pub ttl: u32,
-    /// The data of each record, as in a master file; empty to delete the RRset.
+    /// The data of each record, as in a master file; empty to delete the RRset. A text without quotation marks is one string.
     #[serde(default)]
     pub data: Vec<String>,
 }
@@ -116,39 +116,7 @@ impl From<(RrsetKey, Set)> for Records {
 
 impl Records {
     pub(super) fn parsed(&self, zone: &Name) -> Result<(RrsetKey, Set), Invalid> {
-        let Records {
-            name,
-            kind,
-            ttl,
-            data,
-        } = self;
-        let wrong = |field: &str, why: String| Invalid::new(field, why);
-        let is_word = |text: &str| !text.is_empty() && !text.contains(char::is_whitespace);
-        if !is_word(name) || name.starts_with('$') {
-            return Err(wrong("name", format!("`{name}` is no name")));
-        }
-        if !is_word(kind) {
-            return Err(wrong("type", format!("`{kind}` is no type of records")));
-        }
-        if data.is_empty() {
-            let kind = master::type_number(kind)
-                .ok_or_else(|| wrong("type", format!("there is no type `{kind}`")))?;
-            let name = master::owner(zone, name).map_err(|why| wrong("name", why))?;
-            let data = zones::Data::default();
-            return Ok(((name, kind), Set { ttl: *ttl, data }));
-        }
-        let lines: String = data
-            .iter()
-            .map(|data| format!("{name} {ttl} IN {kind} {data}\n"))
-            .collect();
-        let parsed = master::parse(zone, &lines).map_err(|error| wrong("data", error.why))?;
-        match <[_; 1]>::try_from(parsed.sets) {
-            Ok([set]) if parsed.soa.is_none() => Ok(set),
-            _ => Err(wrong(
-                "type",
-                "the start of authority changes with the whole zone".to_owned(),
-            )),
-        }
+        master::typed(zone, &self.name, &self.kind, self.ttl, &self.data)
     }
 }
 
@@ -211,7 +179,8 @@ impl TryFrom<Replace> for zones::Command {
     type Error = Invalid;
     fn try_from(replace: Replace) -> Result<Self, Invalid> {
         let zone = name(&replace.zone)?;
-        let (soa, sets) = master::whole(&zone, &replace.text).map_err(|why| Invalid::new("text", why))?;
+        let (soa, sets) =
+            master::whole(&zone, &replace.text, false).map_err(|why| Invalid::new("text", why))?;
         Ok(zones::Command::Replace {
             zone,
             soa,

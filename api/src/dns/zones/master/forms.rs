@@ -1,16 +1,19 @@
-//! Types of records whose text the scanner does not know, by their RFCs.
+//! Types of records whose text the scanner does not know, by their RFCs; and texts, which it takes up to 255 bytes only.
 
-use super::master::{type_name, type_number};
+use super::plain::absolute;
+use super::{data_text, type_name, type_number};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onward_statemachine::dns::zones::{Name, type_bitmap, types_of_bitmap};
 
+const TXT: u16 = 16;
 const AFSDB: u16 = 18;
 const KEY: u16 = 25;
 const LOC: u16 = 29;
 const CERT: u16 = 37;
 const SMIMEA: u16 = 53;
 const CSYNC: u16 = 62;
+pub(super) const SPF: u16 = 99;
 const URI: u16 = 256;
 
 /// Kinds of certificates (RFC 4398, 2.1).
@@ -41,6 +44,8 @@ const ALGORITHMS: [(&str, u8); 9] = [
 /// The type and the data that these words are of; `None` for types that the scanner knows. Relative names are below `origin`.
 pub(super) fn read(kind: &str, words: &[String], origin: &str) -> Option<Result<(u16, Vec<u8>), String>> {
     let kind = match kind.to_ascii_uppercase().as_str() {
+        "TXT" => TXT,
+        "SPF" => SPF,
         "AFSDB" => AFSDB,
         "KEY" => KEY,
         "LOC" => LOC,
@@ -56,6 +61,7 @@ pub(super) fn read(kind: &str, words: &[String], origin: &str) -> Option<Result<
     }
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let data = match (kind, &words[..]) {
+        (TXT | SPF, [_, ..]) => strings(&words),
         (AFSDB, [subtype, host]) => afsdb(subtype, host, origin),
         (KEY, [flags, protocol, algorithm, key @ ..]) => (|| {
             let head = [
@@ -127,13 +133,64 @@ fn digits(text: &str) -> Result<Vec<u8>, String> {
     bytes.ok_or_else(|| "the data has an even number of hexadecimal digits".to_owned())
 }
 
-fn afsdb(subtype: &str, host: &str, origin: &str) -> Result<Vec<u8>, String> {
-    let absolute = match (host.ends_with('.'), origin) {
-        (true, _) => host.to_owned(),
-        (false, ".") => format!("{host}."),
-        (false, _) => format!("{host}.{origin}"),
+pub(super) fn hex(data: &[u8]) -> String {
+    let digits = data.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits
+        .filter_map(|digit| char::from_digit(digit.into(), 16))
+        .collect()
+}
+
+/// The strings of a text. A long one is cut, as for keys of DKIM: its readers join the parts (RFC 6376, 3.6.2.2).
+fn strings(words: &[&str]) -> Result<Vec<u8>, String> {
+    let mut data = Vec::new();
+    let mut end = |string: &mut Vec<u8>| {
+        if string.is_empty() {
+            data.push(0);
+        }
+        for part in std::mem::take(string).chunks(255) {
+            data.push(part.len() as u8);
+            data.extend_from_slice(part);
+        }
     };
-    let name: Name = absolute.parse().map_err(|_| format!("`{host}` is no name"))?;
+    for word in words {
+        let (mut rest, mut string, mut is_quoted) = (word.as_bytes(), Vec::new(), false);
+        while let [first, tail @ ..] = rest {
+            rest = match (first, tail) {
+                (b'\\', [b'0'..=b'9', ..]) => {
+                    let number = tail
+                        .get(..3)
+                        .and_then(|digits| std::str::from_utf8(digits).ok()?.parse().ok());
+                    string.push(number.ok_or("a number behind a backslash has three digits, up to 255")?);
+                    &tail[3..]
+                }
+                (b'\\', [escaped, tail @ ..]) => {
+                    string.push(*escaped);
+                    tail
+                }
+                (b'"', _) => {
+                    if is_quoted || !string.is_empty() {
+                        end(&mut string);
+                    }
+                    is_quoted = !is_quoted;
+                    tail
+                }
+                _ => {
+                    string.push(*first);
+                    tail
+                }
+            };
+        }
+        if !string.is_empty() {
+            end(&mut string);
+        }
+    }
+    Ok(data)
+}
+
+fn afsdb(subtype: &str, host: &str, origin: &str) -> Result<Vec<u8>, String> {
+    let name: Name = absolute(host, origin)
+        .parse()
+        .map_err(|_| format!("`{host}` is no name"))?;
     Ok([&number::<u16>(subtype)?.to_be_bytes()[..], &name.wire()].concat())
 }
 
@@ -196,8 +253,8 @@ fn precision(metres: f64) -> u8 {
 pub(super) fn write(kind: u16, data: &[u8]) -> Option<String> {
     let short = |at: usize| Some(u16::from_be_bytes(data.get(at..at + 2)?.try_into().ok()?));
     let long = |at: usize| Some(u32::from_be_bytes(data.get(at..at + 4)?.try_into().ok()?));
-    let hex = |data: &[u8]| data.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     Some(match kind {
+        SPF => data_text(TXT, data),
         AFSDB => format!("{} {}.", short(0)?, Name::from_wire(data.get(2..)?)?),
         KEY => format!(
             "{} {} {} {}",

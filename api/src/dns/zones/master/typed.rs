@@ -1,0 +1,130 @@
+//! Records as people type them, one name and type at a time: no shell keeps quotation marks, and few write the last dot.
+
+use super::{Faults, origin, parse, type_number};
+use crate::wire::Invalid;
+use onward_statemachine::dns::zones::{Data, Name, RrsetKey, Set, kind};
+
+/// Reads the records of one name and type; without data, the set is empty.
+pub(crate) fn typed(
+    zone: &Name,
+    name: &str,
+    kind: &str,
+    ttl: u32,
+    data: &[String],
+) -> Result<(RrsetKey, Set), Invalid> {
+    if name.is_empty()
+        || name.contains(|letter: char| letter.is_whitespace() || "();\"".contains(letter))
+        || name.starts_with('$')
+    {
+        return Err(Invalid::new("name", format!("`{name}` is no name")));
+    }
+    let number =
+        type_number(kind).ok_or_else(|| Invalid::new("type", format!("there is no type `{kind}`")))?;
+    if number == kind::SOA && !data.is_empty() {
+        return Err(Invalid::new(
+            "type",
+            "the start of authority changes with the whole zone",
+        ));
+    }
+    let origin = origin(zone).to_string();
+    let name = with_dot(name, &origin);
+    let owner = owner(zone, &name).map_err(|why| Invalid::new("name", why))?;
+    if data.is_empty() {
+        let data = Data::default();
+        return Ok(((owner, number), Set { ttl, data }));
+    }
+    let line = |data: &String| {
+        Ok(format!(
+            "{name} {ttl} IN {kind} {}\n",
+            as_in_a_file(number, data, &origin)?
+        ))
+    };
+    let text: String = data.iter().map(line).collect::<Result<_, Invalid>>()?;
+    only(zone, &text).map_err(|why| Invalid::new("data", why))
+}
+
+/// A name as it stands in the file of a zone.
+pub(crate) fn owner(zone: &Name, name: &str) -> Result<Name, String> {
+    let ((owner, _), _) = only(zone, &format!("{name} 1 IN A 0.0.0.0\n"))?;
+    Ok(owner)
+}
+
+/// The one RRset of a text, or its first fault.
+fn only(zone: &Name, text: &str) -> Result<(RrsetKey, Set), String> {
+    let parsed = parse(zone, text).map_err(|Faults(mut faults)| faults.swap_remove(0).why)?;
+    match <[_; 1]>::try_from(parsed.sets) {
+        Ok([set]) if parsed.soa.is_none() => Ok(set),
+        _ => Err("it has more than one line: give each record by itself".to_owned()),
+    }
+}
+
+fn as_in_a_file(kind: u16, data: &str, origin: &str) -> Result<String, Invalid> {
+    let is_bare =
+        !data.trim_start().starts_with("\\#") && !data.trim_start_matches(['(', ' ']).starts_with('"');
+    if is_bare && matches!(kind, kind::TXT | super::forms::SPF) {
+        return Ok(quoted(data));
+    }
+    if has_comment(data) {
+        return Err(Invalid::new(
+            "data",
+            format!("`{data}` would end at its `;`: put the text in quotation marks"),
+        ));
+    }
+    if !matches!(
+        kind,
+        kind::NS | kind::CNAME | kind::DNAME | kind::PTR | kind::MX | kind::SRV
+    ) {
+        return Ok(data.to_owned());
+    }
+    let (numbers, target) = data.trim_end().rsplit_once(' ').unwrap_or(("", data.trim_end()));
+    Ok(format!("{numbers} {}", with_dot(target, origin)))
+}
+
+/// A name that ends with that of the zone is whole.
+fn with_dot(name: &str, origin: &str) -> String {
+    let before = name
+        .to_ascii_lowercase()
+        .strip_suffix(origin)
+        .map(|before| match before {
+            // `lab` in the zone `lab` may well be a host.
+            "" => origin.contains('.'),
+            before => before.ends_with('.'),
+        });
+    match before {
+        Some(true) => format!("{name}."),
+        _ => name.to_owned(),
+    }
+}
+
+/// One string of a file. A backslash stays an escape where a file would need one.
+fn quoted(text: &str) -> String {
+    let mut quoted = String::from('"');
+    let mut letters = text.chars();
+    while let Some(letter) = letters.next() {
+        let rest = letters.as_str();
+        let is_number = rest
+            .get(..3)
+            .is_some_and(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
+        match letter {
+            '\\' if is_number || rest.starts_with([';', ' ', '"', '\\']) => {
+                quoted.extend([letter].into_iter().chain(letters.next()));
+            }
+            '\\' | '"' => quoted.extend(['\\', letter]),
+            letter => quoted.push(letter),
+        }
+    }
+    quoted + "\""
+}
+
+fn has_comment(data: &str) -> bool {
+    let (mut letters, mut is_quoted) = (data.chars(), false);
+    while let Some(letter) = letters.next() {
+        match letter {
+            '\\' => _ = letters.next(),
+            '"' => is_quoted = !is_quoted,
+            ';' if !is_quoted => return true,
+            _ => {}
+        }
+    }
+    false
+}

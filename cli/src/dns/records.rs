@@ -1,0 +1,215 @@
+//! `onward dns record`.
+
+use super::{InView, records, reverse};
+use crate::shell::{Cell, Failure, Result, Session, Table, commands, examples};
+use clap::Args;
+use onward_api::wire::zones::{Change, Changes, Records, Text};
+use onward_api::wire::{Batch, Command, Nothing, Stamped};
+
+/// The types whose data ends with a name.
+const WITH_TARGET: [&str; 6] = ["CNAME", "DNAME", "MX", "NS", "PTR", "SRV"];
+
+commands! {
+    /// Commands on records.
+    RecordCommand by run_record {
+        /// Replace the records of a name and type
+        #[command(after_help = examples![
+            "dns record set example.org www A 10.0.0.7 10.0.0.8 --ptr",
+            "dns record set example.org @ MX '10 mail' --ttl 300",
+            "dns record set example.org _dmarc TXT 'v=DMARC1; p=reject'",
+            "dns record set example.org www A 192.168.0.7 --view inside",
+        ])]
+        Set(Set) => set,
+        /// List the records of a zone
+        #[command(visible_alias = "ls", after_help = examples!["dns record list example.org"])]
+        List(InView) => list_records,
+        /// Remove all records of a name and type
+        #[command(visible_alias = "rm", alias = "delete", after_help = examples!["dns record remove example.org www A"])]
+        Remove(Which) => remove,
+    }
+}
+
+/// The records of a name and type.
+#[derive(Debug, Args)]
+pub struct Which {
+    #[command(flatten)]
+    zone: InView,
+    /// The name in the zone; `@` is the zone itself
+    name: String,
+    /// The type: A, AAAA, CNAME, MX, TXT, SRV and others
+    #[arg(value_name = "TYPE")]
+    kind: String,
+    /// Change the reverse names (PTR) of the addresses too
+    #[arg(long, conflicts_with = "view")]
+    ptr: bool,
+}
+
+/// Arguments of `dns record set`.
+#[derive(Debug, Args)]
+pub struct Set {
+    #[command(flatten)]
+    which: Which,
+    /// The data of each record, as a master file has it; a text needs no quotation marks, and a whole name no last dot
+    #[arg(required = true)]
+    data: Vec<String>,
+    /// How long others may keep them, in seconds
+    #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
+    ttl: u32,
+}
+
+/// A name in a zone as the cluster lists it.
+fn whole(name: &str, zone: &str) -> String {
+    let (name, zone) = (
+        name.to_ascii_lowercase(),
+        zone.trim_end_matches('.').to_ascii_lowercase(),
+    );
+    match name.as_str() {
+        "@" => format!("{zone}."),
+        _ if name.ends_with('.') => name,
+        _ if name.contains('.') && format!(".{name}").ends_with(&format!(".{zone}")) => format!("{name}."),
+        _ => format!("{name}.{zone}."),
+    }
+}
+
+impl Which {
+    /// Their data as it is.
+    async fn present(&self, session: &mut Session<'_>) -> Result<Vec<String>> {
+        let mut name = whole(&self.name, &self.zone.zone);
+        if let Some(view) = &self.zone.view {
+            name += &format!("{view}._view.");
+        }
+        let is_it =
+            |set: &Records| set.kind.eq_ignore_ascii_case(&self.kind) && set.name.eq_ignore_ascii_case(&name);
+        let found = records(session, &self.zone.stored())
+            .await?
+            .into_iter()
+            .find(is_it);
+        Ok(found.map(|set| set.data).unwrap_or_default())
+    }
+}
+
+async fn set(session: &mut Session<'_>, Set { which, mut data, ttl }: Set) -> Result {
+    if WITH_TARGET
+        .iter()
+        .any(|kind| which.kind.eq_ignore_ascii_case(kind))
+    {
+        for data in &mut data {
+            complete(session, &which.zone.zone, data).await?;
+        }
+    }
+    if which.zone.view.is_some() {
+        let soa = format!(
+            "@ SOA {} hostmaster 1 1d 2h 4w 5m\n",
+            whole("@", &which.zone.zone)
+        );
+        create(session, &which.zone.stored(), soa).await?;
+    }
+    change(session, which, ttl, data).await
+}
+
+/// Ends a target as `shop.cdn.example` with a dot, unless the zone has such a name.
+async fn complete(session: &mut Session<'_>, zone: &str, data: &mut String) -> Result {
+    let target = data.rsplit(' ').next().unwrap_or_default().to_ascii_lowercase();
+    let relative = whole(&target, zone);
+    let is_top = |top: &str| top.starts_with(|letter: char| letter.is_ascii_alphabetic());
+    if !target.rsplit_once('.').is_some_and(|(_, top)| is_top(top)) || relative == format!("{target}.") {
+        return Ok(());
+    }
+    if records(session, zone)
+        .await?
+        .iter()
+        .all(|set| set.name != relative)
+    {
+        session.output.message(&format!(
+            "`{target}` counts as a whole name, since there is no `{relative}`"
+        ));
+        data.push('.');
+    }
+    Ok(())
+}
+
+/// Makes a zone of a master file unless it exists; returns whether it is new.
+pub(super) async fn create(session: &Session<'_>, zone: &str, text: String) -> Result<bool> {
+    match session.client.zone_replace(zone, &Text { text }, Some(0)).await {
+        Ok(_) => Ok(true),
+        Err(error)
+            if error
+                .problem()
+                .is_some_and(|problem| problem.code == "zone_revision_mismatch") =>
+        {
+            Ok(false)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+async fn remove(session: &mut Session<'_>, which: Which) -> Result {
+    if which.present(session).await?.is_empty() {
+        let (zone, kind, name) = (which.zone.stored(), &which.kind, &which.name);
+        return Err(Failure::Refused(format!(
+            "zone {zone} has no {kind} records at {name}"
+        )));
+    }
+    change(session, which, 0, Vec::new()).await
+}
+
+async fn change(session: &mut Session<'_>, which: Which, ttl: u32, data: Vec<String>) -> Result {
+    let zone = which.zone.stored();
+    let set = Records {
+        name: which.name.clone(),
+        kind: which.kind.clone(),
+        ttl,
+        data,
+    };
+    let done = if which.ptr {
+        let before = which.present(session).await?;
+        let mut changes = reverse::changes(session, &zone, &whole(&which.name, &zone), &before, &set).await?;
+        changes.push(Change {
+            zone: zone.clone(),
+            records: vec![set],
+        });
+        let commands = changes.into_iter().map(Command::ZoneChange).collect();
+        let Stamped { revision, age_ms, .. } = session.client.batch(&Batch { commands }).await?;
+        Stamped {
+            value: Nothing {},
+            revision,
+            age_ms,
+        }
+    } else {
+        session
+            .client
+            .zone_change(&zone, &Changes { records: vec![set] }, None)
+            .await?
+    };
+    let serial = session.client.zone_get(&zone).await?.value.serial;
+    session.output.done(&done, |done| {
+        format!(
+            "zone {zone} has the serial {serial} at revision {}",
+            done.revision
+        )
+    })
+}
+
+async fn list_records(session: &mut Session<'_>, zone: InView) -> Result {
+    let records = records(session, &zone.stored()).await?;
+    session.output.show(&records, |records| {
+        let mut table = Table::new(&["NAME", "TTL", "TYPE", "DATA"], &[]);
+        for Records {
+            name,
+            kind,
+            ttl,
+            data,
+        } in records
+        {
+            for data in data {
+                table.push(vec![
+                    Cell::from(name),
+                    Cell::from(u64::from(*ttl)),
+                    Cell::from(kind),
+                    Cell::from(data),
+                ]);
+            }
+        }
+        table
+    })
+}
