@@ -1,17 +1,18 @@
 //! `onward machine plan`: the address plan of machines.
 
 use crate::documents::{self, Document};
-use crate::shell::{Cell, Details, Failure, Result, Session, commands, examples};
+use crate::shell::{Cell, Details, Failure, Result, Session, commands, count, examples};
 use clap::Args;
 use onward_api::wire::ipam::{AddressPlan, Pool};
+use onward_api::wire::manifest::{Declaration, Manifest};
 use serde_json::Value;
 use std::path::PathBuf;
 
 /// The description of plans in `machine plan --help`.
 pub(crate) const HELP: &str = "A plan, as a file:
   kind: address_plan
-  index_offset: 3                  the index of the `boot` machine of each rack; the other machines follow
-  machines_per_rack_max: 40        not counting the `boot` machine
+  index_offset: 3                  the first index of a rack, which a `boot` machine takes; others get it on request
+  machines_per_rack_max: 40        not counting the first index
   addresses_per_machine: 1
   machines:                        the addresses of machines
     cidr: 10.72.0.0/20
@@ -21,7 +22,7 @@ pub(crate) const HELP: &str = "A plan, as a file:
   bmcs:                            the same for management controllers; optional
 
 Machines that were registered without a plan get their addresses when one is set. A plan that would change the address of a
-machine is refused.
+machine is refused. Machines whose index the plan does not have move to another one, which is shown first.
 
 Examples:
   onward machine plan get
@@ -48,10 +49,13 @@ pub struct Set {
     /// Only if the plan was last modified at this revision
     #[arg(long, value_name = "REVISION")]
     expect: Option<u64>,
+    /// Skip the confirmation, which is asked for on a terminal if machines move
+    #[arg(short, long)]
+    yes: bool,
 }
 
 /// Reads a plan that is bare, as a manifest declares it, or as `machine plan get -o yaml` prints it.
-fn read(mut document: Document) -> Result<AddressPlan> {
+pub(crate) fn read(mut document: Document) -> Result<AddressPlan> {
     if let Value::Object(fields) = &mut document.value {
         let kind = fields.remove("kind");
         if let Some(kind) = kind.filter(|kind| kind != "address_plan") {
@@ -74,12 +78,50 @@ async fn get(session: &mut Session<'_>, (): ()) -> Result {
         .show(&plan, |plan| details(&plan.value.plan, plan.value.modified))
 }
 
-async fn set(session: &mut Session<'_>, Set { file, expect }: Set) -> Result {
+/// The address plan, if there is one.
+pub(crate) async fn current(session: &Session<'_>) -> Result<Option<AddressPlan>> {
+    match session.client.address_plan_get().await {
+        Ok(plan) => Ok(Some(plan.value.plan)),
+        // Whoever may not read the plan may still register machines.
+        Err(error)
+            if error.is_not_found() || error.problem().is_some_and(|problem| problem.status == 403) =>
+        {
+            Ok(None)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+async fn set(session: &mut Session<'_>, Set { file, expect, yes }: Set) -> Result {
     let plan = read(documents::only(session.output, &file)?)?;
+    let moves = moves(session, &plan).await?;
+    for line in &moves {
+        session.output.message(line);
+    }
+    if !moves.is_empty() && session.output.interactive() {
+        session
+            .output
+            .confirm(&format!("move {}", count(moves.len() as u64, "machine")), yes)?;
+    }
     let done = session.client.address_plan_set(&plan, expect).await?;
     session.output.done(&done, |done| {
         format!("address plan set at revision {}", done.revision)
     })
+}
+
+/// A line for each machine that a plan would move. Why a plan is refused is told when it is set.
+async fn moves(session: &Session<'_>, plan: &AddressPlan) -> Result<Vec<String>> {
+    let object =
+        serde_json::to_value(Declaration::AddressPlan(plan.clone())).map_err(std::io::Error::from)?;
+    let manifest = Manifest {
+        objects: vec![object],
+        expect_revision: None,
+    };
+    match session.client.plan(&manifest).await {
+        Ok(planned) if planned.value.refused.is_none() => Ok(planned.value.warnings),
+        Err(error) if error.problem().is_none() => Err(error.into()),
+        _ => Ok(Vec::new()),
+    }
 }
 
 fn details(plan: &AddressPlan, modified: u64) -> Details {

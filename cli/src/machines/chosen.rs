@@ -1,12 +1,41 @@
 //! Machines that a command is for: named one by one, or chosen by their labels.
 
+use super::inventory::is_name;
 use crate::shell::{Failure, Result, Session};
 use clap::Args;
+use futures::{StreamExt, TryStreamExt, stream};
+
+/// The most concurrent requests.
+pub(super) const ASKED_AT_ONCE: usize = 32;
+
+/// The serial of the machine that has this host name; any other word is taken for a serial.
+pub(super) async fn serial(session: &Session<'_>, word: String) -> Result<String> {
+    if !is_name(&word) {
+        return Ok(word);
+    }
+    match session.client.machine_named(&word).await {
+        Ok(found) => Ok(found
+            .value
+            .items
+            .into_iter()
+            .next()
+            .map_or(word, |machine| machine.serial)),
+        // An older server knows no names, and a token may be for one machine alone.
+        Err(error) if error.problem().is_some_and(|problem| problem.status < 500) => Ok(word),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The same for many.
+pub(super) async fn serials(session: &Session<'_>, words: Vec<String>) -> Result<Vec<String>> {
+    let each = stream::iter(words).map(|word| serial(session, word));
+    each.buffered(ASKED_AT_ONCE).try_collect().await
+}
 
 /// The machines a command is for.
 #[derive(Debug, Args)]
 pub struct Chosen {
-    /// The serials of the machines
+    /// The serials or the names of the machines
     #[arg(required_unless_present = "selector")]
     serials: Vec<String>,
     /// All machines with these labels and fields: role=worker, zone in (a, b)
@@ -18,7 +47,7 @@ impl Chosen {
     /// The serials of the selected machines; never empty.
     pub(super) async fn serials(self, session: &mut Session<'_>) -> Result<Vec<String>> {
         let Some(selector) = &self.selector else {
-            return Ok(self.serials);
+            return serials(session, self.serials).await;
         };
         let found = session
             .list(None, async |client, page| {

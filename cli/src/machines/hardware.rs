@@ -1,10 +1,11 @@
 //! `onward machine hardware`.
 
-use super::Get;
+use super::{Get, chosen};
 use crate::shell::{Cell, Result, Session, Table, Tone};
 use onward_api::wire::power::Hardware;
 
 pub(super) async fn hardware(session: &mut Session<'_>, Get { serial }: Get) -> Result {
+    let serial = chosen::serial(session, serial).await?;
     let found = session.client.machine_hardware(&serial).await?;
     session.output.show(&found, |found| table(&found.value))
 }

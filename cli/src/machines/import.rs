@@ -1,14 +1,17 @@
-//! `onward machine import`: registers machines from a table.
+//! `onward machine import`: registers machines from an inventory.
 
-use super::inventory::{self, is_table, names_machine};
+use super::inventory::{self, PlaceBy, names_machine};
+use super::{address_plan, shown};
 use crate::documents::{self, too_much};
 use crate::shell::{Failure, Result, Session, count, pair, text, unique};
 use clap::Args;
 use encoding_rs::Encoding;
 use onward_api::client::Error;
-use onward_api::wire::ipam::AddressPlan;
-use onward_api::wire::latest::machines::{Placements, Register, Spec};
+use onward_api::wire::latest::machines::{
+    Arrange, Declare, Placement, Placements, Register, Rehearsal, Spec,
+};
 use onward_api::wire::{self, Stamped};
+use serde::Serialize;
 use std::path::{Path, PathBuf};
 
 /// The most machines that one command of the cluster registers.
@@ -17,27 +20,35 @@ const REGISTER_MAX: usize = 4096;
 /// The description of the file format in `machine import --help`.
 pub(crate) const HELP: &str = "The file is a table as spreadsheets save it: with commas, semicolons or tabs, in UTF-8 or UTF-16. Lines above the column titles
 are skipped. The columns are:
-  serial, rack                     required
+  serial                           required, unless there is a column with names
+  rack                             a number, or a name with one, as `Rack 12`; required, unless there is a column with addresses
   role                             required unless --role is given; `boot` is the first machine of a rack
-  index                            the place in the rack; by default the lowest free one
+  name, hostname                   the host name
+  address, ip, ip address          the machine stands where the address plan gives it this address
+  index, position                  the place in the rack; by default the lowest free one
   macs                             hardware addresses, separated by `;` or spaces
+  client_id, switch_port           what else DHCP knows the machine by
   labels                           KEY=VALUE, separated by `;` or spaces
   label.NAME                       the value of the label NAME
   bmc_kind, bmc_address            the management controller; by default its address is computed from the address plan
-  any other column                 a note: free text
+  any other column                 a note: free text; columns of passwords are left out
 
 What others know of machines is read, too:
-  NetBox       the CSV export of devices; `Rack 12` is rack 12
-  dnsmasq      its `dhcp-host` lines: a machine stands where the address plan gives it the same address
+  NetBox       the CSV export of devices
+  ISC DHCP     the `host` blocks of dhcpd.conf
+  Kea          the reservations of kea-dhcp4.conf
+  dnsmasq      its `dhcp-host` lines
   sabakan      what `sabactl machines get` prints
+  MAAS         what `maas PROFILE machines read` prints
+  Ironic       the JSON file of `baremetal create`, or what `baremetal node list --long -f json` prints
 
-Set the address plan before you import (`onward machine plan --help`): machines keep the addresses that they get from it.
-To add and change machines with the same table later, apply it: `onward apply -f rack-3.csv`.
+Set the address plan before you import (`onward machine plan --help`). Where the addresses of a file do not fit it, or there is
+none, a plan that fits is proposed.
 
 Examples:
-  onward machine import rack-3.csv
-  onward machine import - --role worker -l zone=east < rack-3.csv
-  onward machine import /etc/dnsmasq.conf --role worker
+  onward machine import devices.csv --bmc-kind redfish --dry-run
+  onward machine import rack-3.csv --update
+  onward machine import /etc/dhcp/dhcpd.conf --role worker -l zone=east
   sabactl machines get | onward machine import -";
 
 /// Arguments of `machine import`.
@@ -60,6 +71,15 @@ pub struct Import {
     /// The encoding of a file that is neither UTF-8 nor UTF-16, as windows-1252
     #[arg(long, value_name = "NAME", value_parser = text::encoding)]
     encoding: Option<&'static Encoding>,
+    /// What counts where the file has both the address and the rack of a machine
+    #[arg(long, value_name = "WHAT", value_enum, default_value_t)]
+    place_by: PlaceBy,
+    /// Also change and move the machines that are registered already
+    #[arg(long)]
+    update: bool,
+    /// Show what would be registered, and change nothing
+    #[arg(long)]
+    dry_run: bool,
 }
 
 /// Registers the machines of an inventory.
@@ -69,16 +89,13 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
         true => session.output.read_input()?,
         false => documents::read_bytes(&arguments.file)?,
     };
-    let plan = match inventory::has_addresses(&bytes) {
-        true => plan(session).await?,
-        false => None,
-    };
     let defaults = inventory::Defaults {
         role: arguments.role,
         labels: unique("label", arguments.label)?,
         bmc_kind: arguments.bmc_kind,
         rack: arguments.rack,
-        plan,
+        plan: address_plan::current(session).await?,
+        place_by: arguments.place_by,
         encoding: arguments.encoding,
     };
     let inventory = inventory::parse(&file, &bytes, &defaults)?;
@@ -95,62 +112,106 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
         .map(|machine| (machine.spec.serial.clone(), machine.line))
         .collect();
     let specs: Vec<Spec> = machines.into_iter().map(|machine| machine.spec).collect();
-    let placed = register_all(session, specs).await.map_err(|error| {
+    let names: Vec<Option<String>> = specs.iter().map(|spec| spec.name.clone()).collect();
+    let placed = match (arguments.dry_run, arguments.update) {
+        (true, update) => {
+            session
+                .client
+                .machine_rehearse(&Rehearsal {
+                    machines: specs,
+                    update,
+                })
+                .await
+        }
+        (false, false) if specs.len() <= REGISTER_MAX => session.client.machine_register(specs).await,
+        (false, update) => place(session, commands(&specs, update)).await,
+    };
+    let placed = placed.map_err(|error| {
         let Some(problem) = error.problem().cloned() else {
             return Failure::from(error);
         };
         let line = lines
             .iter()
             .find(|(serial, _)| names_machine(&problem.detail, serial));
-        let place = line.map_or_else(|| file.clone(), |(_, line)| format!("{file} line {line}"));
+        let at = line.map_or_else(|| file.clone(), |(_, line)| format!("{file} line {line}"));
         let remedy = match problem.code.as_str() {
             // Users often import the same table again after adding lines to it.
-            "machine_serial_taken" if is_table(&arguments.file) => {
-                format!("; `onward apply -f {file}` registers the new ones and changes the others")
-            }
-            "machine_serial_taken" => {
-                "; `onward apply -f` registers the new ones of a .csv file and changes the others".to_owned()
-            }
+            "machine_serial_taken" => "; `--update` registers the new ones and changes the others".to_owned(),
             code => too_much(code).to_owned(),
         };
+        // How the machines were sent is of no concern.
+        let located =
+            |said: String| format!("{at}: {}", said.rsplit(" of the batch: ").next().unwrap_or(&said));
         match Failure::from(error).and(&remedy) {
-            Failure::Usage(said) => Failure::Usage(format!("{place}: {said}")),
-            Failure::Refused(said) => Failure::Refused(format!("{place}: {said}")),
+            Failure::Usage(said) => Failure::Usage(located(said)),
+            Failure::Refused(said) => Failure::Refused(located(said)),
             other => other,
         }
     })?;
+    let table = shown::placed(&placed.value.placements, &names);
+    if arguments.dry_run {
+        let machines = placed.value.placements.into_iter().zip(names);
+        let rehearsed = Rehearsed {
+            placements: machines
+                .map(|(placement, name)| Named { placement, name })
+                .collect(),
+            warnings: inventory.warnings,
+        };
+        session.output.show(&rehearsed, |_| table)?;
+        session
+            .output
+            .message(&format!("would register {imported}; nothing was changed"));
+        return Ok(());
+    }
+    session.output.show(&placed, |_| table)?;
+    let done = if arguments.update {
+        "declared"
+    } else {
+        "registered"
+    };
     session
         .output
-        .show(&placed, |placed| super::placed(&placed.value.placements))?;
-    session
-        .output
-        .message(&format!("registered {imported} at revision {}", placed.revision));
+        .message(&format!("{done} {imported} at revision {}", placed.revision));
     Ok(())
 }
 
-/// The address plan, if there is one.
-async fn plan(session: &Session<'_>) -> Result<Option<AddressPlan>> {
-    match session.client.address_plan_get().await {
-        Ok(plan) => Ok(Some(plan.value.plan)),
-        Err(error) if error.is_not_found() => Ok(None),
-        Err(error) => Err(error.into()),
-    }
+/// What `--dry-run` prints for programs.
+#[derive(Serialize)]
+struct Rehearsed {
+    placements: Vec<Named>,
+    /// What is left out, and why.
+    warnings: Vec<String>,
 }
 
-/// Registers machines, all of them or none, however many there are.
-async fn register_all(
+#[derive(Serialize)]
+struct Named {
+    #[serde(flatten)]
+    placement: Placement,
+    name: Option<String>,
+}
+
+/// The commands of one batch that register machines, however many there are.
+fn commands(specs: &[Spec], update: bool) -> Vec<wire::Command> {
+    let declare = |machine: &Spec| Declare {
+        machine: machine.clone(),
+        expect_revision: None,
+    };
+    let command = |some: &[Spec]| match update {
+        true => wire::Command::MachineArrange(Arrange {
+            machines: some.iter().map(declare).collect(),
+        }),
+        false => wire::Command::MachineRegisterFull(Register {
+            machines: some.to_vec(),
+        }),
+    };
+    specs.chunks(REGISTER_MAX).map(command).collect()
+}
+
+/// Runs commands that place machines: all of them or none.
+pub(super) async fn place(
     session: &Session<'_>,
-    mut specs: Vec<Spec>,
+    commands: Vec<wire::Command>,
 ) -> std::result::Result<Stamped<Placements>, Error> {
-    if specs.len() <= REGISTER_MAX {
-        return session.client.machine_register(specs).await;
-    }
-    let mut commands = Vec::new();
-    while !specs.is_empty() {
-        let rest = specs.split_off(specs.len().min(REGISTER_MAX));
-        commands.push(wire::Command::MachineRegisterFull(Register { machines: specs }));
-        specs = rest;
-    }
     let done = session.client.batch(&wire::Batch { commands }).await?;
     let mut placements = Vec::new();
     for result in done.value.results {

@@ -1,6 +1,6 @@
 //! `onward machine`: machines and their address plan.
 
-mod address_plan;
+pub(crate) mod address_plan;
 pub(crate) mod asset;
 pub(crate) mod boot;
 mod chosen;
@@ -11,16 +11,15 @@ pub(crate) mod inventory;
 mod leases;
 mod power;
 mod reboot;
+mod retire;
+mod set;
+mod shown;
 
 use crate::shell::{
-    Cell, Details, LabelChange, Result, Session, Table, Tone, age, changes_of, commands, exact, examples,
-    joined, label_change, pair, unique,
+    LabelChange, Result, Session, changes_of, commands, examples, label_change, pair, unique,
 };
 use clap::Args;
-use onward_api::wire::Time;
-use onward_api::wire::latest::machines::{
-    Bmc, BmcSpec, Labels, Machine, Placement, Reason, Spec, StateChange,
-};
+use onward_api::wire::latest::machines::{BmcSpec, Labels, Machine, Spec, StateChange};
 use std::net::IpAddr;
 
 commands! {
@@ -35,15 +34,15 @@ commands! {
         ])]
         List(List) => list,
         /// Show a machine
-        #[command(after_help = examples!["machine get S1001", "machine get S1001 -o yaml"])]
+        #[command(after_help = examples!["machine get S1001", "machine get hpc-08 -o yaml"])]
         Get(Get) => get,
         /// Register a machine
         #[command(after_help = examples![
-            "machine register S1001 --rack 3 --role worker",
+            "machine register S1001 --rack 3 --role worker --name hpc-08",
             "machine register S1002 --rack 3 --role boot -l zone=east --mac 52:54:00:00:00:01 --bmc-kind redfish",
         ])]
         Register(Register) => register,
-        /// Register all machines of a CSV inventory, or none of them
+        /// Register all machines of an inventory, or none of them
         #[command(
             after_help = examples![
                 "machine import rack-3.csv",
@@ -52,6 +51,13 @@ commands! {
             after_long_help = import::HELP
         )]
         Import(import::Import) => import::run,
+        /// Change the name, the place or the role of a machine, or what DHCP knows it by
+        #[command(after_help = examples![
+            "machine set S1001 --name hpc-08",
+            "machine set hpc-08 --rack 4 --index 12",
+            "machine set hpc-08 --switch-port Gi1/0/7@switch-4",
+        ])]
+        Set(set::Set) => set::set,
         /// Set and remove labels
         #[command(after_help = examples!["machine label S1001 zone=east gpu-"])]
         Label(Label) => label,
@@ -65,11 +71,11 @@ commands! {
         ])]
         State(State) => state,
         /// Retire machines: take them out of service
-        #[command(after_help = examples!["machine retire S1001 --reason 'lease ended'", "machine retire S1001 S1002 --yes"])]
-        Retire(Retire) => retire,
+        #[command(after_help = examples!["machine retire S1001 --reason 'lease ended'", "machine retire S1001 S1002 --wipe --yes"])]
+        Retire(retire::Retire) => retire::retire,
         /// Delete retired machines
         #[command(visible_alias = "rm", after_help = examples!["machine delete S1001", "machine delete S1001 S1002 --yes"])]
-        Delete(Delete) => delete,
+        Delete(retire::Delete) => retire::delete,
         /// Switch machines on and off, by their management controllers
         #[command(after_help = examples![
             "machine power on S1001 S1002",
@@ -128,7 +134,7 @@ pub struct List {
 /// Arguments of `machine get`.
 #[derive(Debug, Args)]
 pub struct Get {
-    /// The serial of the machine
+    /// The serial or the name of the machine
     serial: String,
 }
 
@@ -143,6 +149,9 @@ pub struct Register {
     /// The role of the machine; `boot` is the first machine of a rack
     #[arg(long)]
     role: String,
+    /// The host name of the machine, unique in the site
+    #[arg(long)]
+    name: Option<String>,
     /// The index of the machine in its rack, by default the lowest free one
     #[arg(long, value_name = "NUMBER")]
     index: Option<u32>,
@@ -163,7 +172,7 @@ pub struct Register {
 /// Arguments of `machine label`.
 #[derive(Debug, Args)]
 pub struct Label {
-    /// The serial of the machine
+    /// The serial or the name of the machine
     serial: String,
     /// KEY=VALUE to set a label, KEY- to remove it
     #[arg(required = true, value_name = "CHANGE", value_parser = label_change)]
@@ -176,7 +185,7 @@ pub struct Label {
 /// Arguments of `machine note`.
 #[derive(Debug, Args)]
 pub struct Note {
-    /// The serial of the machine
+    /// The serial or the name of the machine
     serial: String,
     /// TITLE=TEXT to set a note, TITLE- to remove it
     #[arg(required = true, value_name = "CHANGE", value_parser = label_change)]
@@ -186,7 +195,7 @@ pub struct Note {
 /// Arguments of `machine state`.
 #[derive(Debug, Args)]
 pub struct State {
-    /// The serial of the machine
+    /// The serial or the name of the machine
     serial: String,
     /// The new state: uninitialized, healthy, unhealthy, unreachable, updating, retiring or retired
     state: String,
@@ -198,34 +207,11 @@ pub struct State {
     expect: Option<u64>,
 }
 
-/// Arguments of `machine retire`.
-#[derive(Debug, Args)]
-pub struct Retire {
-    /// The serials of the machines
-    #[arg(required = true, value_name = "SERIAL")]
-    serials: Vec<String>,
-    /// The reason, which is recorded
-    #[arg(long, value_name = "TEXT", default_value = "")]
-    reason: String,
-    /// Skip the confirmation
-    #[arg(short, long)]
-    yes: bool,
-}
-
-/// Arguments of `machine delete`.
-#[derive(Debug, Args)]
-pub struct Delete {
-    /// The serials of the machines
-    #[arg(required = true, value_name = "SERIAL")]
-    serials: Vec<String>,
-    /// Skip the confirmation
-    #[arg(short, long)]
-    yes: bool,
-}
-
 async fn get(session: &mut Session<'_>, Get { serial }: Get) -> Result {
     let machine = session.client.machine_get(&serial).await?;
-    session.output.show(&machine, |machine| details(&machine.value))
+    session
+        .output
+        .show(&machine, |machine| shown::details(&machine.value))
 }
 
 async fn state(session: &mut Session<'_>, arguments: State) -> Result {
@@ -235,6 +221,7 @@ async fn state(session: &mut Session<'_>, arguments: State) -> Result {
         reason,
         expect,
     } = arguments;
+    let serial = chosen::serial(session, serial).await?;
     let change = StateChange { state, reason };
     let done = session.client.machine_set_state(&serial, &change, expect).await?;
     let state = change.state;
@@ -264,25 +251,26 @@ async fn list(session: &mut Session<'_>, arguments: List) -> Result {
     }
     session
         .output
-        .show(&machines, |machines| table(&machines.items, now))
+        .show(&machines, |machines| shown::table(&machines.items, now))
 }
 
 async fn register(session: &mut Session<'_>, arguments: Register) -> Result {
     let address = arguments.bmc_address;
     let mut spec = Spec::new(arguments.serial, arguments.rack, arguments.role);
     spec.index = arguments.index;
+    spec.name = arguments.name;
     spec.labels = unique("label", arguments.label)?;
     spec.macs = arguments.mac;
     spec.bmc = arguments.bmc_kind.map(|kind| BmcSpec { kind, address });
-    let placed = session.client.machine_register(vec![spec]).await?;
-    session
-        .output
-        .show(&placed, |placed| self::placed(&placed.value.placements))
+    let placed = session.client.machine_register(vec![spec.clone()]).await?;
+    session.output.show(&placed, |placed| {
+        shown::placed(&placed.value.placements, &[spec.name])
+    })
 }
 
 async fn label(session: &mut Session<'_>, arguments: Label) -> Result {
     let (set, remove) = changes_of(arguments.changes)?;
-    let serial = arguments.serial;
+    let serial = chosen::serial(session, arguments.serial).await?;
     let done = session
         .client
         .machine_set_labels(&serial, &Labels { set, remove }, arguments.expect)
@@ -294,6 +282,7 @@ async fn label(session: &mut Session<'_>, arguments: Label) -> Result {
 
 async fn note(session: &mut Session<'_>, arguments: Note) -> Result {
     let machine = session.client.machine_get(&arguments.serial).await?.value;
+    let mut spec = machine.spec();
     let mut notes = machine.notes;
     for change in arguments.changes {
         match change {
@@ -301,15 +290,6 @@ async fn note(session: &mut Session<'_>, arguments: Note) -> Result {
             LabelChange::Remove(title) => notes.remove(&title),
         };
     }
-    let declared = |bmc: Bmc| BmcSpec {
-        kind: bmc.kind,
-        address: bmc.address.filter(|_| !bmc.planned),
-    };
-    let mut spec = Spec::new(machine.serial, machine.rack, machine.role);
-    spec.index = Some(machine.index);
-    spec.labels = machine.labels;
-    spec.macs = machine.macs;
-    spec.bmc = machine.bmc.map(declared);
     spec.notes = Some(notes);
     let done = session
         .client
@@ -321,134 +301,4 @@ async fn note(session: &mut Session<'_>, arguments: Note) -> Result {
             spec.serial, done.revision
         )
     })
-}
-
-async fn retire(session: &mut Session<'_>, arguments: Retire) -> Result {
-    session
-        .output
-        .confirm(&format!("retire {}", arguments.serials.join(", ")), arguments.yes)?;
-    let reason = Reason {
-        reason: arguments.reason,
-    };
-    for serial in &arguments.serials {
-        let done = session.client.machine_retire(serial, &reason).await?;
-        session.output.done(&done, |done| {
-            format!("machine {serial} is retiring at revision {}", done.revision)
-        })?;
-    }
-    Ok(())
-}
-
-async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
-    session
-        .output
-        .confirm(&format!("delete {}", arguments.serials.join(", ")), arguments.yes)?;
-    for serial in &arguments.serials {
-        let done = session.client.machine_delete(serial).await?;
-        session.output.done(&done, |done| {
-            format!("machine {serial} deleted at revision {}", done.revision)
-        })?;
-    }
-    Ok(())
-}
-
-fn table(machines: &[Machine], now: Time) -> Table {
-    let mut table = Table::new(
-        &["SERIAL", "RACK", "INDEX", "ROLE", "STATE", "ADDRESS", "SINCE"],
-        &["BMC", "MACS", "LABELS", "NOTES", "BOOT", "MODIFIED"],
-    );
-    for machine in machines {
-        let bmc = machine.bmc.as_ref();
-        table.push(vec![
-            Cell::from(&machine.serial),
-            Cell::from(machine.rack),
-            Cell::from(machine.index),
-            Cell::from(&machine.role),
-            state_cell(&machine.state),
-            Cell::maybe(machine.addresses.first().map(|address| address.ip)),
-            Cell::from(age(machine.status.since, now)),
-            Cell::maybe(bmc.and_then(|bmc| bmc.address)),
-            Cell::from(machine.macs.join(",")),
-            Cell::from(joined(&machine.labels)),
-            Cell::from(noted(machine)),
-            Cell::maybe(
-                machine
-                    .progress
-                    .as_ref()
-                    .map(|step| discovered::progress(step, now)),
-            ),
-            Cell::from(machine.modified),
-        ]);
-    }
-    table
-}
-
-/// A machine's notes on one line.
-fn noted(machine: &Machine) -> String {
-    let notes = machine.notes.iter();
-    let notes: Vec<String> = notes.map(|(title, text)| format!("{title}: {text}")).collect();
-    notes.join("; ").replace('\n', " ")
-}
-
-fn state_cell(state: &str) -> Cell {
-    let tone = match state {
-        "healthy" => Tone::Good,
-        "unhealthy" | "unreachable" => Tone::Bad,
-        "retired" => Tone::Dim,
-        _ => Tone::Fair,
-    };
-    Cell::toned(state, tone)
-}
-
-fn details(machine: &Machine) -> Details {
-    let addresses = machine
-        .addresses
-        .iter()
-        .map(|own| format!("{}/{} via {}", own.ip, own.mask_bits, own.gateway));
-    let bmc = machine.bmc.as_ref().map(|bmc| match bmc.address {
-        Some(address) => format!("{} at {address}", bmc.kind),
-        None => bmc.kind.clone(),
-    });
-    let status = &machine.status;
-    Details::default()
-        .field("serial", &machine.serial)
-        .field("rack", machine.rack)
-        .field("index", machine.index)
-        .field("role", &machine.role)
-        .field("state", state_cell(&machine.state))
-        .field("since", exact(status.since))
-        .field("set by", &status.by)
-        .field("reason", &status.reason)
-        .field("addresses", addresses.collect::<Vec<_>>().join(", "))
-        .field("bmc", Cell::maybe(bmc))
-        .field("macs", machine.macs.join(", "))
-        .field("labels", joined(&machine.labels))
-        .field("notes", noted(machine))
-        .field(
-            "boot",
-            Cell::maybe(
-                machine
-                    .progress
-                    .as_ref()
-                    .map(|step| format!("{} {} at {}", step.stage, step.text, exact(step.at))),
-            ),
-        )
-        .field("registered", exact(machine.registered_at))
-        .field("generation", machine.generation)
-        .field("created", machine.created)
-        .field("modified", machine.modified)
-}
-
-pub(crate) fn placed(placements: &[Placement]) -> Table {
-    let mut table = Table::new(&["SERIAL", "RACK", "INDEX", "ADDRESS", "BMC"], &[]);
-    for placement in placements {
-        table.push(vec![
-            Cell::from(&placement.serial),
-            Cell::from(placement.rack),
-            Cell::from(placement.index),
-            Cell::maybe(placement.addresses.first().map(|address| address.ip)),
-            Cell::maybe(placement.bmc_address),
-        ]);
-    }
-    table
 }

@@ -1,6 +1,6 @@
 //! `onward machine power`: switching machines on and off, and following how that goes.
 
-use super::chosen::Chosen;
+use super::chosen::{ASKED_AT_ONCE, Chosen};
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, duration, exact};
 use clap::{Args, ValueEnum};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -13,8 +13,6 @@ use std::time::{Duration, Instant};
 const LOOK_EVERY: Duration = Duration::from_millis(300);
 /// The most machines in one revision of power requests.
 const BATCH_MAX: usize = 1000;
-/// The most concurrent requests.
-const ASKED_AT_ONCE: usize = 32;
 
 /// What is to be done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

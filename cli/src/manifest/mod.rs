@@ -29,7 +29,7 @@ A manifest is YAML of one or many documents, or JSON. Each document is an object
   kind: app                  name, spec
   kind: service_instance     service, instance, spec
   kind: machine              serial, rack, role; index, labels, macs, bmc, notes
-  kind: machine_inventory    file: a CSV file next to the manifest, encoding; defaults for role, labels, bmc_kind
+  kind: machine_inventory    file: a CSV file next to the manifest, encoding, place_by; defaults for role, labels, bmc_kind
   kind: boot_template        name, makes, body; selector, priority
   kind: zone                 name, text: a master file of DNS
   kind: address_plan         index_offset, machines_per_rack_max, addresses_per_machine, machines, bmcs
@@ -75,7 +75,7 @@ pub struct Export {
 
 /// Shows what applying manifests would change.
 pub(crate) async fn plan(session: &mut Session<'_>, arguments: Plan) -> Result {
-    let objects = read(session, &arguments.files.file)?;
+    let objects = read(session, &arguments.files.file).await?;
     let planned = ask(session, &objects).await?;
     let color = session.output.color();
     session.output.show(&planned, |planned| {
@@ -130,7 +130,7 @@ pub(crate) async fn apply(session: &mut Session<'_>, arguments: Apply) -> Result
 
 /// Applies manifests as one batch, after showing what that changes.
 async fn apply_batch(session: &mut Session<'_>, arguments: Apply) -> Result<Planned> {
-    let objects = read(session, &arguments.files.file)?;
+    let objects = read(session, &arguments.files.file).await?;
     let planned = ask(session, &objects).await?;
     let (plan, color) = (&planned.value, session.output.color());
     if !session.output.structured() {

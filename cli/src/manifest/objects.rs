@@ -3,6 +3,7 @@
 
 use super::explain;
 use crate::documents::{self, Document, too_much};
+use crate::machines::address_plan;
 use crate::machines::inventory::{self, is_table, names_machine};
 use crate::shell::{Failure, Result, Session, text};
 use onward_api::client::Error;
@@ -34,6 +35,8 @@ struct MachineInventory {
     labels: BTreeMap<String, String>,
     #[serde(default)]
     bmc_kind: Option<String>,
+    #[serde(default)]
+    place_by: inventory::PlaceBy,
     /// How the file is encoded, unless it says so itself.
     #[serde(default)]
     encoding: Option<String>,
@@ -45,24 +48,30 @@ pub(super) fn values(objects: &[Object]) -> Vec<Value> {
 }
 
 /// Reads manifests, expands what stands for many objects, and checks what can be checked without the cluster.
-pub(super) fn read(session: &mut Session<'_>, files: &[PathBuf]) -> Result<Vec<Object>> {
+pub(super) async fn read(session: &mut Session<'_>, files: &[PathBuf]) -> Result<Vec<Object>> {
     let (tables, manifests): (Vec<PathBuf>, Vec<PathBuf>) =
         files.iter().cloned().partition(|file| is_table(file));
+    let documents = match manifests.is_empty() {
+        true => Vec::new(),
+        false => documents::load(&manifests, || session.output.read_input())?,
+    };
+    let mut warnings = quoted_in_vain(&documents);
+    let of_kind = |kind: &str| documents.iter().find(|document| document.value["kind"] == kind);
+    let plan = match of_kind("address_plan") {
+        _ if tables.is_empty() && of_kind("machine_inventory").is_none() => None,
+        Some(document) => Some(address_plan::read(document.clone())?),
+        None => address_plan::current(session).await?,
+    };
+    let defaults = inventory::Defaults {
+        plan,
+        ..inventory::Defaults::default()
+    };
     let mut objects = Vec::new();
-    let mut warnings = Vec::new();
-    if !manifests.is_empty() {
-        let documents = documents::load(&manifests, || session.output.read_input())?;
-        warnings.extend(quoted_in_vain(&documents));
-        for document in documents {
-            warnings.extend(expand(document, &mut objects)?);
-        }
+    for document in documents {
+        warnings.extend(expand(document, &defaults, &mut objects)?);
     }
     for table in tables {
-        warnings.extend(add_machines(
-            &table,
-            &inventory::Defaults::default(),
-            &mut objects,
-        )?);
+        warnings.extend(add_machines(&table, &defaults, &mut objects)?);
     }
     for warning in warnings {
         session.output.message(&format!("warning: {warning}"));
@@ -93,7 +102,11 @@ fn add_machines(
     defaults: &inventory::Defaults,
     objects: &mut Vec<Object>,
 ) -> Result<Vec<String>> {
-    let inventory = inventory::read(file, defaults)?;
+    let inventory = inventory::parse(
+        &file.display().to_string(),
+        &documents::read_bytes(file)?,
+        defaults,
+    )?;
     for machine in inventory.machines {
         let origin = format!("{} line {}", file.display(), machine.line);
         let declaration = Declaration::Machine(machine.spec);
@@ -108,7 +121,11 @@ fn add_machines(
 }
 
 /// Adds the objects that a document stands for; answers with the warnings for its author.
-fn expand(document: Document, objects: &mut Vec<Object>) -> Result<Vec<String>> {
+fn expand(
+    document: Document,
+    defaults: &inventory::Defaults,
+    objects: &mut Vec<Object>,
+) -> Result<Vec<String>> {
     let place = &document.place;
     let Value::Object(mut fields) = document.value.clone() else {
         return Err(Failure::usage(format!(
@@ -133,7 +150,8 @@ fn expand(document: Document, objects: &mut Vec<Object>) -> Result<Vec<String>> 
         labels: inventory.labels,
         bmc_kind: inventory.bmc_kind,
         encoding: encoding.map_err(|error| Failure::usage(format!("{place}: machine_inventory: {error}")))?,
-        ..inventory::Defaults::default()
+        place_by: inventory.place_by,
+        ..defaults.clone()
     };
     add_machines(&file, &defaults, objects)
 }
@@ -226,7 +244,7 @@ mod tests {
     fn objects(file: &Path, text: &str) -> Result<Vec<Object>> {
         let mut objects = Vec::new();
         for document in documents::parse(file, text)? {
-            expand(document, &mut objects)?;
+            expand(document, &inventory::Defaults::default(), &mut objects)?;
         }
         check(&objects)?;
         Ok(objects)

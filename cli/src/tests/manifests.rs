@@ -137,8 +137,12 @@ fn a_file_that_is_wrong_is_told_by_line_and_field() {
 }
 
 #[test]
-fn a_table_that_was_imported_before_is_to_be_applied() {
-    let server = Server::start(|_| {
+fn a_table_that_was_imported_before_is_to_be_updated() {
+    let server = Server::start(|request| {
+        if request.method == "GET" {
+            let problem = json!({"type": "", "title": "", "status": 404, "code": "address_plan_not_found", "detail": ""});
+            return Some(Answer::json(404, &problem));
+        }
         let detail = "machine `S1` is registered already";
         let problem =
             json!({"type": "", "title": "", "status": 409, "code": "machine_serial_taken", "detail": detail});
@@ -154,8 +158,7 @@ fn a_table_that_was_imported_before_is_to_be_applied() {
         (ran.code, ran.error.as_str()),
         (
             1,
-            "error: standard input line 2: machine `S1` is registered already; `onward apply -f` registers the new ones of \
-             a .csv file and changes the others\n"
+            "error: standard input line 2: machine `S1` is registered already; `--update` registers the new ones and changes the others\n"
         )
     );
 }

@@ -4,6 +4,7 @@ mod diff;
 mod once;
 mod template;
 
+use crate::machines::chosen;
 use crate::shell::{Result, Session, commands, examples};
 use clap::Args;
 
@@ -37,13 +38,13 @@ commands! {
 /// Arguments of `boot announce`.
 #[derive(Debug, Args)]
 pub struct Announce {
-    /// The serials of the machines
+    /// The serials or the names of the machines
     #[arg(required = true)]
     serials: Vec<String>,
 }
 
 async fn announce(session: &mut Session<'_>, Announce { serials }: Announce) -> Result {
-    for serial in serials {
+    for serial in chosen::serials(session, serials).await? {
         let done = session.client.boot_announce(&serial).await?;
         session.output.done(&done, |done| {
             format!(

@@ -1,6 +1,7 @@
 //! `onward boot once`.
 
 use crate::documents;
+use crate::machines::chosen;
 use crate::shell::{Result, Session};
 use clap::Args;
 use std::path::PathBuf;
@@ -8,7 +9,7 @@ use std::path::PathBuf;
 /// Arguments of `boot once`.
 #[derive(Debug, Args)]
 pub struct Once {
-    /// The serial of the machine
+    /// The serial or the name of the machine
     serial: String,
     /// The document: ipxe, ignition, user-data, meta-data or network-config
     document: String,
@@ -22,6 +23,7 @@ pub struct Once {
 
 pub(super) async fn once(session: &mut Session<'_>, arguments: Once) -> Result {
     let Once { serial, document, .. } = arguments;
+    let serial = chosen::serial(session, serial).await?;
     let body = match &arguments.file {
         Some(file) => Some(documents::read_text(session.output, file)?),
         None => None,

@@ -1,6 +1,7 @@
 //! `onward boot template`: the texts that boot documents are made from.
 
 use crate::documents;
+use crate::machines::chosen;
 use crate::shell::{Cell, Failure, Result, Session, Table, commands, examples, printable};
 use clap::Args;
 use onward_api::client::Error;
@@ -104,7 +105,7 @@ pub struct Delete {
 /// Arguments of `boot template render`.
 #[derive(Debug, Args)]
 pub struct Render {
-    /// The serial of the machine
+    /// The serial or the name of the machine
     serial: String,
     /// The document: ipxe, ignition, user-data, meta-data or network-config
     kind: String,
@@ -190,6 +191,7 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
 }
 
 async fn render(session: &mut Session<'_>, Render { serial, kind }: Render) -> Result {
+    let serial = chosen::serial(session, serial).await?;
     let rendered = session.client.boot_template_render(&serial, &kind).await?;
     session.output.value(&rendered)
 }

@@ -1,11 +1,9 @@
-//! NetBox device exports: they list all devices, not only machines, and their racks have names.
+//! NetBox device exports: they list all devices, not only machines.
 
+use super::Report;
 use super::table::{Row, Table};
 use crate::shell::count;
-use std::collections::BTreeMap;
 
-/// The note that a rack's name becomes.
-const RACK_NAME: &str = "Rack name";
 /// How many devices a warning names.
 const NAMED_MAX: usize = 5;
 
@@ -18,15 +16,15 @@ fn is_export(titles: &Row) -> bool {
     has(&["site"]) && has(&["status"]) && has(&["type", "device type", "device_type"])
 }
 
-/// Converts the devices of an export to machines; other tables stay unchanged. Returns warnings for the author.
-pub(super) fn prepare(table: &mut Table) -> Result<Vec<String>, String> {
+/// Converts the devices of an export to machines; other tables stay unchanged. Returns whether it is an export.
+pub(super) fn prepare(table: &mut Table, report: &mut Report) -> bool {
     let place = |names: &[&str]| {
         let mut titles = table.titles.cells.iter();
         titles.position(|title| names.iter().any(|name| title.eq_ignore_ascii_case(name)))
     };
     let (serial, rack) = (place(&["serial number", "serial"]), place(&["rack"]));
     let (Some(serial), Some(rack), true) = (serial, rack, is_export(&table.titles)) else {
-        return Ok(Vec::new());
+        return false;
     };
     let (role, name) = (place(&["role", "device role", "device_role"]), place(&["name"]));
     let cell = |row: &Row, place: usize| row.cells.get(place).cloned().unwrap_or_default();
@@ -40,25 +38,13 @@ pub(super) fn prepare(table: &mut Table) -> Result<Vec<String>, String> {
             column.clone_into(title);
         }
     }
-    let numbers = numbers(table.rows.iter().map(|row| cell(row, rack)))?;
-    let has_names = numbers.iter().any(|(name, number)| *name != number.to_string());
-    let width = table.titles.cells.len();
-    if has_names {
-        table.titles.cells.push(RACK_NAME.to_owned());
-    }
     for row in &mut table.rows {
         if let Some(role) = role.and_then(|role| row.cells.get_mut(role)) {
             *role = slug(role);
         }
-        let name = cell(row, rack);
-        row.cells[rack] = numbers[&name].to_string();
-        if has_names {
-            row.cells.resize(width.max(row.cells.len()), String::new());
-            row.cells.push(name);
-        }
     }
     if others.is_empty() {
-        return Ok(Vec::new());
+        return true;
     }
     let named = others.iter().take(NAMED_MAX);
     let named: Vec<String> = named
@@ -70,34 +56,14 @@ pub(super) fn prepare(table: &mut Table) -> Result<Vec<String>, String> {
         ""
     };
     let left_out = count(others.len() as u64, "device");
-    Ok(vec![format!(
-        "left out: {left_out} without a serial number or a rack: {}{more}",
-        named.join(", ")
-    )])
-}
-
-/// The number of each rack: its name if that is numeric, or the number at the end of its name.
-fn numbers(names: impl Iterator<Item = String>) -> Result<BTreeMap<String, u32>, String> {
-    let (mut numbers, mut taken) = (BTreeMap::new(), BTreeMap::new());
-    for name in names {
-        let digits = name.trim_end_matches(|c: char| !c.is_ascii_digit());
-        let start = digits
-            .rfind(|c: char| !c.is_ascii_digit())
-            .map_or(0, |at| at + digits[at..].chars().next().map_or(1, char::len_utf8));
-        let Ok(number) = digits[start..].parse::<u32>() else {
-            return Err(format!(
-                "rack `{name}` has no number in its name, by which a rack is known here: write numbers into the column"
-            ));
-        };
-        let other = taken.insert(number, name.clone());
-        if let Some(other) = other.filter(|other| *other != name) {
-            return Err(format!(
-                "racks `{other}` and `{name}` would both be number {number}: write numbers of their own into the column"
-            ));
-        }
-        numbers.insert(name, number);
-    }
-    Ok(numbers)
+    report.warn(
+        0,
+        format!(
+            "left out: {left_out} without a serial number or a rack: {}{more}",
+            named.join(", ")
+        ),
+    );
+    true
 }
 
 /// `Compute node` as `compute-node`.

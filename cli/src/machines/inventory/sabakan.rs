@@ -1,6 +1,8 @@
 //! Machines as `sabactl machines get` prints them: the JSON of sabakan's `GET /api/v1/machines`.
 
 use super::Machine;
+use super::places::{Address, Whereabouts};
+use chrono::Datelike;
 use onward_api::wire::Time;
 use onward_api::wire::latest::machines::{self, BmcSpec};
 use serde::Deserialize;
@@ -16,11 +18,11 @@ struct Dumped {
 #[serde(rename_all = "kebab-case")]
 struct Spec {
     serial: String,
-    #[serde(default)]
-    labels: BTreeMap<String, String>,
+    labels: Option<BTreeMap<String, String>>,
     rack: u32,
     index_in_rack: Option<u32>,
     role: String,
+    ipv4: Option<Vec<String>>,
     bmc: Option<Controller>,
     retire_date: Option<Time>,
 }
@@ -31,15 +33,9 @@ struct Controller {
     ipv4: Option<String>,
 }
 
-/// Whether a text is such a dump and not a table.
-pub(super) fn is_dump(text: &str) -> bool {
-    text.trim_start().starts_with('[')
-}
-
 /// Reads the machines, keeping their rack positions and controller addresses.
 pub(super) fn read(text: &str) -> Result<Vec<Machine>, String> {
-    let found: Vec<Dumped> = serde_json::from_str(text)
-        .map_err(|error| format!("it is neither a table nor what `sabactl machines get` prints: {error}"))?;
+    let found: Vec<Dumped> = serde_json::from_str(text).map_err(|error| error.to_string())?;
     // The line of each machine, for messages.
     let lines = text.lines().zip(1..);
     let mut lines = lines.filter_map(|(line, number)| line.contains("\"serial\"").then_some(number));
@@ -59,15 +55,23 @@ pub(super) fn read(text: &str) -> Result<Vec<Machine>, String> {
                     .transpose()?,
             }),
         };
+        // Go writes the year 1 for a date that was never set.
         let retires = spec
             .retire_date
+            .filter(|date| date.0.year() > 1)
             .map(|date| ("retire-date".to_owned(), date.0.to_rfc3339()));
         let mut declared = machines::Spec::new(spec.serial, spec.rack, spec.role);
-        (declared.index, declared.labels, declared.bmc) = (spec.index_in_rack, spec.labels, bmc);
+        (declared.index, declared.labels, declared.bmc) =
+            (spec.index_in_rack, spec.labels.unwrap_or_default(), bmc);
         declared.notes = Some(retires.into_iter().collect());
         Ok(Machine {
             line: lines.next().unwrap_or(1),
             spec: declared,
+            said: Whereabouts {
+                rack: Some(spec.rack),
+                position: None,
+                address: spec.ipv4.iter().flatten().find_map(|text| Address::parse(text)),
+            },
         })
     };
     found.into_iter().map(machine).collect()
@@ -96,7 +100,6 @@ mod tests {
     "info": {}
   }
 ]"#;
-        assert!(is_dump(dump) && !is_dump("serial,rack\n"));
         let [machine] = read(dump).unwrap().try_into().unwrap();
         assert_eq!(
             (machine.line, machine.spec.rack, machine.spec.index),
@@ -109,6 +112,10 @@ mod tests {
             ("iDRAC-9", "10.72.17.36".parse().ok())
         );
         assert!(machine.spec.notes.unwrap()["retire-date"].starts_with("2023-11-19"));
-        assert!(read("[1]").unwrap_err().contains("sabactl"));
+        let bare = dump
+            .replace(r#"{"product": "R630", "datacenter": "ty3"}"#, "null")
+            .replace("2023-11-19T09:08:53Z", "0001-01-01T00:00:00Z");
+        let [Machine { spec, .. }] = read(&bare).unwrap().try_into().unwrap();
+        assert!(spec.labels.is_empty() && spec.notes.unwrap().is_empty());
     }
 }

@@ -1,6 +1,9 @@
 //! Inventories as they should be, and as spreadsheets and other tools write them.
 
+mod moving;
+
 use super::*;
+use onward_api::wire::latest::machines::BmcSpec;
 
 fn wrong(text: &str) -> String {
     let failure = parse("rack.csv", text.as_bytes(), &Defaults::default()).unwrap_err();
@@ -97,7 +100,7 @@ fn every_wrong_line_is_named() {
             "rack.csv line 9, column macs: `AA:BB:CC:00:11:22` is on line 3 already",
             "rack.csv line 10, column bmc_address: `10.0.0` is not an IP address",
             "rack.csv line 11, column bmc_kind: empty, while there is a bmc_address: name it there, or with \
-             `--bmc-kind redfish`",
+             `--bmc-kind redfish` of `onward machine import`",
             "rack.csv line 12, it has 8 columns where the titles have 7",
             "rack.csv line 13, column rack: `-1` is not a whole number from 0 on",
         ]
@@ -373,7 +376,7 @@ fn hosts_of_dnsmasq_stand_where_the_plan_gives_them_their_addresses() {
     let text = "interface=eth0\n\
         # the first rack\n\
         dhcp-host=52:54:00:00:00:01,52:54:00:00:00:02,set:gpu,10.69.0.197,web-1,12h   # new\n\
-        dhcp-host=52:54:00:00:00:03,10.69.1.5,infinite\n\
+        dhcp-host=52:54:00:00:00:03,10.69.1.6,infinite\n\
         dhcp-host=52:54:00:*:*:*,ignore\n\
         dhcp-range=10.69.0.10,10.69.0.20\n";
     let read = parse("dnsmasq.conf", text.as_bytes(), &defaults).unwrap();
@@ -385,7 +388,7 @@ fn hosts_of_dnsmasq_stand_where_the_plan_gives_them_their_addresses() {
     assert_eq!((web.spec.macs.len(), web.spec.labels["gpu"].as_str()), (2, ""));
     assert_eq!(
         (other.spec.serial.as_str(), other.spec.rack, other.spec.index),
-        ("525400000003", 1, Some(5))
+        ("525400000003", 1, Some(6))
     );
     assert_eq!(
         read.warnings,

@@ -1,0 +1,460 @@
+//! The machines of a table that a spreadsheet or another tool wrote: one a line, columns by their titles.
+//!
+//! Columns that are not known become notes, named by their titles; so do those of a [`Hint`]. Lists in a cell are separated by
+//! `;` or spaces, and empty cells take the [`Defaults`].
+
+use super::places::{Address, Whereabouts};
+use super::table::{Row, Table};
+use super::{Defaults, Machine, Report, cells, netbox, racks};
+use onward_api::wire::latest::machines::{BmcSpec, Spec};
+use std::collections::BTreeMap;
+
+const COLUMNS: [&str; 10] = [
+    "serial",
+    "rack",
+    "index",
+    "role",
+    "macs",
+    "bmc_kind",
+    "bmc_address",
+    "labels",
+    "client_id",
+    "switch_port",
+];
+
+/// Alternative titles of columns.
+const ALSO: [(&str, &str); 4] = [
+    ("serial_number", "serial"),
+    ("mac", "macs"),
+    ("mac_address", "macs"),
+    ("mac_addresses", "macs"),
+];
+
+/// The role that the cluster knows by name.
+const ROLE_BOOT: &str = "boot";
+
+/// Words in the title of a column that nobody is to read.
+const SECRETS: [&str; 9] = [
+    "pass",
+    "passwd",
+    "pw",
+    "pwd",
+    "kennwort",
+    "secret",
+    "token",
+    "credentials",
+    "community",
+];
+
+/// What a column may tell whose title is common in tables made for other purposes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Hint {
+    Name,
+    Address,
+    Position,
+    Controller,
+}
+
+impl Hint {
+    fn of(title: &str) -> Option<Hint> {
+        Some(match words(title).join("_").as_str() {
+            "name" | "host" | "hostname" | "host_name" | "fqdn" => Hint::Name,
+            "address" | "ip" | "ip_address" | "ipv4" | "ipv4_address" | "primary_ip" | "primary_ipv4"
+            | "primary_ip4" => Hint::Address,
+            "position" | "position_u" | "rack_unit" | "rack_position" | "u" => Hint::Position,
+            "bmc" | "bmc_ip" | "ipmi_ip" | "ipmi_address" | "ilo_ip" | "idrac_ip" | "oob_ip" => {
+                Hint::Controller
+            }
+            _ => return None,
+        })
+    }
+}
+
+fn words(title: &str) -> Vec<String> {
+    let words = title.split(|letter: char| !letter.is_alphanumeric());
+    words
+        .filter(|word| !word.is_empty())
+        .map(str::to_lowercase)
+        .collect()
+}
+
+fn is_secret(title: &str) -> bool {
+    words(title)
+        .iter()
+        .any(|word| word.contains("passwor") || SECRETS.contains(&word.as_str()))
+}
+
+/// Lists the machines of a table.
+pub(super) fn read(text: &str, defaults: &Defaults, report: &mut Report) -> Vec<Machine> {
+    const NEEDED: [&str; 2] = ["serial", "rack"];
+    // A name may stand for the serial, and an address for the rack.
+    let or_hint = |title: &str| match Hint::of(title) {
+        Some(Hint::Name) => Some("serial".to_owned()),
+        Some(Hint::Address) => Some("rack".to_owned()),
+        _ => column(title),
+    };
+    let table = Table::read(text, &NEEDED, column)
+        .or_else(|error| Table::read(text, &NEEDED, or_hint).map_err(|_| error));
+    let prepared = table
+        .map_err(|error| (error.line, error.why))
+        .and_then(|mut table| {
+            let is_netbox = netbox::prepare(&mut table, report);
+            let rack = table
+                .titles
+                .cells
+                .iter()
+                .position(|title| column(title).as_deref() == Some("rack"));
+            if let Some(rack) = rack {
+                racks::number(&mut table, rack, is_netbox).map_err(|why| (0, why))?;
+            }
+            let columns = Columns::of(&table.titles).map_err(|why| (table.titles.line, why))?;
+            Ok((table, columns))
+        });
+    let Ok((table, columns)) = prepared.map_err(|(line, why)| report.refuse(line, why)) else {
+        return Vec::new();
+    };
+    let mut machines = Vec::with_capacity(table.rows.len());
+    let mut seen = UniqueValues::default();
+    for row in &table.rows {
+        match columns
+            .machine(row, defaults)
+            .and_then(|machine| seen.check(machine))
+        {
+            Ok(machine) => machines.push(machine),
+            Err(rule) => report.errors.push(format!(" line {}, {rule}", row.line)),
+        }
+    }
+    columns.warn(&table, &machines, report);
+    machines
+}
+
+/// The column that a title means, whatever its letter case and what separates its words.
+fn column(title: &str) -> Option<String> {
+    let label = title.split_once('.').filter(|(_, label)| !label.is_empty());
+    match label {
+        Some(("label", _)) => return Some(title.to_owned()),
+        // A table whose titles have capitals has `Label.Disk-Type` for the label `disk-type`.
+        Some((prefix, label)) if prefix.eq_ignore_ascii_case("label") => {
+            let label = label.to_lowercase().replace(char::is_whitespace, "_");
+            return Some(format!("label.{label}"));
+        }
+        _ => {}
+    }
+    let words: Vec<&str> = title
+        .split(|c: char| c.is_whitespace() || matches!(c, '-' | '_'))
+        .collect();
+    let name = words.join("_").to_lowercase();
+    let also = ALSO.iter().find(|(other, _)| *other == name);
+    let name = also.map_or(name.as_str(), |(_, column)| column);
+    COLUMNS.contains(&name).then(|| name.to_owned())
+}
+
+struct Columns {
+    places: BTreeMap<String, usize>,
+    /// The unrecognised columns, by title.
+    others: Vec<(String, usize)>,
+    hints: Vec<(Hint, usize)>,
+    /// The titles of columns with passwords.
+    secrets: Vec<String>,
+    count: usize,
+}
+
+impl Columns {
+    fn of(titles: &Row) -> Result<Self, String> {
+        let mut columns = Columns {
+            places: BTreeMap::new(),
+            others: Vec::new(),
+            hints: Vec::new(),
+            secrets: Vec::new(),
+            count: titles.cells.len(),
+        };
+        for (place, title) in titles.cells.iter().enumerate() {
+            if is_secret(title) {
+                columns.secrets.push(format!("`{title}`"));
+                continue;
+            }
+            let Some(column) = column(title) else {
+                columns.hints.extend(Hint::of(title).map(|hint| (hint, place)));
+                if columns.others.iter().any(|(other, _)| other == title) && !title.is_empty() {
+                    return Err(format!("column `{title}` is there twice"));
+                }
+                columns.others.push((title.clone(), place));
+                continue;
+            };
+            if columns.places.insert(column, place).is_some() {
+                return Err(format!("column `{title}` is there twice"));
+            }
+        }
+        for (title, _) in &columns.others {
+            let missing = COLUMNS
+                .iter()
+                .filter(|column| !columns.places.contains_key(**column));
+            let name = title.to_lowercase();
+            if let Some(meant) = missing
+                .into_iter()
+                .find(|column| strsim::osa_distance(column, &name) == 1)
+            {
+                return Err(format!(
+                    "column `{title}` is not known; if it is `{meant}`, call it so"
+                ));
+            }
+        }
+        Ok(columns)
+    }
+
+    /// Warns where the file is valid, but probably not what its author meant.
+    fn warn(&self, table: &Table, machines: &[Machine], report: &mut Report) {
+        if !self.secrets.is_empty() {
+            let titles = self.secrets.join(", ");
+            report.warn(0, format!("left out, since every reader of machines would see the passwords: {titles}; those of controllers belong in the sealed secret `bmc`: `echo USER:PASSWORD | onward secret put bmc`"));
+        }
+        let filled = |place: usize| {
+            let cell = |row: &Row| row.cells.get(place).is_some_and(|cell| !cell.is_empty());
+            table.rows.iter().any(cell)
+        };
+        let is_used = |title: &str| match Hint::of(title) {
+            Some(Hint::Controller) => machines.iter().any(|machine| machine.spec.bmc.is_some()),
+            hint => hint.is_some(),
+        };
+        let (untitled, titled): (Vec<_>, Vec<_>) = self
+            .others
+            .iter()
+            .filter(|(title, place)| filled(*place) && !is_used(title))
+            .partition(|(title, _)| title.is_empty());
+        if !titled.is_empty() {
+            let titles: Vec<String> = titled.iter().map(|(title, _)| format!("`{title}`")).collect();
+            report.warn(
+                0,
+                format!(
+                    "kept as notes, since no column of an inventory is called so: {}",
+                    titles.join(", ")
+                ),
+            );
+        }
+        if let Some((_, place)) = untitled.first() {
+            report.warn(0, format!("column {} has no title, and is left out", place + 1));
+        }
+        let mut roles: BTreeMap<String, &str> = BTreeMap::new();
+        for machine in machines {
+            let role = &machine.spec.role;
+            if let Some(before) = roles
+                .insert(role.to_lowercase(), role)
+                .filter(|before| before != role)
+            {
+                report.warn(
+                    machine.line,
+                    format!("role `{role}` is another one than `{before}`, since letter case counts"),
+                );
+                break;
+            }
+        }
+        let serials = machines.iter().map(|machine| machine.spec.serial.as_str());
+        if let Some(short) = cells::short_numbers(serials).first() {
+            let line = machines
+                .iter()
+                .find(|machine| machine.spec.serial == *short)
+                .map_or(0, |machine| machine.line);
+            report.warn(line, format!(
+                "serial `{short}` has fewer digits than the others; if a spreadsheet dropped zeros in front, format the column as \
+                 text there and export anew"
+            ));
+        }
+    }
+
+    /// The cells of a row that give a hint.
+    fn hinted<'r>(&self, row: &'r Row, wanted: Hint) -> impl Iterator<Item = &'r str> {
+        let places = self.hints.iter().filter(move |(hint, _)| *hint == wanted);
+        let cells = places.filter_map(|(_, place)| row.cells.get(*place));
+        cells.map(String::as_str).filter(|cell| !cell.is_empty())
+    }
+
+    /// The first IPv4 address of a row; words, as `dhcp`, and IPv6 are none.
+    fn address(&self, row: &Row) -> Result<Option<Address>, String> {
+        let is_meant = |text: &String| {
+            text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'/')) && text.len() > 6
+        };
+        let text = self
+            .hinted(row, Hint::Address)
+            .flat_map(cells::list)
+            .find(is_meant);
+        let address =
+            |text: String| Address::parse(&text).ok_or_else(|| format!("`{text}` is not an IPv4 address"));
+        text.map(address).transpose()
+    }
+
+    fn cell<'r>(&self, row: &'r Row, column: &str) -> Option<&'r str> {
+        let cell = row.cells.get(*self.places.get(column)?)?;
+        Some(cell.as_str()).filter(|cell| !cell.is_empty())
+    }
+
+    fn machine(&self, row: &Row, defaults: &Defaults) -> Result<Machine, String> {
+        if row.cells.iter().skip(self.count).any(|cell| !cell.is_empty()) {
+            let (count, expected) = (row.cells.len(), self.count);
+            return Err(format!("it has {count} columns where the titles have {expected}"));
+        }
+        for (column, place) in &self.places {
+            let Some(cell) = row.cells.get(*place) else {
+                continue;
+            };
+            let several = column == "macs" || column == "labels";
+            if cell.contains('\n') && !several {
+                return Err(format!(
+                    "column {column}: it goes on in the next line; look for a quotation mark that is not closed"
+                ));
+            }
+            cells::check(cell).map_err(|why| format!("column {column}: {why}"))?;
+        }
+        let missing = |column: &str| format!("column {column}: empty");
+        let number =
+            |column: &str, cell: &str| cells::number(cell).map_err(|why| format!("column {column}: {why}"));
+        let said = Whereabouts {
+            rack: self
+                .cell(row, "rack")
+                .map(|cell| number("rack", cell))
+                .transpose()?,
+            position: self
+                .hinted(row, Hint::Position)
+                .find_map(|cell| cells::number(cell.trim_matches(['U', 'u', ' '])).ok()),
+            address: self.address(row)?,
+        };
+        if said.rack.or(defaults.rack).is_none() && said.address.is_none() {
+            return Err(missing("rack"));
+        }
+        let index = self
+            .cell(row, "index")
+            .map(|cell| number("index", cell))
+            .transpose()?;
+        let role = self
+            .cell(row, "role")
+            .or(defaults.role.as_deref())
+            .ok_or_else(|| missing("role"))?;
+        // Spreadsheets begin words with a capital.
+        let boot = role.eq_ignore_ascii_case(ROLE_BOOT);
+        let name = self.hinted(row, Hint::Name).next();
+        let serial = match self.places.contains_key("serial") {
+            true => self.cell(row, "serial"),
+            false => name,
+        };
+        let serial = serial.ok_or_else(|| missing("serial"))?;
+        let macs = self.cell(row, "macs").map(cells::macs).transpose();
+        let serial = cells::serial(serial).map_err(|why| format!("column serial: {why}"))?;
+        let mut spec = Spec::new(
+            serial,
+            said.rack.or(defaults.rack).unwrap_or_default(),
+            if boot { ROLE_BOOT } else { role }.to_owned(),
+        );
+        spec.index = index;
+        spec.labels = self.labels(row, defaults)?;
+        spec.macs = macs
+            .map_err(|why| format!("column macs: {why}"))?
+            .unwrap_or_default();
+        spec.bmc = self.bmc(row, defaults)?;
+        spec.notes = self.notes(row);
+        spec.name = name.map(str::to_owned);
+        spec.client_id = self.cell(row, "client_id").map(str::to_owned);
+        spec.switch_port = self.cell(row, "switch_port").map(str::to_owned);
+        Ok(Machine {
+            line: row.line,
+            spec,
+            said,
+        })
+    }
+
+    fn notes(&self, row: &Row) -> Option<BTreeMap<String, String>> {
+        let mut titled = self
+            .others
+            .iter()
+            .filter(|(title, _)| !title.is_empty())
+            .peekable();
+        titled.peek()?;
+        let note = |(title, place): &(String, usize)| {
+            let text = row.cells.get(*place).filter(|cell| !cell.is_empty())?;
+            Some((title.replace('\n', " "), text.clone()))
+        };
+        Some(titled.filter_map(note).collect())
+    }
+
+    fn labels(&self, row: &Row, defaults: &Defaults) -> Result<BTreeMap<String, String>, String> {
+        let mut labels = BTreeMap::new();
+        for pair in self.cell(row, "labels").map(cells::list).unwrap_or_default() {
+            let (key, value) = pair
+                .split_once('=')
+                .ok_or_else(|| format!("column labels: `{pair}` is not KEY=VALUE"))?;
+            if labels.insert(key.to_owned(), value.to_owned()).is_some() {
+                return Err(format!("column labels: `{key}` is there twice"));
+            }
+        }
+        for (column, place) in &self.places {
+            let Some(key) = column.strip_prefix("label.") else {
+                continue;
+            };
+            let Some(value) = row.cells.get(*place).filter(|cell| !cell.is_empty()) else {
+                continue;
+            };
+            let value = cells::label(key, value).map_err(|why| format!("column {column}: {why}"))?;
+            if labels.insert(key.to_owned(), value).is_some() {
+                return Err(format!("column {column}: column labels has it too"));
+            }
+        }
+        for (key, value) in &defaults.labels {
+            labels.entry(key.clone()).or_insert_with(|| value.clone());
+        }
+        Ok(labels)
+    }
+
+    fn bmc(&self, row: &Row, defaults: &Defaults) -> Result<Option<BmcSpec>, String> {
+        let address = self.cell(row, "bmc_address");
+        let address = address
+            .map(|cell| {
+                // NetBox appends the prefix length.
+                let address = cell.split_once('/').map_or(cell, |(address, _)| address);
+                address
+                    .parse()
+                    .map_err(|_| format!("column bmc_address: `{cell}` is not an IP address"))
+            })
+            .transpose()?;
+        match self.cell(row, "bmc_kind").or(defaults.bmc_kind.as_deref()) {
+            Some(kind) => Ok(Some(BmcSpec {
+                kind: kind.to_owned(),
+                address: address.or_else(|| self.hinted(row, Hint::Controller).find_map(Address::parse).map(|address| address.ip.into())),
+            })),
+            None if address.is_some() => {
+                Err("column bmc_kind: empty, while there is a bmc_address: name it there, or with `--bmc-kind redfish` of `onward machine import`".to_owned())
+            }
+            None => Ok(None),
+        }
+    }
+}
+
+/// The values that must be unique, each with its line.
+#[derive(Default)]
+struct UniqueValues {
+    serials: BTreeMap<String, u64>,
+    slots: BTreeMap<(u32, u32), u64>,
+    macs: BTreeMap<String, u64>,
+}
+
+impl UniqueValues {
+    fn check(&mut self, machine: Machine) -> Result<Machine, String> {
+        let Machine { line, spec, .. } = &machine;
+        let Spec { serial, rack, .. } = spec;
+        // Firmware and people write the same serial in different letter case.
+        if let Some(before) = self.serials.insert(serial.to_ascii_lowercase(), *line) {
+            return Err(format!("column serial: `{serial}` is on line {before} already"));
+        }
+        if let Some(index) = spec.index
+            && let Some(before) = self.slots.insert((*rack, index), *line)
+        {
+            return Err(format!(
+                "column index: {index} of rack {rack} is on line {before} already"
+            ));
+        }
+        for mac in &spec.macs {
+            let before = cells::canonical(mac).and_then(|mac| self.macs.insert(mac, *line));
+            if let Some(before) = before {
+                return Err(format!("column macs: `{mac}` is on line {before} already"));
+            }
+        }
+        Ok(machine)
+    }
+}

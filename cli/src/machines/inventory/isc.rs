@@ -1,0 +1,129 @@
+//! The `host` blocks of ISC's `dhcpd.conf` (dhcpd.conf(5)).
+
+use super::Report;
+use super::hosts::{Host, padded};
+use super::places::Address;
+use std::net::Ipv4Addr;
+
+/// The words up to `;`, `{` or `}`.
+struct Statement {
+    line: u64,
+    words: Vec<String>,
+    end: char,
+}
+
+fn statements(text: &str) -> Vec<Statement> {
+    let (mut all, mut words, mut first) = (Vec::new(), Vec::new(), 0);
+    for (line, number) in text.lines().zip(1..) {
+        let mut rest = line.trim_start();
+        while let Some(letter) = rest.chars().next().filter(|letter| *letter != '#') {
+            if words.is_empty() {
+                first = number;
+            }
+            let (word, tail) = match letter {
+                '"' => rest[1..].split_once('"').unwrap_or((&rest[1..], "")),
+                ';' | '{' | '}' | ',' => ("", &rest[1..]),
+                _ => rest.split_at(
+                    rest.find(|next: char| next.is_whitespace() || ";{},#\"".contains(next))
+                        .unwrap_or(rest.len()),
+                ),
+            };
+            match letter {
+                ';' | '{' | '}' => all.push(Statement {
+                    line: first,
+                    words: std::mem::take(&mut words),
+                    end: letter,
+                }),
+                ',' => {}
+                _ => words.push(word.to_owned()),
+            }
+            rest = tail.trim_start();
+        }
+    }
+    all
+}
+
+/// Whether a text is such a configuration and not a table.
+pub(super) fn is_configuration(text: &str) -> bool {
+    let opens = |statement: &Statement| match &statement.words[..] {
+        [keyword, _, mask, _] if keyword == "subnet" => mask == "netmask",
+        [.., keyword, _] => keyword == "host",
+        _ => false,
+    };
+    text.contains('{')
+        && statements(text)
+            .iter()
+            .any(|statement| statement.end == '{' && opens(statement))
+}
+
+pub(super) fn read(text: &str, report: &mut Report) -> Vec<Host> {
+    let (mut hosts, mut subnets) = (Vec::new(), Vec::new());
+    // The host whose block is open, and how many blocks are open inside of it.
+    let (mut open, mut depth) = (None::<Host>, 0);
+    for Statement { line, words, end } in statements(text) {
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        match (&mut open, &words[..], end) {
+            (None, ["host", name], '{') => {
+                open = Some(Host {
+                    line,
+                    name: Some((*name).to_owned()),
+                    ..Host::default()
+                });
+            }
+            (_, [first, .., "host", name], '{') => {
+                report.refuse(
+                    line,
+                    format!("`{first}` stands before `host {name}`: is a `;` missing?"),
+                );
+            }
+            (None, ["subnet", network, "netmask", mask], '{') => {
+                subnets.extend(bits(network).zip(bits(mask)));
+            }
+            (_, ["include", file], _) => {
+                report.warn(line, format!("`{file}` is not read: import it by itself"));
+            }
+            (Some(_), _, '{') => depth += 1,
+            (Some(_), _, '}') if depth > 0 => depth -= 1,
+            (Some(_), _, '}') => hosts.extend(open.take()),
+            (Some(host), words, _) => describe(host, words, report),
+            (None, ..) => {}
+        }
+    }
+    if let Some(host) = open {
+        report.refuse(host.line, "the block of this host is not closed");
+    }
+    for address in hosts.iter_mut().filter_map(|host| host.address.as_mut()) {
+        let subnet = subnets
+            .iter()
+            .find(|(network, mask)| address.ip.to_bits() & mask == *network);
+        address.mask_bits = subnet.map(|(_, mask)| mask.leading_ones() as u8);
+    }
+    hosts
+}
+
+fn bits(address: &str) -> Option<u32> {
+    address.parse().map(Ipv4Addr::to_bits).ok()
+}
+
+fn describe(host: &mut Host, statement: &[&str], report: &mut Report) {
+    match statement {
+        ["hardware", "ethernet", mac] => host.macs.push(padded(mac)),
+        ["fixed-address", address, ..] => {
+            host.address = Address::parse(address);
+            if host.address.is_none() {
+                report.refuse(
+                    host.line,
+                    format!("its fixed-address is the name `{address}`: write the address"),
+                );
+            }
+        }
+        ["option", "host-name", name] | ["ddns-hostname", name] => host.name = Some((*name).to_owned()),
+        ["option", "dhcp-client-identifier", id] => {
+            host.client_id = Some(id.trim_start_matches("\\000").to_owned());
+        }
+        ["host-identifier", "option", "agent.circuit-id", port] => {
+            host.switch_port = Some((*port).to_owned());
+        }
+        _ => {}
+    }
+}

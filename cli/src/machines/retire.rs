@@ -1,0 +1,114 @@
+//! `onward machine retire` and `onward machine delete`: the end of a machine.
+
+use super::chosen;
+use crate::shell::{Failure, Result, Session};
+use clap::Args;
+use onward_api::wire::latest::machines::{self, Reason};
+use onward_api::wire::power::OrderOf;
+use onward_api::wire::{Batch, Command};
+
+/// Arguments of `machine retire`.
+#[derive(Debug, Args)]
+pub struct Retire {
+    /// The serials or the names of the machines
+    #[arg(required = true, value_name = "SERIAL")]
+    serials: Vec<String>,
+    /// The reason, which is recorded
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    reason: String,
+    /// Boot them once more, into the iPXE template for `state=retiring`, which wipes their disks
+    #[arg(long)]
+    wipe: bool,
+    /// What they boot from to be wiped
+    #[arg(long, value_parser = ["pxe", "http"], default_value = "pxe", requires = "wipe")]
+    boot: String,
+    /// Skip the confirmation
+    #[arg(short, long)]
+    yes: bool,
+}
+
+/// Arguments of `machine delete`.
+#[derive(Debug, Args)]
+pub struct Delete {
+    /// The serials or the names of the machines
+    #[arg(required = true, value_name = "SERIAL")]
+    serials: Vec<String>,
+    /// Skip the confirmation
+    #[arg(short, long)]
+    yes: bool,
+}
+
+pub(super) async fn retire(session: &mut Session<'_>, arguments: Retire) -> Result {
+    if arguments.wipe {
+        return wipe(session, arguments).await;
+    }
+    session
+        .output
+        .confirm(&format!("retire {}", arguments.serials.join(", ")), arguments.yes)?;
+    let reason = Reason {
+        reason: arguments.reason,
+    };
+    for serial in chosen::serials(session, arguments.serials).await? {
+        let done = session.client.machine_retire(&serial, &reason).await?;
+        session.output.done(&done, |done| {
+            format!("machine {serial} is retiring at revision {}", done.revision)
+        })?;
+    }
+    Ok(())
+}
+
+async fn wipe(session: &mut Session<'_>, arguments: Retire) -> Result {
+    let templates = session
+        .list(None, async |client, page| client.boot_template_list(page).await)
+        .await?;
+    if !templates
+        .items
+        .iter()
+        .any(|template| template.makes == "ipxe" && template.selector.contains("state=retiring"))
+    {
+        return Err(Failure::Refused(
+            "no template wipes disks: set one of the kind ipxe with the selector `state=retiring` (`onward boot template set --help`)".to_owned(),
+        ));
+    }
+    session.output.confirm(
+        &format!("retire {} and wipe their disks", arguments.serials.join(", ")),
+        arguments.yes,
+    )?;
+    for serial in chosen::serials(session, arguments.serials).await? {
+        // In one revision, lest the machine be switched off in between.
+        let commands = vec![
+            Command::MachineRetire(machines::Retire {
+                serial: serial.clone(),
+                reason: arguments.reason.clone(),
+                expect_revision: None,
+            }),
+            Command::MachinePower(OrderOf {
+                serial: serial.clone(),
+                action: "cycle".to_owned(),
+                boot: Some(arguments.boot.clone()),
+                reason: "to wipe its disks".to_owned(),
+            }),
+        ];
+        let done = session.client.batch(&Batch { commands }).await?;
+        session.output.done(&done, |done| {
+            format!(
+                "machine {serial} is retiring at revision {}, and is retired once it reports its disks wiped",
+                done.revision
+            )
+        })?;
+    }
+    Ok(())
+}
+
+pub(super) async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
+    session
+        .output
+        .confirm(&format!("delete {}", arguments.serials.join(", ")), arguments.yes)?;
+    for serial in chosen::serials(session, arguments.serials).await? {
+        let done = session.client.machine_delete(&serial).await?;
+        session.output.done(&done, |done| {
+            format!("machine {serial} deleted at revision {}", done.revision)
+        })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,53 @@
+//! `onward machine set`: changes what is named, and keeps the rest.
+
+use super::{import, shown};
+use crate::shell::{Result, Session};
+use clap::{ArgGroup, Args};
+use onward_api::wire::Command;
+use onward_api::wire::latest::machines::{Arrange, Declare};
+
+/// Arguments of `machine set`.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("change").required(true).multiple(true))]
+pub struct Set {
+    /// The serial or the name of the machine
+    serial: String,
+    /// Its host name, unique in the site; '' removes it
+    #[arg(long, group = "change")]
+    name: Option<String>,
+    /// Its rack; it gets the addresses of its new place
+    #[arg(long, value_name = "NUMBER", group = "change")]
+    rack: Option<u32>,
+    /// Its index in the rack; in another rack by default the lowest free one
+    #[arg(long, value_name = "NUMBER", group = "change")]
+    index: Option<u32>,
+    /// Its role
+    #[arg(long, group = "change")]
+    role: Option<String>,
+    /// The identifier that it sends to DHCP (option 61): text, or bytes as 01:52:54:00:00:00:01; '' removes it
+    #[arg(long, value_name = "ID", group = "change")]
+    client_id: Option<String>,
+    /// The port that its switch tells DHCP (option 82): CIRCUIT, or CIRCUIT@SWITCH; '' removes it
+    #[arg(long, value_name = "PORT", group = "change")]
+    switch_port: Option<String>,
+}
+
+pub(super) async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
+    let present = session.client.machine_get(&arguments.serial).await?.value;
+    let mut machine = present.spec();
+    machine.rack = arguments.rack.unwrap_or(machine.rack);
+    machine.role = arguments.role.unwrap_or(machine.role);
+    // Without an index, the cluster keeps the present one where it can.
+    machine.index = arguments.index;
+    (machine.client_id, machine.switch_port) = (arguments.client_id, arguments.switch_port);
+    machine.name = arguments.name.or(present.name);
+    let name = machine.name.clone().filter(|name| !name.is_empty());
+    let machines = vec![Declare {
+        machine,
+        expect_revision: Some(present.modified),
+    }];
+    let placed = import::place(session, vec![Command::MachineArrange(Arrange { machines })]).await?;
+    session
+        .output
+        .show(&placed, |placed| shown::placed(&placed.value.placements, &[name]))
+}
