@@ -180,6 +180,18 @@ impl Cluster {
         String::from_utf8(output.stdout).expect("UTF-8")
     }
 
+    /// Runs the CLI, which must fail, and returns its message.
+    pub fn refusal(&self, arguments: &[&str]) -> String {
+        let output = self.cli(arguments);
+        assert!(!output.status.success(), "onward {arguments:?}: {output:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    }
+
+    /// Writes a file into the cluster's directory, and returns its path.
+    pub fn file(&self, name: &str, text: &str) -> String {
+        peers::path(&peers::write(self.dir.path(), name, text)).to_owned()
+    }
+
     /// Kills a node with SIGKILL, and waits until it has released its files and ports, so that another can take its
     /// place.
     pub fn kill(&self, id: u64) {
