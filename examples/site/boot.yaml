@@ -1,4 +1,4 @@
-# What machines boot. The language is Jinja's; a template can name serial, rack, index, role, state, labels, macs,
+# What machines boot. The language is Jinja's; a template can name serial, name, rack, index, role, state, labels, macs,
 # addresses, bmc and base_url. Of the templates of a kind that choose a machine, the one with the highest priority wins.
 # What goes into a URL passes `urlencode`, for serials may have spaces; `netX` is the port that the machine boots from.
 kind: boot_template
