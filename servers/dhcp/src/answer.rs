@@ -96,9 +96,14 @@ pub(crate) fn answer(
         return Ok(match request.kind {
             MessageType::Inform => Answer::Inform(Some(given.subnet)),
             MessageType::Discover => Answer::Offer(given),
-            _ if wanted == Some(given.address) => Answer::Acknowledge(given),
+            _ if request.is_bootp || wanted == Some(given.address) => Answer::Acknowledge(given),
             _ => Answer::Refuse("the machine has another address by the plan"),
         });
+    }
+    if request.is_bootp {
+        return Ok(Answer::Nothing(
+            "it speaks BOOTP, which never gives an address back: register it",
+        ));
     }
     let plan = ipam::plan(view)?.map(|stored| stored.plan);
     let here = terms.pools.iter().filter_map(|pool| {

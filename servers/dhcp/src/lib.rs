@@ -244,6 +244,11 @@ impl Server {
                 self.offers.add(given.address, client, given.subnet.net);
                 give(MessageType::Offer, &given)
             }
+            Answer::Acknowledge(given) if request.is_bootp => {
+                let mut reply = give(MessageType::Ack, &given)?.into_bootp();
+                reply.message.set_siaddr(link.server);
+                Ok(reply)
+            }
             Answer::Acknowledge(given) => give(MessageType::Ack, &given),
             Answer::Lease(given) => match self.propose(self.take(request, &given)).await? {
                 Ok(()) => give(MessageType::Ack, &given),

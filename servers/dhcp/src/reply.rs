@@ -1,7 +1,7 @@
 //! Replies: their options, their size, and where they go.
 
 use crate::link::Link;
-use crate::request::{Request, code, relay};
+use crate::request::{BOOTP_BYTES, Request, code, relay};
 use crate::socket::PacketInfo;
 use dhcproto::Encodable;
 use dhcproto::v4::{Flags, Message, MessageType, Opcode};
@@ -11,8 +11,8 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 /// The ports of clients and relays.
 const CLIENT_PORT: u16 = 68;
 const RELAY_PORT: u16 = 67;
-/// The size of a message of BOOTP (RFC 951): old clients and relays drop shorter ones.
-const BYTES_MIN: usize = 300;
+/// The size of the field that names the boot file.
+const FILE_BYTES: usize = 128;
 /// The size of a packet that every client takes (RFC 2131, 2), the most that Ethernet carries, and the headers in both.
 const PACKET_BYTES: (usize, usize) = (576, 1500);
 const HEADERS_BYTES: usize = 28;
@@ -67,13 +67,32 @@ impl Reply {
         }
     }
 
+    /// The same for a client of BOOTP, which has the name of its file in a field, and knows no leases.
+    pub(crate) fn into_bootp(mut self) -> Self {
+        let of_dhcp = [
+            code::MESSAGE_TYPE,
+            code::SERVER,
+            code::LEASE_TIME,
+            code::BOOT_FILE,
+        ];
+        for (code, value) in self.options.extract_if(.., |(code, _)| of_dhcp.contains(code)) {
+            if code == code::BOOT_FILE && value.len() < FILE_BYTES {
+                self.message.set_fname(&value);
+            }
+        }
+        self
+    }
+
     /// The packet. Options that do not fit into what the client takes are left out, the last ones first.
     pub(crate) fn encode(&self, request: &Request) -> io::Result<Vec<u8>> {
         let named = request
             .option(code::SIZE_MAX)
             .and_then(|size| size.try_into().ok());
         let packet = usize::from(named.map_or(0, u16::from_be_bytes));
-        let limit = packet.clamp(PACKET_BYTES.0, PACKET_BYTES.1) - HEADERS_BYTES;
+        let limit = match request.is_bootp {
+            true => BOOTP_BYTES,
+            false => packet.clamp(PACKET_BYTES.0, PACKET_BYTES.1) - HEADERS_BYTES,
+        };
         let mut bytes = self.message.to_vec().map_err(io::Error::other)?;
         for (code, value) in &self.options {
             let option = encoded(*code, value);
@@ -89,7 +108,8 @@ impl Reply {
             bytes.extend(encoded(code::RELAY, option));
         }
         bytes.push(code::END);
-        bytes.resize(bytes.len().max(BYTES_MIN), code::PAD);
+        // Old clients and relays drop shorter ones.
+        bytes.resize(bytes.len().max(BOOTP_BYTES), code::PAD);
         Ok(bytes)
     }
 

@@ -10,6 +10,8 @@ use uuid::Uuid;
 /// Where the options of a message begin: behind 236 bytes and the cookie.
 const OPTIONS: usize = 240;
 const COOKIE: [u8; 4] = [99, 130, 83, 99];
+/// The size of a message of BOOTP (RFC 951).
+pub(crate) const BOOTP_BYTES: usize = 300;
 
 /// The numbers of options (RFC 2132, and IANA's list).
 pub(crate) mod code {
@@ -55,6 +57,8 @@ pub(crate) struct Request {
     /// The fixed fields, without options.
     pub(crate) message: Message,
     pub(crate) kind: MessageType,
+    /// Whether the client speaks plain BOOTP, whose one request counts as a [`MessageType::Request`].
+    pub(crate) is_bootp: bool,
     pub(crate) client: MacAddress,
     options: BTreeMap<u8, Vec<u8>>,
     relay: BTreeMap<u8, Vec<u8>>,
@@ -66,12 +70,18 @@ impl Request {
         let (fixed, rest) = bytes.split_at_checked(OPTIONS)?;
         let message = Message::decode(&mut Decoder::new(fixed)).ok()?;
         let is_ethernet = message.htype() == HType::Eth && message.hlen() == 6;
-        if !fixed.ends_with(&COOKIE) || message.opcode() != Opcode::BootRequest || !is_ethernet {
+        if message.opcode() != Opcode::BootRequest || !is_ethernet {
             return None;
         }
-        let options = read_options(rest);
+        let options = read_options(if fixed.ends_with(&COOKIE) { rest } else { &[] });
+        let kind = match options.get(&code::MESSAGE_TYPE) {
+            Some(kind) => MessageType::from(*kind.first()?),
+            None if bytes.len() >= BOOTP_BYTES => MessageType::Request,
+            None => return None,
+        };
         Some(Request {
-            kind: MessageType::from(*options.get(&code::MESSAGE_TYPE)?.first()?),
+            kind,
+            is_bootp: !options.contains_key(&code::MESSAGE_TYPE),
             client: MacAddress(message.chaddr().try_into().ok()?),
             relay: read_options(options.get(&code::RELAY).map_or(&[], Vec::as_slice)),
             options,
