@@ -1,17 +1,16 @@
 //! `onward dns`: zones and their records.
 
+mod includes;
 mod keys;
 mod records;
 mod reverse;
 
-use crate::documents;
-use crate::shell::{Cell, Failure, Result, Session, Table, commands, exact, examples, printable};
+use crate::shell::{Cell, Result, Session, Table, commands, exact, examples, printable};
 use clap::Args;
 use keys::{Follow, KeyCommand, SignZone, run_key};
-use onward_api::client::Error;
 use onward_api::wire::zones::{Difference, Question, Records, Text, Zone};
 use records::{RecordCommand, run_record};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 commands! {
     /// Commands on DNS.
@@ -236,12 +235,13 @@ async fn import(session: &mut Session<'_>, arguments: Import) -> Result {
         expect,
         force,
     } = arguments;
-    let (zone, text) = (zone.stored(), documents::read_text(session.output, &file)?);
+    let (text, sources) = includes::read(session.output, &file, &zone.zone)?;
+    let zone = zone.stored();
     let done = session
         .client
         .zone_import(&zone, &Text { text }, !force, expect)
         .await;
-    let done = done.map_err(|error| in_file(error, &file))?;
+    let done = done.map_err(|error| sources.locate(error))?;
     let found = session.client.zone_get(&zone).await?.value;
     session.output.done(&done, |done| {
         format!(
@@ -249,22 +249,6 @@ async fn import(session: &mut Session<'_>, arguments: Import) -> Result {
             found.records, found.serial, done.revision
         )
     })
-}
-
-/// Puts the name of a file before each fault that the cluster found in it.
-fn in_file(error: Error, file: &Path) -> Failure {
-    let faults = error
-        .problem()
-        .and_then(|problem| problem.detail.strip_prefix("field `text`: "));
-    let Some(faults) = faults else {
-        return error.into();
-    };
-    let file = documents::name(file);
-    let located = |fault: &str| match fault.starts_with("line ") {
-        true => format!("{file} {fault}"),
-        false => format!("{file}: {fault}"),
-    };
-    Failure::usage(faults.lines().map(located).collect::<Vec<_>>().join("\n"))
 }
 
 async fn export(session: &mut Session<'_>, zone: InView) -> Result {
@@ -298,9 +282,9 @@ async fn records(session: &mut Session<'_>, zone: &str) -> Result<Vec<Records>> 
 }
 
 async fn diff(session: &mut Session<'_>, Compare { zone, file }: Compare) -> Result {
-    let text = documents::read_text(session.output, &file)?;
+    let (text, sources) = includes::read(session.output, &file, &zone.zone)?;
     let difference = session.client.zone_diff(&zone.stored(), &Text { text }).await;
-    let difference = difference.map_err(|error| in_file(error, &file))?;
+    let difference = difference.map_err(|error| sources.locate(error))?;
     session.output.show(&difference, |difference| {
         let Difference { added, removed } = &difference.value;
         let lines = |sign: &str, lines: &[String]| -> String {

@@ -53,7 +53,7 @@ impl Plain {
             "$INCLUDE" => {
                 let file = words.get(1).copied().unwrap_or_default();
                 return Err(format!(
-                    "it includes the file `{file}`, which is not here: write its records into this one"
+                    "it includes the file `{file}`, which is not here: use `onward dns zone import`, or write its records into this one"
                 ));
             }
             "$GENERATE" => self.generate(entry.line, &words[1..])?,
