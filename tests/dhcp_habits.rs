@@ -1,5 +1,6 @@
 //! DHCP and TFTP for clients, relays and firmware as they are, byte by byte.
 
+use crate::support::clock::Clock;
 use crate::support::command::words;
 use crate::support::{Cluster, eventually};
 use std::collections::BTreeMap;
@@ -49,7 +50,10 @@ fn encoded(options: &[Opt<'_>]) -> Vec<u8> {
 
 impl Site {
     fn start(settings: &[&str]) -> Site {
-        let cluster = Cluster::start(1);
+        Site::on(Cluster::start(1), settings)
+    }
+
+    fn on(cluster: Cluster, settings: &[&str]) -> Site {
         let plan = "{index_offset: 3, machines_per_rack_max: 28, addresses_per_machine: 1,
             machines: {cidr: 10.72.8.0/21, range_bits: 8, mask_bits: 24, gateway_offset: 254}}";
         cluster.ok(&["machine", "plan", "set", "-f", &cluster.file("plan.yaml", plan)]);
@@ -78,6 +82,7 @@ impl Site {
             ]
             .concat(),
         );
+        bytes.resize(bytes.len().max(300), 0);
         self.socket
             .send_to(&bytes, &self.cluster.nodes[0].dhcp)
             .expect("sent");
@@ -239,6 +244,43 @@ fn clients_get_nothing_that_is_not_theirs_and_no_more_than_one_address() {
             ACK
         );
     }
+}
+
+#[test]
+fn a_client_of_bootp_is_answered_once_it_is_registered() {
+    let site = Site::start(&[r#"dhcp.options={"machine/hpc-08" = {bootfile-name = "pdu.bin"}}"#]);
+    site.send(1, &[], &[]);
+    let reply = site.ask(8, &[], &[]);
+    assert_eq!(
+        (reply.address(), reply.option(3)),
+        ([10, 72, 9, 8], &[10, 72, 9, 254][..])
+    );
+    assert!(reply.bytes[108..].starts_with(b"pdu.bin\0") && reply.bytes.len() == 300);
+    assert!(reply.option(53).is_empty() && reply.option(51).is_empty());
+}
+
+#[test]
+fn a_lease_of_a_day_ends_unless_it_is_renewed() {
+    let clock = Clock::new();
+    let cluster = Cluster::start_with(1, &clock.environment());
+    let site = Site::on(cluster, &["dhcp.lease_s=86400", "dns.leases=true"]);
+    let take = |client: u8, last: u8| {
+        let name = format!("pc{client}");
+        let options = [REQUEST, (50, &[10, 72, 9, last][..]), (12, name.as_bytes())];
+        site.ask(client, &options, &[]).option(53) == ACK
+    };
+    let is_named = |client: u8| {
+        let name = format!("pc{client}.dhcp.onward.internal");
+        site.cluster
+            .ok(&["dns", "query", &name])
+            .contains("IN A 10.72.9.")
+    };
+    assert!(take(1, 250) && take(2, 251));
+    clock.advance(&site.cluster, 13);
+    assert!(take(1, 250) && !take(3, 251) && is_named(2));
+    clock.advance(&site.cluster, 26);
+    eventually("the name has gone with the lease", || !is_named(2));
+    assert!(is_named(1) && !take(3, 250) && take(3, 251) && !take(2, 251));
 }
 
 #[test]

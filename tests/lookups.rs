@@ -1,8 +1,8 @@
 //! One name server, not two halves: aliases and delegations, unreliable forwarders, reverse names, views and catalogs.
 
 use crate::support::command::words;
-use crate::support::peers::{dig, told};
-use crate::support::{Cluster, TIMEOUT, eventually};
+use crate::support::peers::{dig, knot, told};
+use crate::support::{Cluster, TIMEOUT, eventually, free_ports};
 use std::collections::HashSet;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream, UdpSocket};
@@ -268,4 +268,75 @@ fn a_cluster_follows_the_zones_that_a_catalog_lists() {
     eventually("the member has left", || {
         status(&secondary, "www.example.org") == "REFUSED"
     });
+}
+
+#[test]
+fn knot_follows_the_catalog_and_servers_that_fail_are_alarms() {
+    let (cluster, folder) = (
+        Cluster::start(1),
+        tempfile::tempdir().expect("a temporary directory"),
+    );
+    let [secondary, dead] = free_ports();
+    let (node, knots) = (port(&cluster), secondary.port().to_string());
+    let conf = |notify: &str| {
+        format!(
+            "remote:\n  - id: onward\n    address: 127.0.0.1@{node}\nacl:\n  - id: told\n    address: {notify}\n    action: notify\n\
+             template:\n  - id: member\n    master: onward\n    acl: told\n    zonefile-sync: -1\n\
+             zone:\n  - domain: catalog.invalid\n    master: onward\n    acl: told\n    zonefile-sync: -1\n    \
+             catalog-role: interpret\n    catalog-template: member\n"
+        )
+    };
+    cluster.ok(&words(
+        "settings set dns.catalog=catalog.invalid dns.transfers=127.0.0.1",
+    ));
+    import(&cluster, "example.org", "www A 10.0.0.7\n");
+    let has_alarm = |words: &str| String::from_utf8_lossy(&cluster.cli(&["status"]).stdout).contains(words);
+    let stranger = knot(folder.path(), secondary.port(), &conf("127.0.0.9"));
+    cluster.ok(&["settings", "set", &format!("dns.notify={secondary}")]);
+    eventually("a refusal is an alarm", || has_alarm("takes no NOTIFY"));
+    stranger.kill();
+
+    let _knot = knot(folder.path(), secondary.port(), &conf("127.0.0.1"));
+    import(&cluster, "example.com", "www A 10.0.0.8\n");
+    eventually("Knot has both members", || {
+        dig(&knots, &["www.example.org", "www.example.com"]) == "10.0.0.7\n10.0.0.8"
+    });
+
+    let forward = format!(r#"dns.forward={{"corp" = ["{dead}"]}}"#);
+    cluster.ok(&["settings", "set", "dns.resolve=127.0.0.1/32", &forward]);
+    eventually("a dead forwarder is an alarm", || {
+        status(&cluster, "www.corp") == "SERVFAIL" && has_alarm("names below `corp` are forwarded")
+    });
+}
+
+#[test]
+fn a_file_takes_in_others() {
+    let cluster = Cluster::start(1);
+    cluster.file(
+        "lab.inc",
+        "$ORIGIN in\npc A 10.0.0.2\n$INCLUDE \"/etc/bind/moved away.inc\"",
+    );
+    cluster.file("moved away.inc", "@ TXT deep\n");
+    let records = "www A 10.0.0.7\n$include lab.inc lab ; the lab\n  AAAA ::7\nmail A 10.0.0.3\n";
+    import(&cluster, "example.org", records);
+    assert_eq!(
+        ask(
+            &cluster,
+            "pc.in.lab.example.org in.lab.example.org TXT www.example.org AAAA mail.example.org"
+        ),
+        "10.0.0.2 \"deep\" ::7 10.0.0.3"
+    );
+    let refusal = |included: &str| {
+        cluster.file("lab.inc", included);
+        let file = cluster.file("zone", &format!("{HEAD}{records}bad A x\n"));
+        cluster.refusal(&["dns", "zone", "import", "example.org", &file])
+    };
+    for (included, faults) in [
+        ("\npc A y\n", &["lab.inc line 2: ", "zone line 8: "][..]),
+        ("$INCLUDE lab.inc\n", &["lab.inc line 1: ", "each other"]),
+        ("$INCLUDE lost.inc\n", &["lab.inc line 1: ", "lost.inc"]),
+    ] {
+        let said = refusal(included);
+        assert!(faults.iter().all(|fault| said.contains(fault)), "{said}");
+    }
 }

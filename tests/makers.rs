@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 
 const MAKERS: &str = "tests/support/makers.py";
 /// Redirects and a 400 while the machine starts; redirects; ETags; ETags without `W/`; a task that fails; the mode of boot
-/// forgotten; kinds of reset in `ActionInfo`; no Basic authentication; boot settings elsewhere; 503.
+/// forgotten; kinds of reset in `ActionInfo`, and `Sensors` in pages; no Basic authentication; boot settings elsewhere; 503.
 const HABITS: [&str; 10] = [
     "hpe",
     "lenovo",
@@ -67,6 +67,12 @@ fn the_controllers_of_all_makers_carry_out_orders() {
             eventually(&format!("{habit}: {action}"), || state(number) == wanted);
         }
     }
+
+    let hardware = cluster.ok(&words("machine hardware openbmc"));
+    assert!(
+        hardware.contains("Outlet") && hardware.matches("22.5 C").count() == 2,
+        "{hardware}"
+    );
 
     let python = Command::new("scripts/install-test-servers").output();
     let python = String::from_utf8(python.expect("it runs").stdout).expect("a path");

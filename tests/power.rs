@@ -233,3 +233,31 @@ fn a_machine_is_switched_on_and_off() {
     eventually("the round is done", || round()["state"] == "done");
     assert_eq!((&round()["done"], &round()["failed"]), (&2.into(), &1.into()));
 }
+
+/// A controller forgets the boot device after a minute, and a place may take longer to come free.
+#[test]
+fn the_boot_device_is_set_when_the_machine_has_its_turn() {
+    let [keys, slow, next] = [(); 3].map(|()| tempfile::tempdir().expect("a temporary directory"));
+    let cluster = server(keys.path());
+    put_accounts(&cluster, "me:to@ken\n");
+    cluster.ok(&["settings", "set", "bmc.at_once=1"]);
+    let lingering = CHASSIS.replace("echo 0 >power", ":");
+    let _controllers = [("127.9.2.1", &slow, &*lingering), ("127.9.2.2", &next, CHASSIS)].map(
+        |(address, folder, chassis)| {
+            let register = format!(
+                "machine register {address} --rack 1 --role worker --bmc-kind ipmi --bmc-address {address}"
+            );
+            cluster.ok(&words(&register));
+            ipmi::start(folder.path(), address, chassis, None)
+        },
+    );
+    fs::write(slow.path().join("power"), "1\n").expect("writable");
+    cluster.cli(&words("machine power shutdown 127.9.2.1 --yes --wait 1s"));
+    eventually("one shuts down", || slow.path().join("shutdown").exists());
+    let waiting = cluster.cli(&words("machine power on 127.9.2.2 --boot pxe --yes --wait 2s"));
+    let boot = next.path().join("boot");
+    assert!(waiting.status.code() == Some(4) && !boot.exists(), "{waiting:?}");
+    fs::write(slow.path().join("power"), "0\n").expect("writable");
+    eventually("the next one starts", || next.path().join("power").exists());
+    assert_eq!(fs::read_to_string(boot).expect("it was set"), "pxe\n");
+}

@@ -1,40 +1,28 @@
 //! Certificates as time passes: they are renewed while clients work, and a site that was off for long starts again.
 
-use crate::support::alone::text;
+use crate::support::clock::Clock;
 use crate::support::{Cluster, Node, eventually, http_builder};
 use onward_access::Keys;
 use reqwest::blocking::Client;
 use std::fs;
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Three nodes with keys, whose clock a file sets, and which have been given a certificate for 90 days.
 struct Site {
-    clock: PathBuf,
+    clock: Clock,
     keys: Keys,
     cluster: Cluster,
     _folder: tempfile::TempDir,
 }
 
-/// Where libfaketime is.
-fn libfaketime() -> PathBuf {
-    let folders = fs::read_dir("/usr/lib").expect("lists").flatten();
-    let mut libraries = folders.map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"));
-    libraries
-        .find(|library| library.exists())
-        .expect("libfaketime is installed: scripts/install-deps")
-}
-
 impl Site {
     fn start() -> Site {
         let folder = tempfile::tempdir().expect("a temporary directory");
-        let clock = folder.path().join("clock");
-        fs::write(&clock, "+0\n").expect("writes");
+        let clock = Clock::new();
         let keys = Keys::create(folder.path()).expect("is new");
-        let library = libfaketime();
-        let cluster = Cluster::start_with(3, &environment(&library, &clock));
+        let cluster = Cluster::start_with(3, &clock.environment());
         for node in &cluster.nodes {
             keys.save(&node.dir.join("data")).expect("has none");
         }
@@ -50,10 +38,6 @@ impl Site {
         }
     }
 
-    fn move_clock(&self, ahead: &str) {
-        fs::write(&self.clock, format!("{ahead}\n")).expect("writes");
-    }
-
     /// A client that connects anew for each request.
     fn client(&self) -> Client {
         let authority = reqwest::Certificate::from_pem(self.keys.api_authority_pem().as_bytes());
@@ -63,15 +47,6 @@ impl Site {
             .build()
             .expect("a client")
     }
-}
-
-fn environment<'a>(library: &'a std::path::Path, clock: &'a std::path::Path) -> [(&'a str, &'a str); 4] {
-    [
-        ("LD_PRELOAD", text(library)),
-        ("FAKETIME_TIMESTAMP_FILE", text(clock)),
-        ("FAKETIME_CACHE_DURATION", "1"),
-        ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
-    ]
 }
 
 /// The certificates that a node shows its clients and its peers.
@@ -135,7 +110,7 @@ fn certificates_are_renewed_under_load_without_a_failed_request() {
                 (node.id, Over(over), works)
             })
             .collect();
-        site.move_clock("+61d");
+        site.clock.set("+61d");
         eventually("all show new certificates", || {
             let now = cluster.nodes.iter().map(shown);
             now.zip(&before)
@@ -146,7 +121,7 @@ fn certificates_are_renewed_under_load_without_a_failed_request() {
         drop(over);
         works.join().expect("no request failed");
         cluster.kill(restarted.id);
-        let _node = cluster.revive_with(restarted.id, &environment(&libfaketime(), &site.clock));
+        let _node = cluster.revive_with(restarted.id, &site.clock.environment());
         put(&site.client(), restarted, "through-the-restarted");
         for (_, over, works) in clients {
             drop(over);
@@ -160,7 +135,7 @@ fn certificates_are_renewed_under_load_without_a_failed_request() {
 fn a_cluster_starts_again_after_400_days() {
     let mut site = Site::start();
     site.cluster.ok(&["kv", "put", "before", "1"]);
-    site.move_clock("+400d");
+    site.clock.set("+400d");
     site.cluster = site.cluster.restart();
     assert_eq!(site.cluster.ok(&["kv", "get", "before"]).trim(), "1");
     // The clock of the CLI is the machine's, 400 days behind.

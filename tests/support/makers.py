@@ -14,6 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 ROOT = "/redfish/v1"
 SYSTEM = f"{ROOT}/Systems/1"
+CHASSIS = f"{ROOT}/Chassis/1"
 SESSIONS = f"{ROOT}/SessionService/Sessions"
 TASK = f"{ROOT}/TaskService/Tasks/1"
 LOGIN = "Basic bWU6dG9Aa2Vu"  # me:to@ken
@@ -53,6 +54,8 @@ class Controller:
             "Boot": self.boot | {"BootSourceOverrideTarget@Redfish.AllowableValues": ["None", "Pxe", "Hdd"]},
             "Actions": {"#ComputerSystem.Reset": reset},
         }
+        if self.habit == "openbmc":
+            system["Links"] = {"Chassis": [{"@odata.id": CHASSIS}]}
         if self.habit == "settings":
             system["@Redfish.Settings"] = {"SettingsObject": {"@odata.id": f"{SYSTEM}/Pending"}}
         return system
@@ -64,6 +67,14 @@ class Controller:
             return 200, self.system(), {"ami": {"ETag": '"7"'}, "huawei": {"ETag": 'W/"7"'}}.get(self.habit, {})
         if path == f"{SYSTEM}/ResetActionInfo":
             return 200, {"Id": "Info", "Name": "Info", "Parameters": [{"Name": "ResetType", "AllowableValues": ["On", "ForceOff", "PowerCycle"]}]}, {}
+        if path == CHASSIS:
+            return 200, {"Sensors": {"@odata.id": f"{CHASSIS}/Sensors"}}, {}
+        if path == f"{CHASSIS}/Sensors":
+            return 200, {"Members": [{"@odata.id": f"{path}/Inlet"}], "Members@odata.nextLink": f"{path}?$skip=1"}, {}
+        if path == f"{CHASSIS}/Sensors?$skip=1":
+            return 200, {"Members": [{"@odata.id": f"{CHASSIS}/Sensors/Outlet"}]}, {}
+        if path.startswith(f"{CHASSIS}/Sensors/"):
+            return 200, {"Name": path.rsplit("/", 1)[1], "Reading": 22.5, "ReadingUnits": "Cel"}, {}
         if path == TASK:
             return 200, {"Id": "1", "Name": "Task", "TaskState": "Exception", "Messages": [{"Message": "a job is running"}]}, {}
         return error(404, "ResourceMissingAtURI")

@@ -1,6 +1,7 @@
 //! A cluster of real processes for a test: started by `onward dev`, stopped by process id, its directory removed.
 
 pub mod alone;
+pub mod clock;
 pub mod command;
 pub mod engine;
 pub mod ipmi;

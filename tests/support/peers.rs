@@ -81,13 +81,21 @@ pub fn primary(folder: &Path, port: u16, node: &str, key: &str, is_signed: bool)
     write(&storage, "zone", &ZONE.replace("@ SOA", "example.org. SOA"));
     let signing = if is_signed { "    dnssec-signing: on\n" } else { "" };
     let conf = format!(
-        "server:\n  rundir: {0}\n  listen: 127.0.0.1@{port}\ndatabase:\n  storage: {0}\nkey:\n  - id: tools\n    algorithm: \
-         hmac-sha256\n    secret: {secret}\nremote:\n  - id: onward\n    address: 127.0.0.1@{node}\nacl:\n  - id: all\n    key: tools\n    \
-         action: [transfer, update]\nzone:\n  - domain: example.org\n    storage: {0}\n    file: zone\n    zonefile-load: whole\n    notify: \
-         onward\n    acl: all\n{signing}",
+        "key:\n  - id: tools\n    algorithm: hmac-sha256\n    secret: {secret}\nremote:\n  - id: onward\n    address: \
+         127.0.0.1@{node}\nacl:\n  - id: all\n    key: tools\n    action: [transfer, update]\nzone:\n  - domain: example.org\n    \
+         storage: {}\n    file: zone\n    zonefile-load: whole\n    notify: onward\n    acl: all\n{signing}",
         path(&storage),
     );
-    let conf = write(&storage, "conf", &conf);
+    knot(&storage, port, &conf)
+}
+
+/// Knot with its data in a folder, and with these further sections of its configuration.
+pub fn knot(storage: &Path, port: u16, sections: &str) -> Process {
+    let conf = format!(
+        "server:\n  rundir: {0}\n  listen: 127.0.0.1@{port}\ndatabase:\n  storage: {0}\n{sections}",
+        path(storage),
+    );
+    let conf = write(storage, "conf", &conf);
     let said = fs::File::create(storage.join("said")).expect("writable");
     let mut knot = Command::new("knotd");
     knot.args(["-c", path(&conf)]);
