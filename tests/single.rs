@@ -48,7 +48,7 @@ fn two_instances_never_run_at_once() {
     cluster.ok(&["app", "set", "shop", "--image", "shop:1", "--single", "--on", &on]);
     cluster.ok(&["deploy", "shop"]);
     assert_eq!(place(&cluster, "shop"), Some(first));
-    cluster.ok(&["app", "set", "shop", "--image", "shop:1", "--single"]);
+    cluster.ok(&["app", "set", "shop", "--unset", "placement"]);
     let containers = || engine.docker(&["ps", "--quiet", "--filter", "name=-shop-"]);
     let container = containers();
     cluster.kill(first);

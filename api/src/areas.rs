@@ -67,12 +67,15 @@ areas! {
 }
 
 /// The routes that belong to no area of the log, or to several.
-const OTHER_ROUTES: [fn(Routes) -> Routes; 13] = [
+const OTHER_ROUTES: [fn(Routes) -> Routes; 16] = [
     cluster::backups::routes,
     cluster::members::routes,
     cluster::status::routes,
+    deployments::addresses::routes,
+    deployments::backups::routes,
     deployments::commands::routes,
     deployments::data::routes,
+    deployments::figures::routes,
     deployments::jobs::routes,
     deployments::logs::routes,
     deployments::nodes::routes,

@@ -5,12 +5,13 @@ use crate::server::app::{App, Dependencies};
 use crate::server::metrics::Metrics;
 use crate::server::problem::{METHOD_NOT_ALLOWED, Problem, ROUTE_NOT_FOUND};
 use crate::server::routes::Routes;
-use crate::{areas, settings};
+use crate::{areas, deployments, settings};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
 use axum::routing::get;
 use http::{Method, Uri};
+use onward_statemachine::Command;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The API of one node. To learn the peer's address for the journal, serve it with
@@ -21,7 +22,7 @@ pub fn router(dependencies: Dependencies) -> Router {
         routes: routes.stats.clone(),
         ..Metrics::default()
     };
-    let app = App::new(dependencies, metrics, settings::check);
+    let app = App::new(dependencies, metrics, rules);
     routes
         .into_router(&app)
         .fallback(no_route)
@@ -29,9 +30,15 @@ pub fn router(dependencies: Dependencies) -> Router {
         .with_state(app)
 }
 
+/// The rules of commands that depend on the settings of this node.
+fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
+    settings::check(app, commands)?;
+    deployments::addresses::check_names(app, commands)
+}
+
 /// The files below `boot/`, which machines load without credentials: `GET /boot/v1/files/NAME`, whole or in part.
 pub fn boot_files(dependencies: Dependencies) -> Router {
-    let app = App::new(dependencies, Metrics::default(), settings::check);
+    let app = App::new(dependencies, Metrics::default(), rules);
     Router::new()
         .route("/boot/v1/files/{*name}", get(crate::files::for_machines))
         .with_state(app)
@@ -40,7 +47,7 @@ pub fn boot_files(dependencies: Dependencies) -> Router {
 /// Restricts earlier boot documents (`?at=`) to callers who may read boot templates. A password that was taken out of a
 /// template is still in them, and an earlier state costs the node disk and time.
 pub fn guard_past_documents(dependencies: Dependencies, documents: Router) -> Router {
-    let app = App::new(dependencies, Metrics::default(), settings::check);
+    let app = App::new(dependencies, Metrics::default(), rules);
     let gate = Gate::new(app, "", Allow::All(Verb::Read, Kind::BootTemplate));
     let guard = async |State(gate): State<Gate>, mut request: Request, next: Next| {
         let query = request.uri().query().unwrap_or_default();

@@ -109,6 +109,9 @@ commands! {
             "deploy hello --cancel   what is under way",
         ])]
         Deploy(deploy::Deploy) => deploy::deploy,
+        /// Hand the build of one app on to another, as from stage to production
+        #[command(after_help = examples!["promote shop-stage shop", "promote shop-stage shop --release 12"])]
+        Promote(deploy::Promote) => deploy::promote,
         /// Roll an app back to an earlier release, by default to the previous one
         #[command(after_help = examples!["rollback hello", "rollback hello 3"])]
         Rollback(deploy::Rollback) => deploy::rollback,
@@ -116,6 +119,8 @@ commands! {
         #[command(after_help = examples![
             "logs hello",
             "logs hello -f",
+            "logs hello --since 2h --grep 'error|timeout'",
+            "logs hello --requests   that the ingress served",
             "logs hello --previous   of the instance that crashed",
             "logs hello --build 3 --lines all > build.log",
             "logs hello --run 12   of a job",
@@ -134,6 +139,12 @@ commands! {
             "run hello -- sh -c 'psql $DATABASE_URL' < dump.sql",
         ])]
         Run(exec::Run) => exec::run,
+        /// Bring the port of an app to this machine
+        #[command(after_help = examples!["proxy db 15432:5432", "proxy shop 8000"])]
+        Proxy(deployments::proxy::Proxy) => deployments::proxy::run,
+        /// Show the requests, errors, latencies, memory and processor time of apps, live
+        #[command(after_help = examples!["top", "top shop --count 1 -o json"])]
+        Top(deployments::top::Top) => deployments::top::run,
         /// List scheduled jobs, and run one now
         #[command(subcommand, visible_alias = "jobs", after_help = examples!["job list hello", "job run hello backup"])]
         Job(job::Command) => job::run,

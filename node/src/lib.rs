@@ -2,6 +2,7 @@
 //! implement them, and use each other through them.
 
 pub mod applier;
+mod apps;
 mod backups;
 mod cluster;
 mod commands;
@@ -24,6 +25,7 @@ mod tasks;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
+pub use apps::{AppFigures, Apps};
 pub use backups::{Backup, BackupError, BackupPieces, Backups, Schedule, ScheduleStatus, ScheduledBackup};
 pub use cluster::{Cluster, ClusterStatus, Disk, Member, Role};
 pub use commands::{

@@ -1,8 +1,8 @@
 //! Reading the output of apps and builds, which stays on the nodes that ran them and out of the log.
 
 use crate::BoxFuture;
-use onward_statemachine::Revision;
 use onward_statemachine::deployments::{apps, builds, instances, jobs, releases};
+use onward_statemachine::{Millis, Revision};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
@@ -23,6 +23,8 @@ pub enum Output {
         /// The revision that began it.
         created: Revision,
     },
+    /// The requests for an app that this node's ingress served.
+    Requests(apps::Name),
 }
 
 /// A place in an output. The output grows, and its file may be rotated meanwhile.
@@ -40,6 +42,8 @@ pub enum Start {
     Last(u64),
     /// At a place that an earlier piece named; the default is the beginning.
     At(LogPosition),
+    /// At the first line that was written at this time, or later.
+    Since(Millis),
 }
 
 /// Some bytes of an output.
@@ -47,6 +51,8 @@ pub enum Start {
 pub struct Piece {
     /// Whole lines, as far as there are any; none at the present end.
     pub bytes: Vec<u8>,
+    /// When they were written, where that is known: so many bytes at this time, then the next ones.
+    pub times: Vec<(u64, Millis)>,
     pub next: LogPosition,
     /// Whether the piece reaches the current end of the output.
     pub end: bool,

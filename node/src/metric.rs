@@ -94,7 +94,7 @@ impl Histogram {
 }
 
 /// A snapshot of a [`Histogram`].
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Times {
     /// A count for each of [`BOUNDS_US`], and one for all longer durations.
     pub buckets: [u64; BUCKETS],

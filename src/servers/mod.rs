@@ -200,6 +200,7 @@ impl Bound {
             schedule: Some(schedule),
             logs: Some(apps.logs()),
             commands: Some(apps.commands()),
+            apps: Some(apps.apps()),
             controllers: Some(controllers),
             names: Some(Arc::new(queries.clone())),
             programs: Some(programs),

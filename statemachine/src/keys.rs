@@ -147,6 +147,10 @@ pub const JOB_RUNS: u8 = 0x4b;
 pub const JOB_TIMES: u8 = 0x4c;
 /// Labels and offers of nodes, by id.
 pub const NODE_PLACES: u8 = 0x4d;
+/// The ports at which other apps reach an app, by app.
+pub const PRIVATE_PORTS: u8 = 0x4e;
+/// The backups of an app's data, by app.
+pub const APP_BACKUPS: u8 = 0x4f;
 
 /// The settings of access control, one row.
 pub const ACCESS: u8 = 0x50;

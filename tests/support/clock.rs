@@ -47,7 +47,8 @@ impl Clock {
         eventually("the clock has moved", || {
             let status = cluster.status(&cluster.nodes[0]).expect("the node answers");
             let time = status["log_time"].as_str().expect("a time");
-            cluster.ok(&["kv", "put", "clock", time]);
+            // Any entry moves it, also one that is refused for coming from before the leap.
+            cluster.cli(&["kv", "put", "clock", time]);
             DateTime::parse_from_rfc3339(time).expect("a time") >= then
         });
     }

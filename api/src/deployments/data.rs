@@ -19,6 +19,10 @@ codes!(data::Refusal {
     AppNotFound => 404 "app_data_app_not_found",
     Elsewhere => 409 "app_data_elsewhere",
     NotFound => 404 "app_data_not_found",
+    Empty => 409 "app_data_empty",
+    BackupNotFound => 404 "app_data_backup_not_found",
+    Restoring => 409 "app_data_restoring",
+    NodeNotFound => 404 "app_data_node_not_found",
 });
 
 /// The location of an app's data folder. An app that has data runs on that node and no other.
@@ -67,6 +71,7 @@ impl From<data::Event> for Event {
                 node: node.0,
                 path,
             },
+            data::Event::Backups { app, event } => super::backups::event(app, event),
             data::Event::Gone { app } => Event::DataGone { app: app.0 },
             data::Event::Awaited { app, waits } => Event::DataAwaited { app: app.0, waits },
             data::Event::GivenUp { app } => Event::DataGivenUp { app: app.0 },
@@ -95,7 +100,7 @@ pub(crate) fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
         .map(|(app, data)| {
             format!(
                 "app `{app}` waits for node {}, which has its data: start that node; or, if it is lost for good, \
-                 `onward app start {app} --without-data`",
+                 `onward app restore {app}` from a backup, or `onward app start {app} --without-data`",
                 data.node
             )
         })

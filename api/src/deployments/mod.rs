@@ -1,9 +1,12 @@
 //! Apps, from their source to their serving instances.
 
+pub(crate) mod addresses;
 pub(crate) mod apps;
+pub(crate) mod backups;
 pub(crate) mod builds;
 pub(crate) mod commands;
 pub(crate) mod data;
+pub(crate) mod figures;
 pub(crate) mod instances;
 pub(crate) mod jobs;
 pub(crate) mod logs;
@@ -58,7 +61,9 @@ happens_to_app!(
 );
 
 fn missing(app: &Name) -> Problem {
-    NOT_FOUND.because(format!("there is no app `{app}`"))
+    NOT_FOUND.because(format!(
+        "there is no app `{app}`: `onward app set {app}` declares one, and `onward app list` shows the others"
+    ))
 }
 
 fn number(text: &str) -> Result<u64, Problem> {

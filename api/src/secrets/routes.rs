@@ -64,7 +64,7 @@ pub(crate) async fn with_vault<T: Send>(
 ) -> Result<T, Problem> {
     let keys = app.dependencies.keys.as_ref().ok_or_else(|| {
         NO_KEYS.because(
-            "this cluster has no keys, with which it could seal secrets: `onward init` makes one that has",
+            "this cluster has no keys, with which it could seal secrets: `onward secure` makes them, and `onward dev --secure` a cluster to try that has",
         )
     })?;
     let read = app

@@ -14,8 +14,8 @@ use onward_access::{
     AuthorizedView, Caller, CertificateFiles, KeyRing, NotProposed, Renewal, Required, Session,
 };
 use onward_node::{
-    Backups, Cluster, Commands, Controllers, FileStore, Logs, Names, Programs, Proposal, Proposer, Reader,
-    Schedule, Tasks,
+    Apps, Backups, Cluster, Commands, Controllers, FileStore, Logs, Names, Programs, Proposal, Proposer,
+    Reader, Schedule, Tasks,
 };
 use onward_statemachine::machines::netboot;
 use onward_statemachine::machines::registry::Machine;
@@ -51,6 +51,8 @@ pub struct Dependencies {
     pub programs: Option<Arc<dyn Programs>>,
     /// Runs commands in the apps of this node, where it runs any.
     pub commands: Option<Arc<dyn Commands>>,
+    /// The traffic and the ports of apps on this node.
+    pub apps: Option<Arc<dyn Apps>>,
     /// The content of files, on a node that keeps any.
     pub files: Option<Arc<dyn FileStore>>,
     /// The status of this node's servers and loops.
@@ -100,6 +102,7 @@ impl Dependencies {
             names: None,
             programs: None,
             commands: None,
+            apps: None,
             files: None,
             tasks: None,
             certificates: Vec::new(),

@@ -84,6 +84,11 @@ fn count_apps(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
     let failing = conditions.iter().filter(|app| app.trouble.is_some()).count() as u64;
     summary.apps = Tally { count, failing };
     summary.raise("apps", data::alarms(view)?);
+    summary.raise_few(
+        "apps",
+        crate::deployments::backups::alarms(view)?,
+        "onward app list",
+    );
     summary.raise("apps", condition::alarms(view, conditions)?);
     summary.raise("apps", jobs::alarms(view)?);
     Ok(())

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 90] = [
+const RESERVED: [(&str, &str); 97] = [
     ("Settings.Revert", "a node that cannot take a change"),
     ("Settings.Report", "each node, of itself"),
     (
@@ -43,6 +43,13 @@ const RESERVED: [(&str, &str); 90] = [
     ("Instances.Fill", "the leader, for copies that are missing"),
     ("Instances.Trim", "the leader, for copies that are too many"),
     ("Instances.Halt", "the leader, for an app that was stopped"),
+    ("Instances.Release", "an operator, on a route of its own"),
+    ("Instances.Add", "the leader, for a worker that is missing"),
+    ("Instances.Retire", "the leader, for a copy that is not wanted"),
+    ("Instances.ReportUnwell", "the node of the instance"),
+    ("Instances.Finish", "the node that works on the rollout"),
+    ("Releases.CreateWith", "the node that works on the rollout"),
+    ("AppData.Backups", "operators and nodes, on routes of their own"),
     ("Nodes.ReportOffer", "each node, of itself"),
     ("Nodes.SetLabels", "a route of its own"),
     ("Jobs.Finish", "the node that ran the job"),

@@ -20,6 +20,7 @@ impl Logs for TwoLines {
         let at = match start {
             Start::Last(lines) => 2_u64.saturating_sub(lines),
             Start::At(place) => place.offset,
+            Start::Since(_) => 0,
         };
         let next = LogPosition {
             aside: 0,
@@ -29,6 +30,7 @@ impl Logs for TwoLines {
             bytes: line.to_vec(),
             next,
             end: at == 1,
+            times: Vec::new(),
         });
         Box::pin(std::future::ready(Some(piece.unwrap_or(Piece {
             end: true,
@@ -57,8 +59,8 @@ impl Logs for Endless {
     fn read(&self, _output: Output, _start: Start) -> BoxFuture<'_, Option<Piece>> {
         Box::pin(std::future::ready(Some(Piece {
             bytes: b"more\n".to_vec(),
-            next: LogPosition::default(),
             end: true,
+            ..Piece::default()
         })))
     }
 }

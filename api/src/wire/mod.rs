@@ -41,7 +41,14 @@ pub mod latest {
 
 /// Where the data of apps are.
 pub mod app_data {
+    pub use crate::deployments::backups::{Backup, Backups, Move, Restore, Restoring};
     pub use crate::deployments::data::{Data, GiveUp};
+}
+
+/// Where apps are reached, and how they fare.
+pub mod app_figures {
+    pub use crate::deployments::addresses::Addresses;
+    pub use crate::deployments::figures::{AllFigures, Figures};
 }
 
 /// Commands in apps.
@@ -64,7 +71,7 @@ pub mod nodes {
 pub mod rollouts {
     pub use crate::deployments::builds::wire::*;
     pub use crate::deployments::instances::wire::*;
-    pub use crate::deployments::logs::wire::LogPart;
+    pub use crate::deployments::logs::wire::{LogPart, Written};
     pub use crate::deployments::releases::wire::*;
 }
 

@@ -9,6 +9,7 @@
 //! the clock that the members agree on; and a node takes no backup sooner than an interval after its own last one, and does
 //! not delete the one that it has just taken.
 
+mod apps;
 pub mod config;
 mod credentials;
 mod destination;

@@ -1,6 +1,6 @@
 //! The applier that keeps to the schedule of backups.
 
-use crate::Scheduled;
+use crate::{Scheduled, apps};
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,6 +71,8 @@ impl Applier for Scheduler {
         }
         let schedule = &self.schedule;
         if self.has_listed && Instant::now() >= self.retry_at && schedule.due() {
+            pass.set_state("waits for the data of apps");
+            apps::back_up(pass, schedule.interval).await;
             pass.set_state("takes a backup");
             match schedule.take().await {
                 Ok(summary) => {

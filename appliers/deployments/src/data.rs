@@ -2,14 +2,16 @@
 //!
 //! They lie in one folder, beside an id that stays with the machine when it joins the cluster anew as another member.
 
+use crate::driver::process::write_durably;
 use crate::user::User;
+use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::Data;
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 /// The file with the id of the folder; not a valid app name.
@@ -62,6 +64,46 @@ impl Store {
     /// cannot put links in the way.
     pub(crate) fn scratch(&self, app: &Name, name: &str) -> PathBuf {
         self.folder.join(format!("{SCRATCH}{app}-{name}"))
+    }
+
+    /// A file beside the folder of an app that says how far a restore is.
+    fn note(&self, app: &Name, what: &str) -> PathBuf {
+        self.folder.join(format!(".{what}-{app}"))
+    }
+
+    /// Whether the restore that was asked for at this revision has put its folder in place.
+    pub(crate) fn is_restored(&self, app: &Name, since: Revision) -> bool {
+        fs::read_to_string(self.note(app, "restored")).is_ok_and(|text| text == since.to_string())
+    }
+
+    /// Puts a folder in the place of an app's. That stays beside it, unless it is empty.
+    pub(crate) fn replace(&self, app: &Name, new: &Path, since: Revision, is_dump: bool) -> io::Result<()> {
+        let (folder, aside) = (self.of(app), self.folder.join(format!("{app}.before-{since}")));
+        if self.holds(app)? {
+            match aside.exists() {
+                // What is there now is of a try that a crash cut off.
+                true => fs::remove_dir_all(&folder)?,
+                false => fs::rename(&folder, aside)?,
+            }
+        }
+        match is_dump {
+            true => write_durably(&self.note(app, "dump"), b"")?,
+            false => self.forget_dump(app)?,
+        }
+        fs::rename(new, folder)?;
+        write_durably(&self.note(app, "restored"), since.to_string().as_bytes())
+    }
+
+    /// Whether the folder of an app has a backup that the app is still to read.
+    pub(crate) fn has_dump(&self, app: &Name) -> bool {
+        self.note(app, "dump").exists()
+    }
+
+    pub(crate) fn forget_dump(&self, app: &Name) -> io::Result<()> {
+        match fs::remove_file(self.note(app, "dump")) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| File::open(&self.folder)?.sync_all()),
+        }
     }
 
     /// The id stored beside the data; created on first use.

@@ -43,25 +43,47 @@ impl Target {
     }
 }
 
+/// Why an instance is not healthy.
+#[derive(Debug)]
+pub(crate) struct Unhealthy {
+    pub(crate) reason: String,
+    /// Whether another instance would most likely fare the same: it does not listen, or does not know the path.
+    pub(crate) is_lasting: bool,
+}
+
+impl From<String> for Unhealthy {
+    fn from(reason: String) -> Self {
+        Unhealthy {
+            reason,
+            is_lasting: false,
+        }
+    }
+}
+
+/// Probes once, for as long as a probe may take.
+pub(crate) async fn ask(target: &Target, health: &Health) -> Result<(), Unhealthy> {
+    let asking = tokio::time::timeout(
+        Duration::from_millis(health.timeout_ms),
+        probe(target, &health.probe),
+    );
+    asking.await.unwrap_or_else(|_| {
+        let what = asked(target, &health.probe);
+        Err(format!("{what}: no answer within {} ms", health.timeout_ms).into())
+    })
+}
+
 /// Probes until the instance answers or its deadline has passed; then returns the last error.
-pub(crate) async fn until_healthy(target: &Target, health: &Health) -> Result<(), String> {
+pub(crate) async fn until_healthy(target: &Target, health: &Health) -> Result<(), Unhealthy> {
     let give_up = Instant::now() + Duration::from_millis(health.deadline_ms);
-    let timeout = Duration::from_millis(health.timeout_ms);
-    loop {
-        let wrong = match tokio::time::timeout(timeout, probe(target, &health.probe)).await {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(wrong)) => wrong,
-            Err(_) => {
-                let what = asked(target, &health.probe);
-                format!("{what}: no answer within {} ms", health.timeout_ms)
-            }
-        };
+    while let Err(wrong) = ask(target, health).await {
         let next = Instant::now() + Duration::from_millis(health.interval_ms);
         if next > give_up {
-            return Err(format!("not healthy within {} ms: {wrong}", health.deadline_ms));
+            let reason = format!("not healthy within {} ms: {}", health.deadline_ms, wrong.reason);
+            return Err(Unhealthy { reason, ..wrong });
         }
         tokio::time::sleep_until(next).await;
     }
+    Ok(())
 }
 
 /// Describes a probe for people.
@@ -75,14 +97,15 @@ fn asked(target: &Target, probe: &Probe) -> String {
 }
 
 /// Probes once.
-async fn probe(target: &Target, probe: &Probe) -> Result<(), String> {
+async fn probe(target: &Target, probe: &Probe) -> Result<(), Unhealthy> {
     let stream = TcpStream::connect((target.address.as_str(), target.port))
         .await
-        .map_err(|error| {
-            format!(
+        .map_err(|error| Unhealthy {
+            reason: format!(
                 "connecting to {} (its HOST and PORT): {error}",
                 target.authority()
-            )
+            ),
+            is_lasting: error.kind() == std::io::ErrorKind::ConnectionRefused,
         })?;
     let Probe::Http { path } = probe else {
         return Ok(());
@@ -107,10 +130,13 @@ async fn probe(target: &Target, probe: &Probe) -> Result<(), String> {
     let status = response.status();
     match status.is_success() || status.is_redirection() {
         true => Ok(()),
-        false => Err(format!(
-            "{} answered {status}; 200 to 399 is healthy",
-            asked(target, probe)
-        )),
+        false => Err(Unhealthy {
+            reason: format!(
+                "{} answered {status}; 200 to 399 is healthy",
+                asked(target, probe)
+            ),
+            is_lasting: status.is_client_error(),
+        }),
     }
 }
 
@@ -172,7 +198,7 @@ mod tests {
                 "GET http://{}/up for host other.example answered 400",
                 good.authority()
             );
-            let wrong = wrong.unwrap_err();
+            let wrong = wrong.unwrap_err().reason;
             assert!(wrong.contains(&asked), "{wrong}");
         }
     }
@@ -185,7 +211,8 @@ mod tests {
         let target = target("127.0.0.1", port, "shop.example");
         let wrong = until_healthy(&target, &health(Probe::Tcp, 100))
             .await
-            .unwrap_err();
+            .unwrap_err()
+            .reason;
         assert!(
             wrong.contains(&format!("connecting to 127.0.0.1:{port}")),
             "{wrong}"

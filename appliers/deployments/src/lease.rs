@@ -214,7 +214,7 @@ fn claims(
         claims.insert(id.clone(), claim(view, id)?);
     }
     for (name, app) in apps::list(view, None, usize::MAX)?.items {
-        if !app.spec.is_single() {
+        if !app.spec.is_single() && app.spec.workers.values().all(|worker| !worker.is_single()) {
             continue;
         }
         let serving = instances::serving(view, &name)?.unwrap_or_default();
@@ -239,11 +239,12 @@ fn claims(
 fn claim(view: &dyn View, id: &InstanceId) -> Result<Claim, Fault> {
     let row = instances::instance(view, &id.app, id.release, id.ordinal)?;
     let stops = |row: &Instance| row.state.is_end() || row.state == State::Draining;
-    if row.is_none_or(|row| row.created != id.created || stops(&row)) {
+    let Some(row) = row.filter(|row| row.created == id.created && !stops(row)) else {
         return Ok(Claim::Ends);
-    }
-    let single = apps::get(view, &id.app)?.is_some_and(|app| app.spec.is_single());
-    Ok(match single && data::get(view, &id.app)?.is_none() {
+    };
+    let spec = instances::running_as(view, &id.app, Some(id.release))?;
+    let may_move = spec.backup.failover || data::get(view, &id.app)?.is_none();
+    Ok(match spec.process(&row.process_name).is_single() && may_move {
         true => Claim::Runs,
         false => Claim::Free,
     })

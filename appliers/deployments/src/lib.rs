@@ -19,12 +19,17 @@ mod health;
 mod lease;
 mod logs;
 mod passage;
+mod private;
+mod procfile;
+mod report;
 mod rollout;
+mod snapshot;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
 mod tests;
 mod user;
+mod vitals;
 
 use config::DriverKind;
 pub use config::{Config, FOLDER};
@@ -36,7 +41,7 @@ use exchange::Exchange;
 use git::{GitError, Logins, Ssh};
 pub use lease::{COMMAND as GUARD, guard};
 use onward_node::applier::drive;
-use onward_node::{Commands, Files, Listener, Live, Logs, Members, NodeContext, Secrets};
+use onward_node::{Apps, Commands, Files, Listener, Live, Logs, Members, NodeContext, Secrets};
 use onward_servers_ingress::published::{Permitted, Published};
 use onward_servers_ingress::reach::Reach;
 use onward_servers_ingress::{Drain, Ingress};
@@ -79,6 +84,7 @@ pub struct Deployments {
     worker: Arc<rollout::Worker>,
     containers: ContainerDriver,
     permitted: Live<Permitted>,
+    report: report::Report,
 }
 
 impl Deployments {
@@ -92,6 +98,7 @@ impl Deployments {
         let (worker, containers) = worker(config, &context, members, files)?;
         let permitted = Live::new(config.published_ports());
         let deployments = Deployments {
+            report: report::Report::new(Arc::clone(&worker)),
             context,
             worker,
             containers,
@@ -135,6 +142,11 @@ impl Deployments {
         Arc::new(commands::Starter(Arc::clone(&self.worker)))
     }
 
+    /// What this node knows of apps beyond the log.
+    pub fn apps(&self) -> Arc<dyn Apps> {
+        Arc::new(self.report.clone())
+    }
+
     /// Starts the ingress and the loops, which end at `stop`; instances go on running. The ingress is to be drained before.
     pub fn start(
         &self,
@@ -149,9 +161,15 @@ impl Deployments {
         );
         let published = Published {
             permitted: self.permitted.clone(),
+            private: worker.names.address,
+            gateways: containers.gateways(),
+            listening: self.report.published.clone(),
+            cluster: context.cluster.status().cluster_id.to_string(),
             reader: Arc::clone(&context.reader),
             reach: worker.ingress.reach(),
         };
+        self.report.ingress.set(Some(ingress.address()));
+        let vitals = vitals::Vitals::new(Arc::clone(&worker), self.report.usage.clone());
         let serves = context.tasks.add_server("ingress", vec![ingress.address()]);
         let publishes = context.tasks.add("published ports", Vec::new());
         [
@@ -162,6 +180,8 @@ impl Deployments {
                     () = drive(rollout::Rollouts::new(Arc::clone(&worker)), context.clone()) => {}
                     () = worker.leases.keep(&worker) => {}
                     () = containers.watch() => {}
+                    () = drive(vitals, context.clone()) => {}
+                    () = logs::keep_time(&worker) => {}
                     () = published.run(publishes) => {}
                     () = drive(rollout::Cleanup::new(Arc::clone(&worker)), context) => {}
                 }
@@ -233,6 +253,12 @@ fn worker(
         runs,
         leases: lease::Leases::new(folder.clone(), config.lost_after(), config.guard.clone()),
         users,
+        names: private::Names::new(
+            &instances_folder(&folder),
+            &format!("{cluster_id}/{node}"),
+            &config.zone,
+        ),
+        frozen: Default::default(),
         folder,
         ingress: router,
         proposer: context.proposer.clone(),

@@ -18,7 +18,9 @@ use std::path::Path;
 use std::sync::Once;
 
 /// The subfolders of the deployments folder that the user of apps can reach.
-const OPEN: [&str; 3] = ["builds", "instances", READERS_HOME];
+const OPEN: [&str; 4] = ["builds", "instances", CACHES, READERS_HOME];
+/// What the builds of each app keep for the next.
+pub(crate) const CACHES: &str = "caches";
 /// The home of programs that read for the server as the user of apps.
 pub(crate) const READERS_HOME: &str = "reader";
 

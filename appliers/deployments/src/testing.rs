@@ -13,16 +13,13 @@ use onward_node::{
     BoxFuture, Cluster, ClusterStatus, Files, FilesError, Metric, NodeContext, Proposal, ProposeError,
     Proposer, Reader, Tasks,
 };
-use onward_statemachine::deployments::apps::{
-    self, Health, Name, Probe, Protocol, Route, Source, SourceId, Spec,
-};
+use onward_statemachine::deployments::apps::{self, Health, Name, Probe, Route, Source, SourceId, Spec};
 use onward_statemachine::deployments::instances::{
     self, Instance, Reply as InstancesReply, Rollout, RolloutNumber, Serving, Step,
 };
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Actor, Command, Fault, Millis, NodeId, Outcome, Reply, View};
 use sha2::{Digest as _, Sha256};
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -56,16 +53,9 @@ ThreadingHTTPServer((os.environ["HOST"], int(os.environ["PORT"])), Handler).serv
 
 /// An app that runs [`SERVER`] from a repository, at host `web.test`.
 pub(crate) fn spec(repository: &Repository) -> Spec {
+    let (url, reference) = (repository.url(), "main".into());
     Spec {
-        source: Source::Repository {
-            url: repository.url(),
-            reference: "main".into(),
-        },
-        build: None,
-        build_env: BTreeMap::new(),
         run: "exec python3 server.py".into(),
-        protocol: Protocol::Http,
-        env: BTreeMap::new(),
         routes: vec![Route {
             host: "web.test".into(),
             path: "/".into(),
@@ -75,17 +65,8 @@ pub(crate) fn spec(repository: &Repository) -> Spec {
             interval_ms: 20,
             ..Health::default()
         },
-        stop_grace_ms: 10_000,
         drain_ms: 300,
-        container: apps::Container::default(),
-        replicas: 1,
-        single: None,
-        paused: false,
-        before: None,
-        jobs: BTreeMap::new(),
-        site: None,
-        ports: BTreeMap::new(),
-        placement: apps::Placement::default(),
+        ..Spec::of(Source::Repository { url, reference })
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! The server hands over the trees that they work in, and reads there what they may change meanwhile: so it follows no links.
 
-use crate::passage;
+use crate::{environment, passage};
 use nix::dir::Dir;
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag};
@@ -27,6 +27,8 @@ use std::sync::Arc;
 const DEFAULTS: [&str; 2] = ["onward-apps", "nobody"];
 /// The capability to listen on ports below 1024, which apps keep where the server has it.
 const NET_BIND_SERVICE: u64 = 1 << 10;
+/// Puts the file `$0` in the place of the machine's names, and runs a program.
+const MOUNT: &str = r#"PATH=/usr/bin:/bin mount -n --bind "$0" /etc/hosts && exec "$@""#;
 
 /// Why builds and apps cannot run.
 #[derive(Debug, thiserror::Error)]
@@ -50,6 +52,8 @@ pub(crate) struct User {
     name: String,
     uid: Uid,
     gid: Gid,
+    /// The file that its programs see as `/etc/hosts`.
+    hosts: Option<PathBuf>,
 }
 
 impl User {
@@ -61,6 +65,7 @@ impl User {
             name: entry.map_or_else(|| uid.to_string(), |entry| entry.name),
             uid,
             gid: Gid::effective(),
+            hosts: None,
         }
     }
 
@@ -70,6 +75,7 @@ impl User {
             name: name.to_owned(),
             uid: Uid::from_raw(uid),
             gid: Gid::from_raw(gid),
+            hosts: None,
         }
     }
 
@@ -81,6 +87,7 @@ impl User {
                 name: entry.name,
                 uid: entry.uid,
                 gid: entry.gid,
+                hosts: None,
             }))
         };
         match set {
@@ -135,8 +142,60 @@ impl User {
         self.uid == Uid::effective()
     }
 
-    /// The command prefix that runs a command as this user, without this process's further privileges.
+    /// The same user, whose programs see this file as `/etc/hosts`.
+    pub(crate) fn seeing(&self, hosts: PathBuf) -> User {
+        User {
+            hosts: Some(hosts),
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn sees_names(&self) -> bool {
+        self.hosts.is_some()
+    }
+
+    /// Whether programs run as this user is described; if not, why.
+    pub(crate) async fn try_out(&self) -> Result<(), String> {
+        let is_kept =
+            self.is_own() && !self.uid.is_root() && inherited_capabilities() & NET_BIND_SERVICE != 0;
+        if is_kept {
+            return Err("they would lose the right to listen on ports below 1024".to_owned());
+        }
+        let mut command = environment::program("env");
+        command
+            .env("PATH", environment::path())
+            .args(self.words())
+            .arg("true");
+        match command.stdin(Stdio::null()).output().await {
+            Ok(output) if output.status.success() => Ok(()),
+            Ok(output) => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    /// The command prefix that runs a command as this user.
     pub(crate) fn words(&self) -> Vec<String> {
+        let Some(hosts) = &self.hosts else {
+            return self.switch();
+        };
+        let words = |words: &[&str]| Vec::from_iter(words.iter().map(|word| (*word).to_owned()));
+        let hosts = hosts.to_string_lossy();
+        let mount = words(&["--mount", "--propagation=slave", "/bin/sh", "-c", MOUNT, &hosts]);
+        match Uid::effective().is_root() {
+            true => [words(&["unshare"]), mount, self.switch()].concat(),
+            // Others may mount only in a namespace of users of their own.
+            false => [
+                self.switch(),
+                words(&["unshare", "--map-current-user", "--keep-caps"]),
+                mount,
+                words(&["setpriv", "--inh-caps=-all", "--ambient-caps=-all"]),
+            ]
+            .concat(),
+        }
+    }
+
+    /// The command prefix that switches to this user, without this process's further privileges.
+    fn switch(&self) -> Vec<String> {
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
         if !self.is_own() {
             let mut all: Vec<String> = words(&["setpriv", "--init-groups", "--no-new-privs"]);

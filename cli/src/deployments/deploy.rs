@@ -1,21 +1,27 @@
 //! `onward deploy`, `rollback` and `rollout`: starting rollouts and inspecting them.
 
+use super::declare::{differences, with_settings_of};
 use super::follow::{Wait, follow, serving};
 use super::reason::{brief, failures_view};
 use super::tables::{named, short};
 use super::upload;
 use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, age, commands, exact, examples};
 use clap::Args;
+use onward_api::client::Paging;
 use onward_api::wire::Stamped;
 use onward_api::wire::Time;
-use onward_api::wire::rollouts::{Kind, Queued, Rollout};
-use std::path::PathBuf;
+use onward_api::wire::latest::apps::App;
+use onward_api::wire::rollouts::{Kind, NewRelease, Queued, Rollout};
+use serde_json::json;
+use std::path::{Path, PathBuf};
 
 /// Arguments of `deploy`.
 #[derive(Debug, Args)]
 pub struct Deploy {
-    /// The name of the app; or a folder that is named as the app, such as `.`, whose files are deployed
-    app: String,
+    /// The name of the app; or a folder that is named as the app, such as `.`, whose files are deployed. Several are deployed one
+    /// after the other
+    #[arg(required = true, value_name = "APP")]
+    apps: Vec<String>,
     /// Upload the files in this folder, without what `.gitignore` leaves out, or this tar archive, and deploy them
     #[arg(long, value_name = "FOLDER", conflicts_with_all = ["reference", "cancel"])]
     from: Option<PathBuf>,
@@ -25,12 +31,29 @@ pub struct Deploy {
     /// Cancel the current rollout instead; the release that serves continues to serve
     #[arg(long, conflicts_with_all = ["reference", "no_wait"])]
     cancel: bool,
+    /// Build the source anew, without caches, even if it was built before
+    #[arg(long, conflicts_with_all = ["cancel", "resume"])]
+    rebuild: bool,
     /// Replace one copy, and wait for `--resume`, or for `--cancel`
     #[arg(long, conflicts_with_all = ["cancel", "resume"])]
     first: bool,
     /// Go on with the rollout that waits after its first copy
     #[arg(long, conflicts_with_all = ["reference", "from", "cancel"])]
     resume: bool,
+    #[command(flatten)]
+    wait: Wait,
+}
+
+/// Arguments of `promote`.
+#[derive(Debug, Args)]
+pub struct Promote {
+    /// The app whose build is handed on
+    from: String,
+    /// The app that is to run it, with its own settings
+    to: String,
+    /// The number of the first app's release, by default the one that serves
+    #[arg(long, value_name = "NUMBER")]
+    release: Option<u64>,
     #[command(flatten)]
     wait: Wait,
 }
@@ -77,43 +100,91 @@ pub struct Get {
     rollout: Option<u64>,
 }
 
-/// Asks for a deploy and follows it.
+/// Asks for deploys and follows them.
 pub(crate) async fn deploy(session: &mut Session<'_>, arguments: Deploy) -> Result {
-    let Deploy {
-        app,
-        from,
-        reference,
-        cancel,
-        first,
-        resume,
-        wait,
-    } = arguments;
-    let (app, from) = match from {
-        None if upload::is_folder(&app) => (upload::named_as(&app)?, Some(PathBuf::from(app))),
-        from => (app, from),
-    };
-    if cancel {
-        return self::cancel(session, &app).await;
+    for app in &arguments.apps {
+        match &arguments.from {
+            None if upload::is_folder(app) => {
+                deploy_one(session, &upload::named_as(app)?, Some(Path::new(app)), &arguments).await?;
+            }
+            from => deploy_one(session, app, from.as_deref(), &arguments).await?,
+        }
     }
-    if resume {
-        let rollout = pause(session, &app, false).await?;
+    Ok(())
+}
+
+async fn deploy_one(session: &mut Session<'_>, app: &str, from: Option<&Path>, arguments: &Deploy) -> Result {
+    if arguments.cancel {
+        return cancel(session, app).await;
+    }
+    if arguments.resume {
+        let rollout = pause(session, app, false).await?;
         let nothing = || {
             Failure::Refused(format!(
                 "no rollout of app `{app}` is under way: there is none to resume"
             ))
         };
-        return follow(session, &app, rollout.ok_or_else(nothing)?, &wait).await;
+        return follow(session, app, rollout.ok_or_else(nothing)?, &arguments.wait).await;
     }
-    if first {
-        pause(session, &app, true).await?;
+    if arguments.first {
+        pause(session, app, true).await?;
     }
-    let reference = match from {
-        Some(folder) if reference.is_none() => Some(upload::upload(session, &app, &folder).await?),
-        Some(_) => return Err(Failure::usage("a folder is deployed as it is: leave out --ref")),
-        None => reference,
+    let reference = match (from, arguments.reference.clone()) {
+        (Some(folder), None) => Some(upload::upload(session, app, folder).await?),
+        (Some(_), Some(_)) => return Err(Failure::usage("a folder is deployed as it is: leave out --ref")),
+        (None, reference) => reference,
     };
-    let queued = session.client.app_deploy(&app, reference.as_deref()).await?;
-    follow(session, &app, queued, &wait).await
+    let is_named = reference.is_some();
+    let queued = if arguments.rebuild {
+        let mut new = NewRelease::default();
+        (new.rebuild, new.reference) = (true, reference);
+        session.client.app_release(app, &new).await?
+    } else {
+        session.client.app_deploy(app, reference.as_deref()).await?
+    };
+    if !is_named && let Ok(found) = session.client.app_get(app).await {
+        tell_left_out(session, &found.value);
+    }
+    follow(session, app, queued, &arguments.wait).await
+}
+
+/// Says what a deploy that names no ref does not take.
+fn tell_left_out(
+    session: &mut Session<'_>,
+    App {
+        name,
+        spec,
+        rolled_back,
+        ..
+    }: &App,
+) {
+    if let Some(last) = rolled_back.last() {
+        let reference = if spec.image.is_some() {
+            format!("sha256:{last}")
+        } else {
+            last.clone()
+        };
+        session.output.message(&format!(
+            "{name}: {} was rolled back; unless the source has something newer, the code that serves stays (`--ref {reference}` takes it)",
+            short(last)
+        ));
+    }
+}
+
+/// Has an app run the build of another, and follows that.
+pub(crate) async fn promote(
+    session: &mut Session<'_>,
+    Promote {
+        from,
+        to,
+        release,
+        wait,
+    }: Promote,
+) -> Result {
+    let mut new = NewRelease::default();
+    (new.from, new.release) = (Some(from), release);
+    let queued = session.client.app_release(&to, &new).await?;
+    follow(session, &to, queued, &wait).await
 }
 
 /// Sets whether deploys of an app pause after their first copy, and returns the current rollout.
@@ -151,7 +222,58 @@ pub(crate) async fn cancel(session: &mut Session<'_>, app: &str) -> Result {
 pub(crate) async fn rollback(session: &mut Session<'_>, arguments: Rollback) -> Result {
     let Rollback { app, release, wait } = arguments;
     let queued = session.client.app_rollback(&app, release).await?;
+    if let Err(failure) = undo_settings(session, &app, queued.value.rollout).await {
+        session
+            .output
+            .message(&format!("{app}: its declaration stays as it is: {failure}"));
+    }
     follow(session, &app, queued, &wait).await
+}
+
+/// Takes back the declaration too where a rollback undoes a change of settings alone: else the next change would bring that back.
+async fn undo_settings(session: &mut Session<'_>, app: &str, number: u64) -> Result {
+    let page = |limit| Paging {
+        limit: Some(limit),
+        cursor: None,
+    };
+    let rollouts = session.client.rollout_list(app, page(100)).await?.value.items;
+    let mut asked = rollouts
+        .iter()
+        .filter(|it| it.rollout <= number && !matches!(it.what, Kind::Restart { .. }));
+    let (Some(back), Some(undone)) = (asked.next(), asked.next()) else {
+        return Ok(());
+    };
+    let releases = session.client.release_list(app, page(200)).await?.value.items;
+    let release = |number| releases.iter().find(|release| Some(release.release) == number);
+    let Some(earlier) = release(back.release).filter(|_| back.commit == undone.commit) else {
+        return Ok(());
+    };
+    let declared = session.client.app_get(app).await?.value;
+    // What was declared since stays.
+    let is_released = match release(undone.release) {
+        Some(undone) => {
+            with_settings_of(&undone.spec, &declared.spec)?
+                == with_settings_of(&declared.spec, &declared.spec)?
+        }
+        None => undone.generation == declared.generation,
+    };
+    let spec = with_settings_of(&earlier.spec, &declared.spec)?;
+    let changes = differences(
+        &json!(with_settings_of(&declared.spec, &declared.spec)?),
+        &json!(spec),
+    );
+    if is_released && !changes.is_empty() {
+        session
+            .client
+            .app_set(app, &spec, Some(declared.modified))
+            .await?;
+        session.output.message(&format!(
+            "{app}: declared as for release {}: {}",
+            earlier.release,
+            changes.join(", ")
+        ));
+    }
+    Ok(())
 }
 
 async fn list(session: &mut Session<'_>, List { app, limit }: List) -> Result {

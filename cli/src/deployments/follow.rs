@@ -1,12 +1,13 @@
 //! Following rollouts to their ends: a line for each step, why attempts failed, and what to type next.
 
+use super::declare::is_too_old;
 use super::reason::{brief, quoted};
 use super::tables::short;
 use crate::shell::{Failure, Result, Session, duration, exact, printable};
 use clap::Args;
 use onward_api::client::{Client, Consistency, Paging};
 use onward_api::wire::Stamped;
-use onward_api::wire::rollouts::{Failure as Failed, Kind, Passage, Queued, Rollout};
+use onward_api::wire::rollouts::{Failure as Failed, Kind, NewRelease, Passage, Queued, Rollout};
 use std::time::{Duration, Instant};
 
 /// Whether to follow a rollout.
@@ -80,7 +81,7 @@ async fn watch(session: &mut Session<'_>, app: &str, queued: &Stamped<Queued>, w
     loop {
         match client.rollout_get(app, number).await.map_err(Failure::from) {
             Ok(rollout) => {
-                seen.tell(session, &rollout.value);
+                seen.tell(session, &rollout.value).await;
                 seen.tell_failures(session, &rollout.value).await;
                 if rollout.value.ended {
                     return ended(session, &rollout, began.elapsed()).await;
@@ -124,11 +125,15 @@ struct PrintedProgress {
 }
 
 impl PrintedProgress {
-    fn tell(&mut self, session: &mut Session<'_>, rollout: &Rollout) {
+    async fn tell(&mut self, session: &mut Session<'_>, rollout: &Rollout) {
         self.unreachable = false;
         for place in self.passages..rollout.trail.len() {
+            let mut line = step_line(rollout, place);
+            if rollout.trail[place].step == "building" && was_built(&session.client, rollout).await {
+                line = line.replacen("building", "reusing ", 1);
+            }
             clear(session);
-            session.output.message(&step_line(rollout, place));
+            session.output.message(&line);
         }
         self.passages = self.passages.max(rollout.trail.len());
         self.step = Some(rollout.step.clone());
@@ -179,6 +184,17 @@ impl PrintedProgress {
             self.frame += 1;
         }
     }
+}
+
+/// Whether the build of a rollout was there before it.
+async fn was_built(client: &Client, rollout: &Rollout) -> bool {
+    let Some(number) = rollout.build else {
+        return false;
+    };
+    let build = client.build_get(&rollout.app, number).await;
+    build.is_ok_and(|build| {
+        build.value.state == "succeeded" && build.value.finished_at < Some(rollout.requested_at)
+    })
 }
 
 /// Whether a rollout is paused after its first copy because its app is set to pause.
@@ -305,8 +321,25 @@ async fn ended(session: &mut Session<'_>, rollout: &Stamped<Rollout>, elapsed: D
                  back further"
             ));
         }
+        if matches!(rollout.value.what, Kind::Deploy { .. }) {
+            tell_address(session, app).await;
+        }
     }
     result
+}
+
+/// Says where an app is reached, as far as that can be read now.
+async fn tell_address(session: &mut Session<'_>, app: &str) {
+    let Ok(Stamped { value: found, .. }) = session.client.app_addresses(app).await else {
+        return;
+    };
+    match (&found.urls[..], found.private.first()) {
+        ([], None) => {}
+        ([], Some(private)) => session
+            .output
+            .message(&format!("{app}: other apps reach it at {private}")),
+        (urls, _) => session.output.message(&format!("{app}: {}", urls.join(" "))),
+    }
 }
 
 /// A hint on where to read the full cause of a failure, depending on the failed step.
@@ -337,7 +370,7 @@ pub(crate) async fn serving(session: &Session<'_>, app: &str) -> String {
     }
 }
 
-/// Starts deploys of all apps at once, and follows them one after the other.
+/// Starts releases of all apps at once, and follows them one after the other.
 pub(crate) async fn deploy_all(session: &mut Session<'_>, apps: &[String], wait: &Wait) -> Result {
     if apps.is_empty() {
         session
@@ -358,7 +391,11 @@ async fn watch_all(session: &mut Session<'_>, apps: &[String], wait: &Wait) -> R
     let mut queued = Vec::new();
     let mut failures = Vec::new();
     for app in apps {
-        match session.client.app_deploy(app, None).await {
+        let asked = match session.client.app_release(app, &NewRelease::default()).await {
+            Err(error) if is_too_old(&error) => session.client.app_deploy(app, None).await,
+            asked => asked,
+        };
+        match asked {
             Ok(rollout) => queued.push((app, rollout)),
             Err(error) => failures.push(Failure::from(error)),
         }

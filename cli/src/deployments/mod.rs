@@ -1,14 +1,19 @@
 //! Apps: declarations, releases, builds, rollouts and logs.
 
 pub(crate) mod app;
+mod backups;
+mod declare;
 pub(crate) mod deploy;
 pub(crate) mod exec;
 mod follow;
 pub(crate) mod job;
 pub(crate) mod logs;
 pub(crate) mod node;
+pub(crate) mod proxy;
 mod reason;
 mod tables;
+pub(crate) mod top;
 mod upload;
 
+pub(crate) use declare::without_repeated_source;
 pub(crate) use follow::{Wait, deploy_all};

@@ -1,9 +1,11 @@
 //! Apps, releases, builds and instances as people see them.
 
 use super::reason::brief;
-use crate::shell::{Cell, Details, Table, Tone, age, exact, joined};
+use super::top::within;
+use crate::shell::{Cell, Details, Table, Tone, age, exact, joined, size};
 use onward_api::wire::Time;
 use onward_api::wire::app_data::Data;
+use onward_api::wire::app_figures::{Addresses, Figures};
 use onward_api::wire::latest::apps::{App, PublishedPort, Route, Spec};
 use onward_api::wire::rollouts::{Build, Instance, Release};
 
@@ -44,8 +46,8 @@ fn data(data: &Data) -> String {
 pub(super) fn waits(data: &Data) -> Option<String> {
     let since = exact(data.waiting_since?);
     Some(format!(
-        "waits since {since} for node {}, which has its data: start that node, or, if it is lost for good, start the app \
-         with --without-data",
+        "waits since {since} for node {}, which has its data: start that node, or, if it is lost for good, restore the app \
+         from a backup or start it with --without-data",
         data.node
     ))
 }
@@ -57,6 +59,10 @@ fn state(app: &App) -> Cell {
     }
     match app.trouble.as_deref() {
         Some("crashing") => return Cell::toned(format!("crashing, {} times", serving.crashes), Tone::Bad),
+        Some("incomplete") => return Cell::toned("a process is down", Tone::Bad),
+        Some("unwell") if serving.active.is_some() => {
+            return Cell::toned("serving, a copy was unwell", Tone::Fair);
+        }
         Some("never_served") => return Cell::toned("deploy failed", Tone::Bad),
         _ => {}
     }
@@ -64,8 +70,11 @@ fn state(app: &App) -> Cell {
         (true, ..) => Cell::toned("deleting", Tone::Fair),
         (_, false, None) => Cell::toned("stopped", Tone::Dim),
         (_, false, Some(_)) => Cell::toned("stopping", Tone::Fair),
-        (_, true, Some(_)) if app.spec.replicas > 1 => {
-            let (count, wanted) = (serving.copies().count(), app.spec.replicas as usize);
+        (_, true, Some(_)) if app.spec.replicas > 1 && !app.spec.every_node => {
+            let (count, wanted) = (
+                serving.copies().filter(|copy| copy.process.is_none()).count(),
+                app.spec.replicas as usize,
+            );
             let tone = if count < wanted { Tone::Fair } else { Tone::Good };
             Cell::toned(format!("serving, {count} of {wanted}"), tone)
         }
@@ -84,12 +93,15 @@ fn routes(routes: &[Route]) -> String {
     routes.join(",")
 }
 
-pub(super) fn details(app: &App) -> Details {
+pub(super) fn details(app: &App, addresses: Option<&Addresses>, figures: Option<&Figures>) -> Details {
     let spec = &app.spec;
     let copies = app.serving.copies().map(|active| {
-        let place = format!("{}:{}", active.address, active.port);
+        let place = match &active.process {
+            None => format!("at {}:{}", active.address, active.port),
+            Some(process) => format!("({process})"),
+        };
         format!(
-            "release {} as instance {} on node {} at {place}",
+            "release {} as instance {} on node {} {place}",
             active.release, active.instance, active.node
         )
     });
@@ -114,6 +126,12 @@ pub(super) fn details(app: &App) -> Details {
         .field("routes", routes(&spec.routes));
     let details = special(spec)
         .into_iter()
+        .chain(
+            addresses
+                .into_iter()
+                .flat_map(|it| [("address", it.urls.join(" ")), ("private", it.private.join(" "))]),
+        )
+        .chain(figures.into_iter().flat_map(measured))
         .filter(|(_, value)| !value.is_empty())
         .fold(details, |details, (name, value)| details.field(name, value));
     details
@@ -138,8 +156,27 @@ pub(super) fn details(app: &App) -> Details {
         .field("modified", app.modified)
 }
 
+/// What the nodes have counted; empty where there is nothing.
+fn measured(it: &Figures) -> [(&'static str, String); 3] {
+    let [half, most] = [50, 99].map(|percent| within(it.latency_us(percent)));
+    let requests = format!(
+        "{}, {} of them errors; 50% within {half}, 99% within {most}",
+        it.requests, it.errors
+    );
+    let uses = format!(
+        "{} of memory; {:.1} s of processor time",
+        size(it.memory_bytes),
+        it.cpu_ms as f64 / 1000.0
+    );
+    [
+        ("published at", it.published.join(", ")),
+        ("requests", if it.requests > 0 { requests } else { String::new() }),
+        ("uses", if it.memory_bytes > 0 { uses } else { String::new() }),
+    ]
+}
+
 /// The rarely used settings of an app; empty where unset.
-fn special(spec: &Spec) -> [(&'static str, String); 10] {
+fn special(spec: &Spec) -> [(&'static str, String); 12] {
     let text = |value: &Option<String>| value.clone().unwrap_or_default();
     let port = |port: &PublishedPort| match port.port {
         Some(to) => format!("{}:{to}", port.listen),
@@ -154,6 +191,11 @@ fn special(spec: &Spec) -> [(&'static str, String); 10] {
         false => "",
     };
     [
+        ("secrets", joined(&spec.secrets)),
+        (
+            "processes",
+            spec.processes.keys().cloned().collect::<Vec<_>>().join(", "),
+        ),
         ("base image", text(&spec.base_image)),
         (
             "static",
@@ -249,7 +291,9 @@ pub(super) fn build_table(builds: &[Build], now: Time) -> Table {
 
 pub(super) fn instance_table(instances: &[Instance]) -> Table {
     let mut table = Table::new(
-        &["INSTANCE", "RELEASE", "STATE", "NODE", "ADDRESS", "REASON"],
+        &[
+            "INSTANCE", "RELEASE", "STATE", "NODE", "ADDRESS", "PROCESS", "REASON",
+        ],
         &["ROLLOUT", "PID", "PLACED", "ENDED", "MODIFIED"],
     );
     for instance in instances {
@@ -259,13 +303,18 @@ pub(super) fn instance_table(instances: &[Instance]) -> Table {
             "stopped" => Tone::Dim,
             _ => Tone::Fair,
         };
-        let place = instance.address.as_ref().zip(instance.port);
+        let place = instance
+            .address
+            .as_ref()
+            .zip(instance.port)
+            .filter(|_| instance.process.is_none());
         table.push(vec![
             Cell::from(instance.instance),
             Cell::from(instance.release),
             Cell::toned(&instance.state, tone),
             Cell::from(instance.node),
             Cell::maybe(place.map(|(address, port)| format!("{address}:{port}"))),
+            Cell::from(instance.process.as_deref().unwrap_or("web")),
             Cell::maybe(instance.reason.as_deref().map(brief)),
             Cell::from(instance.rollout),
             Cell::maybe(instance.pid),

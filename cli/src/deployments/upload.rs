@@ -30,8 +30,7 @@ pub(super) async fn upload(session: &mut Session<'_>, app: &str, folder: &Path) 
     let Some(name) = spec.archive else {
         let source = spec.source.repository;
         return Err(Failure::usage(format!(
-            "app {app} has its source in {source}, and takes no folder: `onward app set {app} --archive {app}.tar.gz` with its \
-             other options changes that"
+            "app {app} has its source in {source}, and takes no folder: `onward app set {app} --archive {app}.tar.gz` changes that"
         )));
     };
     if folder.is_file() {

@@ -44,8 +44,14 @@ pub(crate) fn summary(plan: &Plan) -> String {
 
 /// One field: `path: old -> new`.
 pub(crate) fn line(difference: &Difference, color: bool) -> String {
+    // Plans end up in the logs of pipelines, and variables have passwords.
+    let is_hidden = matches!(
+        Vec::from_iter(difference.field.split('.'))[..],
+        ["spec", "env" | "build_env", ..]
+    );
     let side = |value: &Value, tone: Tone| match value {
         Value::Null => "(none)".to_owned(),
+        _ if is_hidden => tone.paint("(hidden)", color),
         value => tone.paint(&short(value), color),
     };
     let (from, to) = (
@@ -118,6 +124,12 @@ mod tests {
              ! boot template `t`, line 2: no\n"
         );
         assert_eq!(summary(&plan), "1 to create, 1 to update, 1 unchanged");
+    }
+
+    #[test]
+    fn variables_of_apps_are_not_shown() {
+        let line = line(&field("spec.env.DOOR", Value::Null, json!("sesame")), false);
+        assert_eq!(line, "spec.env.DOOR: (none) -> (hidden)");
     }
 
     #[test]

@@ -51,7 +51,8 @@ pub struct Apply {
     /// Skip the confirmation
     #[arg(short, long)]
     yes: bool,
-    /// Afterwards deploy the apps whose running release differs from their declaration, and follow the rollouts
+    /// Afterwards roll out the apps whose running release differs from their declaration: with the code that serves, unless they
+    /// name another source
     #[arg(long)]
     deploy: bool,
     #[command(flatten)]
@@ -104,15 +105,13 @@ fn to_deploy(plan: &Planned) -> Vec<String> {
 /// Prints which apps need a deploy, and how to start it.
 fn tell_deploys(session: &mut Session<'_>, plan: &Planned) {
     let apps = to_deploy(plan);
-    let how = match apps.as_slice() {
-        [] => return,
-        [app] => format!("`onward deploy {app}`"),
-        _ => "`onward apply --deploy`".to_owned(),
-    };
+    if apps.is_empty() {
+        return;
+    }
     let number = count(apps.len() as u64, "app");
     let takes = if apps.len() == 1 { "takes" } else { "take" };
     session.output.message(&format!(
-        "{number} {takes} a deploy to run as declared: {} ({how})",
+        "{number} {takes} a deploy to run as declared: {} (`onward apply --deploy`)",
         apps.join(", ")
     ));
 }

@@ -132,6 +132,16 @@ fn expand(
             "{place}: it is not a map with `kind` and the fields of its kind"
         )));
     };
+    // What `onward app get` prints: the declaration counts, and not how the app fares.
+    if !fields.contains_key("kind")
+        && ["name", "spec", "serving"]
+            .iter()
+            .all(|field| fields.contains_key(*field))
+    {
+        let spec = crate::deployments::without_repeated_source(fields["spec"].take());
+        fields.retain(|field, _| field == "name");
+        fields.extend([("kind".to_owned(), "app".into()), ("spec".to_owned(), spec)]);
+    }
     if fields.get("kind").and_then(Value::as_str) != Some("machine_inventory") {
         objects.push(Object {
             origin: place.to_string(),

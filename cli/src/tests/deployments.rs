@@ -91,7 +91,13 @@ fn a_deploy_need_not_be_followed_and_is_not_for_ever() {
     let server = deploying(vec![rollout(&["queued", "building"], false, None)]);
     let setting = Setting::of(&server);
     let ran = setting.run(&["deploy", "hello", "--no-wait", "-o", "json"]);
-    assert_eq!((ran.code, server.seen().len()), (0, 1), "{ran:?}");
+    assert_eq!(ran.code, 0, "{ran:?}");
+    assert!(
+        server
+            .seen()
+            .iter()
+            .all(|request| !request.target.contains("/rollouts"))
+    );
     let ran = setting.run(&["rollback", "hello", "3", "--wait", "1ms"]);
     assert_eq!(ran.code, 4);
     assert!(
@@ -113,7 +119,7 @@ fn an_attempt_that_failed_is_told_with_its_reason() {
             (_, target) if target.contains("/failures") => {
                 Answer::json(200, &json!({"items": [failed], "next": null, "revision": 8}))
             }
-            _ if looks.fetch_add(1, Ordering::SeqCst) == 0 => {
+            (_, target) if target.contains("/rollouts") && looks.fetch_add(1, Ordering::SeqCst) == 0 => {
                 let mut state = rollout(&["queued", "building"], false, None);
                 state["failures"] = json!(1);
                 state["next_attempt_at"] = json!("2026-01-01T00:00:02Z");

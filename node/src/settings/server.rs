@@ -85,7 +85,7 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     /// address of the network. Needed where peers listen on all addresses.
     "ingress.instance_address": Text, or "loopback; for apps over TCP the address of `peer.listen`";
 
-    /// The directory in which apps keep what is to last: [data of apps](apps.md#where-the-data-are).
+    /// The directory in which apps keep what is to last: [data of apps](app-data.md#where-the-data-are).
     "apps.data_dir": Text, or "`data_dir` and `-apps`";
     /// The user that builds and apps run as. Another than its own takes a server that may switch users, as root and the
     /// packaged one may.

@@ -101,9 +101,9 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "ingress.port": Number = "7480";
     /// Every app is reached as `NAME.DOMAIN`, whatever routes it has.
     "ingress.domain": Text, or "`apps.` and `dns.zone`";
-    /// The addresses and networks of the proxies in front of the ingress: [behind a proxy](apps.md#behind-a-proxy).
+    /// The addresses and networks of the proxies in front of the ingress: [behind a proxy](ingress.md#behind-a-proxy).
     "ingress.trusted_proxies": List = r#"["127.0.0.0/8","::1/128"]"#;
-    /// The ports that [apps may publish](apps.md#ports-for-other-protocols), as `5432,7000-7999`; empty for none.
+    /// The ports that [apps may publish](ingress.md#ports-for-other-protocols), as `5432,7000-7999`; empty for none.
     "ingress.ports": Text = "1024-65535";
     /// The seconds that nothing may move between the ingress and an instance that owes it an answer.
     "ingress.timeout_s": Number = "120";
@@ -113,7 +113,7 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// once the longer one has passed, so that no app runs twice.
     "apps.lost_after_s": Number = "15";
     /// The [secret](access.md#secrets) that has logins for private repositories over https:
-    /// [where source comes from](apps.md#where-source-comes-from).
+    /// [where source comes from](sources.md).
     "git.credentials_secret": Text;
     /// The secrets that have private keys for repositories over ssh, by host: `{"git.example" = "deploy-key"}`.
     "git.ssh_keys": Table = "{}", or "the keys of the server's user";

@@ -6,7 +6,8 @@
 //!
 //! A deploy loses no request: an instance without a route finishes the requests that it has, and where an instance cannot be
 //! connected to, the table is looked at again before the client gets an error. Nothing is sent twice, save a request without
-//! effect (GET, HEAD, OPTIONS, no body) on a connection that the instance had closed.
+//! effect (GET, HEAD, OPTIONS, no body) on a connection that the instance had closed, or to an instance that was replaced
+//! before it answered.
 //!
 //! The log alone decides where requests go. A request for an app without an instance is refused, and held only where an instance
 //! of an app that never runs twice gives way to the next.
@@ -20,6 +21,7 @@ pub mod published;
 pub mod reach;
 mod respond;
 mod table;
+pub mod traffic;
 mod upload;
 mod upstream;
 mod wire;
@@ -42,6 +44,7 @@ use table::{Key, Table};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use traffic::Traffic;
 use upstream::Upstream;
 
 /// The least time between two polls of an advancing log: each wakes the node.
@@ -65,6 +68,7 @@ struct Shared {
     known: Mutex<HashMap<Key, Arc<Upstream>>>,
     slots: Arc<Semaphore>,
     settings: Live<Settings>,
+    traffic: Traffic,
     /// Cancelled when the node is about to stop: from then on each answer closes its connection.
     draining: CancellationToken,
 }
@@ -109,6 +113,7 @@ impl Ingress {
             known: Mutex::default(),
             slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
             settings: Live::new(settings),
+            traffic: Traffic::default(),
             draining: CancellationToken::new(),
         };
         Ingress {
@@ -132,6 +137,11 @@ impl Ingress {
     /// The way to instances that this ingress takes.
     pub fn reach(&self) -> Reach {
         self.shared.reach.clone()
+    }
+
+    /// The requests that this ingress has served.
+    pub fn traffic(&self) -> &Traffic {
+        &self.shared.traffic
     }
 
     fn known(&self) -> MutexGuard<'_, HashMap<Key, Arc<Upstream>>> {
@@ -181,6 +191,9 @@ impl Ingress {
                 continue;
             }
             upstream.retire();
+            if table.awaits(upstream.app()) {
+                upstream.tunnels.cancel();
+            }
             if upstream.in_flight() > 0 {
                 kept.insert(key, upstream);
             }

@@ -4,6 +4,7 @@ use crate::headers::{self, Sender};
 use crate::reach::Reach;
 use crate::respond::{allowed, problem};
 use crate::table::{RouteMatch, Table};
+use crate::traffic::Visit;
 use crate::upload::{Progress, Upload};
 use crate::upstream::{Body, InFlight, Link, Upstream};
 use crate::{Ingress, REQUESTS_MAX};
@@ -50,11 +51,24 @@ impl Ingress {
         let asks_first = accepts.contains_key(header::EXPECT);
         // An upload reads its body to the end, whether an instance or the ingress answers.
         let request = request.map(|body| Upload::new(body, asks_first));
-        let version = request.version();
-        let mut response = match self.pass_on(peer, request, client_upgrade).await {
+        let (version, method, target) = (request.version(), request.method().clone(), request.uri().clone());
+        let (began, mut app) = (Instant::now(), None);
+        let mut response = match self.pass_on(peer, request, client_upgrade, &mut app).await {
             Ok(response) => response,
             Err((status, detail)) => problem(status, &accepts, &detail),
         };
+        if let Some(app) = app {
+            let host = accepts.get(header::HOST).and_then(|host| host.to_str().ok());
+            let served = Visit {
+                client: peer.ip().to_canonical(),
+                method: &method,
+                host: target.host().or(host).unwrap_or_default(),
+                target: &target,
+                status: response.status(),
+                took: began.elapsed(),
+            };
+            self.shared.traffic.count(app, &served);
+        }
         // HTTP/2 announces the end of a connection by a frame of its own.
         let switches = response.status() == StatusCode::SWITCHING_PROTOCOLS;
         if self.shared.draining.is_cancelled() && version <= Version::HTTP_11 && !switches {
@@ -64,12 +78,13 @@ impl Ingress {
         response
     }
 
-    /// Sends a request on, and brings back the answer.
+    /// Sends a request on, and brings back the answer. `app` becomes the one that it was for.
     async fn pass_on(
         &self,
         peer: SocketAddr,
         request: Request<Upload>,
         client_upgrade: Option<OnUpgrade>,
+        app: &mut Option<Name>,
     ) -> Result<Response<Body>, Refusal> {
         let slot = Arc::clone(&self.shared.slots).try_acquire_owned().map_err(|_| {
             let detail = format!("{REQUESTS_MAX} requests are under way, which is the limit of this ingress");
@@ -112,14 +127,14 @@ impl Ingress {
         }
         let progress = body.progress();
         let request = Request::from_parts(parts, body.boxed());
-        let (response, connection, counted) = self.send(&host, request, &progress).await?;
+        let (response, connection, counted) = self.send(&host, request, &progress, app).await?;
         answer(
             response,
             client_upgrade,
             Exchange {
                 progress,
                 connection,
-                _counted: counted,
+                counted,
                 _slot: slot,
             },
         )
@@ -151,6 +166,7 @@ impl Ingress {
         host: &str,
         mut request: Request<Body>,
         upload: &Progress,
+        app: &mut Option<Name>,
     ) -> Result<(Response<Incoming>, AbortHandle, InFlight), Refusal> {
         // `OPTIONS *` is about the server as a whole: that of the host's root.
         let path = match request.uri().path() {
@@ -160,7 +176,9 @@ impl Ingress {
         let mut table = self.shared.table.subscribe();
         let (give_up, give_up_waiting) = (Instant::now() + CONNECT_RETRY, Instant::now() + HOLD);
         loop {
-            let upstream = match self.find(&mut table, host, &path) {
+            let found = self.find(&mut table, host, &path);
+            *app = found.app().cloned();
+            let upstream = match found {
                 RouteMatch::Upstream(upstream) => upstream,
                 RouteMatch::Awaited(_) if Instant::now() < give_up_waiting => {
                     let _ = tokio::time::timeout_at(give_up_waiting, table.changed()).await;
@@ -190,7 +208,7 @@ impl Ingress {
                 Ok((response, connection)) => return Ok((response, connection, counted)),
                 Err(Failed::Answered(refusal)) => return Err(refusal),
                 Err(Failed::NotConnected(unsent, error)) => {
-                    if Instant::now() >= give_up {
+                    if Instant::now() >= give_up && !upstream.is_retired() {
                         let detail = format!(
                             "app `{}`: its instance cannot be reached: {error}",
                             upstream.app()
@@ -241,15 +259,20 @@ impl Attempt<'_> {
             Ok(link) => link,
             Err(error) => return Err(Failed::NotConnected(Box::new(request), error)),
         };
-        match self.over(link, request).await {
-            AttemptResult::Answered(response, connection) => Ok((response, connection)),
-            AttemptResult::Unsent(unsent) => {
-                let error = std::io::Error::from(std::io::ErrorKind::ConnectionReset);
-                Err(Failed::NotConnected(Box::new(unsent), error))
-            }
-            AttemptResult::Broken(error) => Err(self.broken(&error)),
-            AttemptResult::TimedOut => Err(self.timed_out()),
-        }
+        let spare = repeatable(&request);
+        let unsent = match self.over(link, request).await {
+            AttemptResult::Answered(response, connection) => return Ok((response, connection)),
+            AttemptResult::Unsent(unsent) => unsent,
+            // An instance that hung is ended with the requests that it had.
+            AttemptResult::Broken(error) => spare
+                .filter(|_| self.upstream.is_retired())
+                .ok_or_else(|| self.broken(&error))?,
+            AttemptResult::TimedOut => return Err(self.timed_out()),
+        };
+        Err(Failed::NotConnected(
+            Box::new(unsent),
+            std::io::ErrorKind::ConnectionReset.into(),
+        ))
     }
 
     async fn over(&self, mut link: Link, request: Request<Body>) -> AttemptResult {
@@ -335,7 +358,7 @@ struct Exchange {
     progress: Arc<Progress>,
     /// The connection to the instance.
     connection: AbortHandle,
-    _counted: InFlight,
+    counted: InFlight,
     _slot: OwnedSemaphorePermit,
 }
 
@@ -377,7 +400,8 @@ async fn tunnel(client: OnUpgrade, instance: OnUpgrade, exchange: Exchange) {
     match tokio::try_join!(client, instance) {
         Ok((client, instance)) => {
             let (mut client, mut instance) = (TokioIo::new(client), TokioIo::new(instance));
-            if let Err(error) = tokio::io::copy_bidirectional(&mut client, &mut instance).await {
+            let both = tokio::io::copy_bidirectional(&mut client, &mut instance);
+            if let Some(Err(error)) = exchange.counted.0.tunnels.run_until_cancelled(both).await {
                 tracing::debug!(%error, "tunnel ended");
             }
         }

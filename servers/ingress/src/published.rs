@@ -1,37 +1,33 @@
-//! Published ports of apps that do not speak HTTP: every node listens on them, beside its ingress, and hands each
-//! connection to an instance of the app.
+//! Ports that lead to apps, whichever protocol they speak: every node listens on them, and hands each connection to an instance.
 //!
-//! A connection that finds no instance, as between two releases of a single-instance app, waits up to [`RETRY`] for the
-//! next.
+//! Published ports are beside the ingress, for everybody. Private ones are for other apps: at an address of loopback for plain
+//! processes, and at the gateway of each network of containers for those in it.
 
 use crate::reach::Reach;
 use crate::{deployments_changed, notice_loss};
+use ipnet::{IpNet, Ipv4Net};
+use nix::sys::socket::{setsockopt, sockopt};
 use onward_node::{Live, Reader, Task};
 use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::instances::{self, Active};
+use onward_statemachine::deployments::instances::{self, PrivatePorts};
 use onward_statemachine::{Fault, View, deployments};
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr as LocalAddr, UnixDatagram};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::Semaphore;
-use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 /// The most connections at once; further ones wait in the kernel's queue.
 const CONNECTIONS_MAX: usize = 16_384;
-/// How long a connection waits for an instance to accept it.
-const RETRY: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_millis(100);
+const BACKLOG: u32 = 1024;
 /// How long until a port that is taken is tried again.
 const AGAIN: Duration = Duration::from_secs(5);
-
-/// The target of a published port: an app, and a port of its container or else its own port.
-type Target = (Name, Option<u16>);
 
 /// Where apps may publish ports on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,191 +36,286 @@ pub struct Permitted {
     pub ports: Vec<RangeInclusive<u16>>,
 }
 
-/// The published ports of this node.
+/// The ports of this node.
 pub struct Published {
     pub permitted: Live<Permitted>,
+    /// The address at which plain processes reach other apps.
+    pub private: Ipv4Addr,
+    /// The networks of containers, each with the address of its gateway.
+    pub gateways: Live<Vec<Ipv4Net>>,
+    /// Where the published ports of each app listen.
+    pub listening: Live<BTreeMap<Name, Vec<SocketAddr>>>,
+    /// The id of the cluster.
+    pub cluster: String,
     pub reader: Arc<dyn Reader>,
     pub reach: Reach,
 }
 
-impl Permitted {
-    fn address_of(&self, port: u16) -> Option<SocketAddr> {
-        let is_permitted = self.ports.iter().any(|range| range.contains(&port));
-        is_permitted.then(|| SocketAddr::new(self.address, port))
-    }
+/// The ports of a running app, as the log has them.
+struct Declared {
+    app: Name,
+    published: BTreeMap<u16, Option<u16>>,
+    publish_at: Option<IpNet>,
+    private: Option<PrivatePorts>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Target {
+    app: Name,
+    /// A port of its container, or else the one that it serves on.
+    port: Option<u16>,
+    /// Who may connect to a private port.
+    clients: Option<Ipv4Net>,
 }
 
 struct Open {
-    address: SocketAddr,
     target: Target,
-    stop: CancellationToken,
-}
-
-impl Drop for Open {
-    fn drop(&mut self) {
-        self.stop.cancel();
-    }
+    _accepts: AbortOnDropHandle<()>,
+    _claim: Option<UnixDatagram>,
 }
 
 impl Published {
-    /// Listens on the ports that apps publish, for as long as it is polled.
+    /// Listens on the ports of apps, for as long as it is polled.
     pub async fn run(self, task: Task) {
         let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        let mut open: BTreeMap<u16, Open> = BTreeMap::new();
-        let mut seen = None;
-        let mut wanted = BTreeMap::new();
+        let mut open: BTreeMap<SocketAddr, Open> = BTreeMap::new();
         loop {
             let stamp = self.reader.stamp().applied;
-            let changed = self.reader.read(deployments::changed);
-            if seen != Some(changed) {
-                seen = Some(changed);
-                wanted = self.reader.read(self::wanted);
+            let (seen, declared) = self
+                .reader
+                .read(|view| Ok((deployments::changed(view)?, declared(view)?)));
+            let (permitted, gateways) = (self.permitted.get(), self.gateways.get());
+            let mut alarms = BTreeMap::new();
+            let mut wanted = published(&declared, &permitted, &mut alarms);
+            self.add_private(&declared, &gateways, &mut wanted);
+            let count = open.len();
+            open.retain(|address, open| wanted.get(address) == Some(&open.target));
+            if open.len() < count {
+                // A port that changes hands is closed by the task that had it.
+                tokio::time::sleep(Duration::from_millis(20)).await;
             }
-            let permitted = self.permitted.get();
-            open.retain(|port, open| {
-                wanted.get(port) == Some(&open.target) && permitted.address_of(*port) == Some(open.address)
-            });
-            let mut missing = Vec::new();
-            for (port, target) in &wanted {
-                if open.contains_key(port) {
-                    continue;
-                }
-                match self.listen(permitted.address_of(*port), target, &places).await {
-                    Ok(listening) => {
-                        open.insert(*port, listening);
+            wanted.retain(|address, _| !open.contains_key(address));
+            let mut is_whole = true;
+            for (address, target) in wanted {
+                match self.listen(address, &target, &places) {
+                    Ok(Some(listening)) => drop(open.insert(address, listening)),
+                    Ok(None) => is_whole = false,
+                    Err(error) => {
+                        is_whole = false;
+                        alarms.insert(
+                            (target.app.clone(), address.port()),
+                            taken(address, &target, &error),
+                        );
                     }
-                    Err(error) => missing.push(format!("port {port} of app {}: {error}", target.0)),
                 }
             }
-            match (missing.is_empty(), open.len()) {
-                (false, _) => task.failed(format_args!("{}", missing.join("; "))),
-                (true, 0) => task.set("has no ports to serve"),
-                (true, count) => task.set(format!("serves {count} ports")),
-            }
-            let again = async {
-                match missing.is_empty() {
-                    true => std::future::pending().await,
-                    false => tokio::time::sleep(AGAIN).await,
-                }
-            };
+            task.set_alarms("apps", alarms.into_values());
+            task.set(match self.show(&open) {
+                0 => "has no ports to serve".to_owned(),
+                count => format!("serves {count} ports"),
+            });
             tokio::select! {
-                () = deployments_changed(&*self.reader, stamp, seen) => {}
-                () = again => {}
+                () = deployments_changed(&*self.reader, stamp, Some(seen)) => {}
+                () = tokio::time::sleep(AGAIN), if !is_whole => {}
                 () = self.permitted.until(|now| *now != *permitted) => {}
+                () = self.gateways.until(|now| *now != *gateways) => {}
             }
         }
     }
 
-    async fn listen(
+    /// Tells where published ports listen, and returns how many do.
+    fn show(&self, open: &BTreeMap<SocketAddr, Open>) -> usize {
+        let mut listening: BTreeMap<Name, Vec<SocketAddr>> = BTreeMap::new();
+        for (address, open) in open.iter().filter(|(_, open)| open.target.clients.is_none()) {
+            listening
+                .entry(open.target.app.clone())
+                .or_default()
+                .push(*address);
+        }
+        let count = listening.values().map(Vec::len).sum();
+        self.listening.set(listening);
+        count
+    }
+
+    fn add_private(
         &self,
-        address: Option<SocketAddr>,
+        declared: &[Declared],
+        gateways: &[Ipv4Net],
+        wanted: &mut BTreeMap<SocketAddr, Target>,
+    ) {
+        let networks = [&[Ipv4Net::new_assert(self.private, 8)], gateways].concat();
+        for Declared { app, private, .. } in declared {
+            for port in private
+                .iter()
+                .flat_map(|ports| ports.own.into_iter().chain([ports.port]))
+            {
+                let is_everywhere =
+                    |any: IpAddr| wanted.get(&(any, port).into()).is_some_and(|it| it.app == *app);
+                if is_everywhere(Ipv4Addr::UNSPECIFIED.into())
+                    || is_everywhere(std::net::Ipv6Addr::UNSPECIFIED.into())
+                {
+                    continue;
+                }
+                for network in &networks {
+                    let target = Target {
+                        app: app.clone(),
+                        port: None,
+                        clients: Some(*network),
+                    };
+                    wanted.entry((network.addr(), port).into()).or_insert(target);
+                }
+            }
+        }
+    }
+
+    /// Opens a port; `None` where another node of the cluster on this machine has it, as in `onward dev`.
+    fn listen(
+        &self,
+        address: SocketAddr,
         target: &Target,
         places: &Arc<Semaphore>,
-    ) -> io::Result<Open> {
-        let address =
-            address.ok_or_else(|| io::Error::other("`ingress.ports` does not let apps have it here"))?;
-        let listener = TcpListener::bind(address).await?;
-        let stop = CancellationToken::new();
+    ) -> io::Result<Option<Open>> {
+        let mut claim = None;
+        if target.clients.is_none() {
+            let name = LocalAddr::from_abstract_name(format!("onward/{}/{address}", self.cluster))?;
+            claim = match UnixDatagram::bind_addr(&name) {
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Ok(None),
+                bound => bound.ok(),
+            };
+        }
+        let socket = if address.is_ipv4() {
+            TcpSocket::new_v4()
+        } else {
+            TcpSocket::new_v6()
+        }?;
+        socket.set_reuseaddr(true)?;
+        if target.clients.is_some() {
+            // Podman makes the bridge of a network with its first container.
+            setsockopt(&socket, sockopt::IpFreebind, &true)?;
+        }
+        socket.bind(address)?;
         let accepts = accept(
-            listener,
+            socket.listen(BACKLOG)?,
             target.clone(),
-            Arc::clone(&self.reader),
             self.reach.clone(),
             Arc::clone(places),
         );
-        let token = stop.clone();
-        tokio::spawn(async move {
-            tokio::select! {
-                () = token.cancelled() => {}
-                () = accepts => {}
-            }
-        });
-        Ok(Open {
-            address,
+        Ok(Some(Open {
             target: target.clone(),
-            stop,
-        })
+            _accepts: AbortOnDropHandle::new(tokio::spawn(accepts)),
+            _claim: claim,
+        }))
     }
 }
 
-/// The ports that running apps publish.
-fn wanted(view: &dyn View) -> Result<BTreeMap<u16, Target>, Fault> {
+fn taken(address: SocketAddr, Target { app, clients, .. }: &Target, error: &io::Error) -> String {
+    match clients {
+        None => format!(
+            "app `{app}` cannot be published at {address} ({error}): end what listens there, or publish another port"
+        ),
+        Some(_) => format!(
+            "`{app}.internal:{}` does not lead to app `{app}` ({error}): end what listens on that port at all addresses",
+            address.port()
+        ),
+    }
+}
+
+fn declared(view: &dyn View) -> Result<Vec<Declared>, Fault> {
+    let private = instances::private_ports(view)?;
+    let apps = apps::list(view, None, usize::MAX)?.items.into_iter();
+    let running = apps.filter(|(_, row)| row.running && !row.deleting);
+    let declared = running.map(|(app, row)| Declared {
+        private: private.get(&app).copied(),
+        published: row.spec.ports,
+        publish_at: row.spec.publish_at,
+        app,
+    });
+    Ok(declared.collect())
+}
+
+/// The published ports that this node is to have; those that it may not have become alarms.
+fn published(
+    declared: &[Declared],
+    permitted: &Permitted,
+    alarms: &mut BTreeMap<(Name, u16), String>,
+) -> BTreeMap<SocketAddr, Target> {
     let mut wanted = BTreeMap::new();
-    for (name, app) in apps::list(view, None, usize::MAX)?.items {
-        if app.running && !app.deleting {
-            let ports = app.spec.ports.iter();
-            wanted.extend(ports.map(|(listen, port)| (*listen, (name.clone(), *port))));
+    for Declared {
+        app,
+        published,
+        publish_at,
+        ..
+    } in declared.iter().filter(|it| !it.published.is_empty())
+    {
+        let addresses = publish_at.map_or(vec![permitted.address], |network| {
+            within(network, permitted.address)
+        });
+        for (&listen, &port) in published {
+            if !permitted.ports.iter().any(|range| range.contains(&listen)) {
+                let alarm = format!(
+                    "app `{app}` cannot be published at port {listen}: `ingress.ports` does not let apps have it"
+                );
+                alarms.insert((app.clone(), listen), alarm);
+                continue;
+            }
+            for address in &addresses {
+                wanted.insert(
+                    (*address, listen).into(),
+                    Target {
+                        app: app.clone(),
+                        port,
+                        clients: None,
+                    },
+                );
+            }
         }
     }
-    Ok(wanted)
+    wanted
 }
 
-async fn accept(
-    listener: TcpListener,
-    (app, port): Target,
-    reader: Arc<dyn Reader>,
-    reach: Reach,
-    places: Arc<Semaphore>,
-) {
+/// The addresses of this machine in a network. No app listens beyond loopback where the ingress does not.
+fn within(network: IpNet, ingress: IpAddr) -> Vec<IpAddr> {
+    let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
+    let addresses = interfaces.filter_map(|interface| {
+        let address = interface.address?;
+        let v4 = address.as_sockaddr_in().map(|address| IpAddr::from(address.ip()));
+        v4.or(address.as_sockaddr_in6().map(|address| address.ip().into()))
+    });
+    addresses
+        .filter(|address| network.contains(address) && (address.is_loopback() || !ingress.is_loopback()))
+        .collect()
+}
+
+async fn accept(listener: TcpListener, target: Target, reach: Reach, places: Arc<Semaphore>) {
     loop {
-        let place = Arc::clone(&places).acquire_owned().await;
-        let client = match listener.accept().await {
-            Ok((client, _)) => client,
+        let (mut client, from) = match listener.accept().await {
+            Ok(accepted) => accepted,
             Err(error) => {
                 // Most likely the process has no file descriptor left, and the next accept would fail at once.
-                tracing::warn!(%error, "a published port cannot accept a connection");
-                tokio::time::sleep(PAUSE).await;
+                tracing::warn!(%error, "the port of an app cannot accept a connection");
+                tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             }
         };
-        let (app, reader, reach) = (app.clone(), Arc::clone(&reader), reach.clone());
+        // Neighbours of the machine can route to a gateway, too.
+        if target
+            .clients
+            .is_some_and(|clients| !IpNet::from(clients).contains(&from.ip()))
+        {
+            continue;
+        }
+        let place = Arc::clone(&places).acquire_owned().await;
+        let (Target { app, port, .. }, reach) = (target.clone(), reach.clone());
         tokio::spawn(async move {
-            if let Err(error) = pass(client, &app, port, &*reader, &reach).await {
-                tracing::debug!(%app, %error, "a connection to a published port ended");
+            let passed = async {
+                notice_loss(&client)?;
+                let (mut instance, _counted) = reach.connect_any(&app, port).await?;
+                tokio::io::copy_bidirectional(&mut client, &mut instance).await
+            };
+            if let Err(error) = passed.await {
+                tracing::debug!(%app, %error, "a connection to the port of an app ended");
             }
             drop(place);
         });
     }
-}
-
-/// Hands a connection to an instance that accepts it.
-async fn pass(
-    mut client: TcpStream,
-    app: &Name,
-    port: Option<u16>,
-    reader: &dyn Reader,
-    reach: &Reach,
-) -> io::Result<()> {
-    notice_loss(&client)?;
-    let give_up = Instant::now() + RETRY;
-    loop {
-        let mut failure = io::Error::other("no copy of it serves");
-        for active in
-            in_turn(reader.read(|view| Ok(instances::serving(view, app)?.unwrap_or_default().active)))
-        {
-            match reach.connect_to(app, &active, port).await {
-                Ok(mut instance) => {
-                    let _counted = reach.count(app, active.ordinal);
-                    return tokio::io::copy_bidirectional(&mut client, &mut instance)
-                        .await
-                        .map(drop);
-                }
-                Err(error) => failure = error,
-            }
-        }
-        if Instant::now() >= give_up {
-            return Err(failure);
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-}
-
-/// All instances, rotated so that each connection starts with a different one.
-fn in_turn(mut copies: Vec<Active>) -> Vec<Active> {
-    static TURN: AtomicUsize = AtomicUsize::new(0);
-    if !copies.is_empty() {
-        let first = TURN.fetch_add(1, Ordering::Relaxed) % copies.len();
-        copies.rotate_left(first);
-    }
-    copies
 }

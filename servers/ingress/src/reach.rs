@@ -6,16 +6,18 @@
 //! and closes it where that fails.
 
 use onward_node::{Members, Reader, Stream};
-use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{self, Active, Ordinal};
 use onward_statemachine::deployments::{self, releases};
 use onward_statemachine::{NodeId, system};
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 
 /// The name of the service between members.
 const SERVICE: &str = "apps";
@@ -24,6 +26,9 @@ pub const CONNECT: Duration = Duration::from_secs(2);
 /// The longest line that names an instance: the name of an app and two numbers.
 const LINE_BYTES_MAX: u64 = 128;
 const CONNECTED: u8 = 1;
+/// How long a connection waits for any instance to accept it, and between two tries.
+const RETRY: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(100);
 
 /// The way from this node to the instances of all nodes.
 #[derive(Clone)]
@@ -96,15 +101,37 @@ impl Reach {
         }
     }
 
-    /// Counts a connection to a published port until the guard is dropped.
-    pub fn count(&self, app: &Name, ordinal: Ordinal) -> ConnectionGuard {
-        self.under_way.count(app, ordinal)
-    }
-
     /// The connections to published ports of an instance that this node has a part in.
     pub fn under_way(&self, app: &Name, ordinal: Ordinal) -> usize {
         let all = self.under_way.lock();
         all.get(&(app.clone(), ordinal)).copied().unwrap_or_default()
+    }
+
+    /// Connects to a copy of an app that takes the connection, and waits a while for one: between two releases of an app that
+    /// never runs twice, there is none.
+    pub async fn connect_any(&self, app: &Name, port: Option<u16>) -> io::Result<(Stream, ConnectionGuard)> {
+        static TURN: AtomicUsize = AtomicUsize::new(0);
+        let give_up = Instant::now() + RETRY;
+        loop {
+            let serving = self
+                .reader
+                .read(|view| instances::serving(view, app))
+                .unwrap_or_default();
+            let mut copies: Vec<&Active> = serving.web().collect();
+            let first = TURN.fetch_add(1, Ordering::Relaxed) % copies.len().max(1);
+            copies.rotate_left(first);
+            let mut failure = io::Error::other("no copy of it serves");
+            for active in copies {
+                match self.connect_to(app, active, port).await {
+                    Ok(instance) => return Ok((instance, self.under_way.count(app, active.ordinal))),
+                    Err(error) => failure = error,
+                }
+            }
+            if Instant::now() >= give_up {
+                return Err(failure);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
     }
 
     pub async fn connect(&self, app: &Name, active: &Active) -> io::Result<Stream> {
@@ -112,7 +139,12 @@ impl Reach {
     }
 
     /// Connects to an instance, at this port of its container or else at its serving port.
-    pub async fn connect_to(&self, app: &Name, active: &Active, port: Option<u16>) -> io::Result<Stream> {
+    async fn connect_to(&self, app: &Name, active: &Active, port: Option<u16>) -> io::Result<Stream> {
+        let is_contained = |_: &u16| {
+            let release = self.reader.read(|view| releases::get(view, app, active.release));
+            release.is_some_and(|release| release.spec.is_contained())
+        };
+        let port = port.filter(is_contained);
         // Nodes of earlier releases serve no such connections, and their instances listen where others reach them.
         let through_node = active.node != self.node
             && self.reader.read(system::gate).feature_level >= deployments::FEATURE_LEVEL;
@@ -162,18 +194,21 @@ async fn pass(
     let naming = async { (&mut stream).take(LINE_BYTES_MAX).read_line(&mut line).await };
     within(CONNECT, naming).await?;
     let found = named(line.trim_end()).and_then(|(app, release, ordinal, port)| {
-        let (row, declared) = reader.read(|view| {
+        let (row, made) = reader.read(|view| {
             let row = instances::instance(view, &app, release, ordinal)?;
-            Ok((row, apps::get(view, &app)?))
+            Ok((
+                row,
+                port.map(|_| releases::get(view, &app, release))
+                    .transpose()?
+                    .flatten(),
+            ))
         });
-        let published =
-            |port: &u16| declared.is_some_and(|app| app.spec.ports.values().any(|to| *to == Some(*port)));
         let here = row.filter(|row| row.node == node && !row.state.is_end());
         let process = here.and_then(|row| row.process)?;
-        let port = match port {
-            Some(port) => Some(port).filter(published)?,
-            None => process.port,
-        };
+        // The other ports at the address of a plain process are the machine's.
+        let port = port
+            .filter(|_| made.is_some_and(|made| made.spec.is_contained()))
+            .unwrap_or(process.port);
         Some((process.address, port, under_way.count(&app, ordinal)))
     });
     let (address, port, _counted) =

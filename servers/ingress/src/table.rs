@@ -44,6 +44,16 @@ pub(crate) enum RouteMatch {
     Nothing,
 }
 
+impl RouteMatch {
+    pub(crate) fn app(&self) -> Option<&Name> {
+        match self {
+            RouteMatch::Upstream(upstream) => Some(upstream.app()),
+            RouteMatch::Unavailable { app, .. } | RouteMatch::Awaited(app) => Some(app),
+            RouteMatch::Nothing => None,
+        }
+    }
+}
+
 impl Table {
     /// The table of a routing, taking over from `known` the upstreams that stay.
     pub(crate) fn new(routing: Routing, domain: Option<String>, known: &HashMap<Key, Arc<Upstream>>) -> Self {
@@ -88,6 +98,11 @@ impl Table {
     /// The upstreams of this table.
     pub(crate) fn upstreams(&self) -> impl Iterator<Item = &Arc<Upstream>> {
         self.upstreams.values().flatten()
+    }
+
+    /// Whether the next instance of an app waits for the end of the last one.
+    pub(crate) fn awaits(&self, app: &Name) -> bool {
+        self.replaced.contains(app)
     }
 
     /// Where a request for `path` on `host` (lower case, no port) goes.
@@ -163,6 +178,7 @@ mod tests {
 
     fn active(port: u16) -> Active {
         Active {
+            process_name: Default::default(),
             release: releases::Number(1),
             ordinal: Ordinal(1),
             node: NodeId(1),

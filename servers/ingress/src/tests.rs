@@ -97,6 +97,7 @@ fn routing(revision: u64, port: u16) -> Routing {
     };
     let app = Name("web".into());
     let active = Active {
+        process_name: Default::default(),
         release: releases::Number(revision),
         ordinal: Ordinal(revision),
         node: NodeId(1),

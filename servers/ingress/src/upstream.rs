@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::AbortHandle;
+use tokio_util::sync::CancellationToken;
 
 /// The body of a request to an instance, or of its answer.
 pub(crate) type Body = BoxBody<Bytes, hyper::Error>;
@@ -38,6 +39,8 @@ pub(crate) struct Upstream {
     watched: AtomicBool,
     /// When a connection attempt last failed.
     missed: Mutex<Option<Instant>>,
+    /// Ends its WebSockets, which would never end by themselves.
+    pub(crate) tunnels: CancellationToken,
 }
 
 /// A connection to an instance.
@@ -59,6 +62,7 @@ impl Upstream {
             idle: Mutex::default(),
             watched: AtomicBool::new(false),
             missed: Mutex::default(),
+            tunnels: CancellationToken::new(),
         }
     }
 
@@ -90,6 +94,10 @@ impl Upstream {
     pub(crate) fn retire(&self) {
         self.retired.store(true, Ordering::SeqCst);
         self.idle().clear();
+    }
+
+    pub(crate) fn is_retired(&self) -> bool {
+        self.retired.load(Ordering::SeqCst)
     }
 
     fn missed(&self) -> std::sync::MutexGuard<'_, Option<Instant>> {
@@ -150,7 +158,7 @@ impl Upstream {
             }
             {
                 let mut idle = upstream.idle();
-                if upstream.retired.load(Ordering::SeqCst) || idle.len() >= IDLE_MAX {
+                if upstream.is_retired() || idle.len() >= IDLE_MAX {
                     return;
                 }
                 idle.push((Instant::now(), link));
@@ -178,7 +186,7 @@ impl Upstream {
 
 /// A request under way.
 #[derive(Debug)]
-pub(crate) struct InFlight(Arc<Upstream>);
+pub(crate) struct InFlight(pub(crate) Arc<Upstream>);
 
 impl Drop for InFlight {
     fn drop(&mut self) {

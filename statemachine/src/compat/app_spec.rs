@@ -3,9 +3,12 @@
 //!
 //! [`FEATURE_LEVEL`]: crate::deployments::FEATURE_LEVEL
 
-use crate::deployments::apps::{self, Container, Env, Health, Placement, Route, Site, Source};
+use crate::deployments::apps::{
+    self, Backup, Container, Env, Health, Lineage, Placement, Process, ProcessName, Route, Site, Source,
+};
 use crate::deployments::jobs::Job;
 use crate::{deployments, secrets, system};
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -46,12 +49,35 @@ enum Field {
     BaseImage(String),
     Single(bool),
     Paused,
+    Workers(BTreeMap<ProcessName, Process>),
+    EveryNode,
+    PublishAt(IpNet),
+    HungAfterS(u32),
+    LogRequests,
+    Backup(Backup),
+    Lineage(Lineage),
+}
+
+/// The fields of [`deployments::PROCESSES_FEATURE_LEVEL`] that are set.
+fn later_fields(spec: &apps::Spec) -> Vec<Field> {
+    let fields = [
+        (!spec.workers.is_empty()).then(|| Field::Workers(spec.workers.clone())),
+        spec.every_node.then_some(Field::EveryNode),
+        spec.publish_at.map(Field::PublishAt),
+        (spec.hung_after_s != apps::HUNG_AFTER_S_DEFAULT).then_some(Field::HungAfterS(spec.hung_after_s)),
+        spec.log_requests.then_some(Field::LogRequests),
+        (spec.backup != Backup::default()).then(|| Field::Backup(spec.backup.clone())),
+        (spec.lineage != Lineage::default()).then(|| Field::Lineage(spec.lineage.clone())),
+    ];
+    fields.into_iter().flatten().collect()
 }
 
 /// The lowest feature level whose members all understand this declaration.
 pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
     let has_fields = matches!(Spec::from(spec.clone()).protocol, Protocol::With(..));
-    if has_fields || !matches!(spec.source, Source::Repository { .. }) {
+    if !later_fields(spec).is_empty() {
+        deployments::PROCESSES_FEATURE_LEVEL
+    } else if has_fields || !matches!(spec.source, Source::Repository { .. }) {
         deployments::FEATURE_LEVEL
     } else if spec.secrets().next().is_some() {
         secrets::FEATURE_LEVEL
@@ -62,6 +88,7 @@ pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
 
 impl From<apps::Spec> for Spec {
     fn from(spec: apps::Spec) -> Self {
+        let later = later_fields(&spec);
         let Container {
             dockerfile,
             base_image,
@@ -86,7 +113,7 @@ impl From<apps::Spec> for Spec {
             spec.single.map(Field::Single),
             spec.paused.then_some(Field::Paused),
         ];
-        let fields: Vec<Field> = fields.into_iter().flatten().collect();
+        let fields: Vec<Field> = fields.into_iter().flatten().chain(later).collect();
         Spec {
             source: spec.source,
             build: spec.build,
@@ -113,31 +140,7 @@ impl From<Spec> for apps::Spec {
             Protocol::Tcp => (apps::Protocol::Tcp, Vec::new()),
             Protocol::With(protocol, fields) => (protocol, fields),
         };
-        let mut container = Container::default();
-        let mut replicas = 1;
-        let (mut placement, mut ports) = (Placement::default(), BTreeMap::new());
-        let (mut before, mut jobs, mut site) = (None, BTreeMap::new(), None);
-        let (mut single, mut paused) = (None, false);
-        for field in fields {
-            match field {
-                Field::Dockerfile(path) => container.dockerfile = Some(path),
-                Field::Port(port) => container.port = Some(port),
-                Field::Replicas(count) => replicas = count,
-                Field::MemoryMib(mib) => container.memory_mib = Some(mib),
-                Field::CpuMilli(milli) => container.cpu_milli = Some(milli),
-                Field::Before(command) => before = Some(command),
-                Field::Jobs(declared) => jobs = declared,
-                Field::Site(declared) => site = Some(declared),
-                Field::Volumes(volumes) => container.volumes = volumes,
-                Field::Placement(declared) => placement = declared,
-                Field::Ports(declared) => ports = declared,
-                Field::BaseImage(image) => container.base_image = Some(image),
-                Field::Single(declared) => single = Some(declared),
-                Field::Paused => paused = true,
-            }
-        }
-        apps::Spec {
-            source: spec.source,
+        let mut spec = apps::Spec {
             build: spec.build,
             build_env: spec.build_env,
             run: spec.run,
@@ -147,15 +150,33 @@ impl From<Spec> for apps::Spec {
             health: spec.health,
             stop_grace_ms: spec.stop_grace_ms,
             drain_ms: spec.drain_ms,
-            container,
-            replicas,
-            before,
-            jobs,
-            placement,
-            ports,
-            site,
-            single,
-            paused,
+            ..apps::Spec::of(spec.source)
+        };
+        for field in fields {
+            match field {
+                Field::Dockerfile(path) => spec.container.dockerfile = Some(path),
+                Field::Port(port) => spec.container.port = Some(port),
+                Field::Replicas(count) => spec.replicas = count,
+                Field::MemoryMib(mib) => spec.container.memory_mib = Some(mib),
+                Field::CpuMilli(milli) => spec.container.cpu_milli = Some(milli),
+                Field::Before(command) => spec.before = Some(command),
+                Field::Jobs(jobs) => spec.jobs = jobs,
+                Field::Site(site) => spec.site = Some(site),
+                Field::Volumes(volumes) => spec.container.volumes = volumes,
+                Field::Placement(placement) => spec.placement = placement,
+                Field::Ports(ports) => spec.ports = ports,
+                Field::BaseImage(image) => spec.container.base_image = Some(image),
+                Field::Single(single) => spec.single = Some(single),
+                Field::Paused => spec.paused = true,
+                Field::Workers(workers) => spec.workers = workers,
+                Field::EveryNode => spec.every_node = true,
+                Field::PublishAt(network) => spec.publish_at = Some(network),
+                Field::HungAfterS(seconds) => spec.hung_after_s = seconds,
+                Field::LogRequests => spec.log_requests = true,
+                Field::Backup(backup) => spec.backup = backup,
+                Field::Lineage(lineage) => spec.lineage = lineage,
+            }
         }
+        spec
     }
 }

@@ -1,5 +1,6 @@
 //! The stored form of the copies of an app.
 
+use crate::deployments::apps::ProcessName;
 use crate::deployments::instances::Active;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -9,10 +10,17 @@ enum Stored {
     None,
     One(Active),
     Several(Vec<Active>),
+    Named(Vec<(Active, ProcessName)>),
 }
 
 pub(crate) fn serialize<S: Serializer>(copies: &[Active], serializer: S) -> Result<S::Ok, S::Error> {
     let stored = match copies {
+        _ if copies.iter().any(|copy| !copy.process_name.is_web()) => Stored::Named(
+            copies
+                .iter()
+                .map(|copy| (copy.clone(), copy.process_name.clone()))
+                .collect(),
+        ),
         [] => Stored::None,
         [one] => Stored::One(one.clone()),
         several => Stored::Several(several.to_vec()),
@@ -25,5 +33,9 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
         Stored::None => Vec::new(),
         Stored::One(one) => vec![one],
         Stored::Several(several) => several,
+        Stored::Named(named) => named
+            .into_iter()
+            .map(|(copy, process_name)| Active { process_name, ..copy })
+            .collect(),
     })
 }

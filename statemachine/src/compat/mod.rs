@@ -6,6 +6,7 @@
 pub(crate) mod app_spec;
 pub(crate) mod copies;
 mod env_value;
+pub(crate) mod instance;
 mod recipe;
 mod registration;
 pub(crate) mod replies;

@@ -21,6 +21,14 @@ use crate::keys;
 /// The feature level from which on apps run in containers, and nodes reach each other's instances through the node that runs
 /// them.
 pub const FEATURE_LEVEL: u32 = 5;
+/// The feature level from which on apps have several processes, private names and backups, and settings are released apart
+/// from code.
+pub const PROCESSES_FEATURE_LEVEL: u32 = 9;
+
+/// Whether the cluster is at [`PROCESSES_FEATURE_LEVEL`].
+pub fn knows_processes(view: &dyn View) -> Result<bool, Fault> {
+    Ok(crate::system::gate(view)?.feature_level >= PROCESSES_FEATURE_LEVEL)
+}
 
 const CHANGED: Table<(), Revision> = Table::new(keys::DEPLOYMENTS_CHANGED, "deployments changed");
 

@@ -202,6 +202,7 @@ async fn metrics(app: App) -> Response {
             .flat_map(|programs| programs.metrics()),
     );
     all.extend(condition::metrics(&app));
+    all.extend(crate::deployments::figures::metrics(&app));
     all.extend(summary::metrics(&census(&app).await));
     all.extend(certificates::metrics(&app));
     all.push(app.receiving.metric());

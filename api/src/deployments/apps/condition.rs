@@ -43,7 +43,7 @@ pub(crate) fn alarms(view: &dyn View, mut conditions: Vec<Condition>) -> Result<
 fn alarms_of(conditions: &[Condition]) -> Vec<String> {
     let alarms = conditions
         .iter()
-        .filter_map(|condition| Some((&condition.app, condition.trouble?)));
+        .filter_map(|condition| Some((&condition.app, condition.trouble.clone()?)));
     let mut alarms: Vec<String> = alarms
         .map(|(app, trouble)| match trouble {
             Trouble::Down { crashes: 0 } => {
@@ -55,6 +55,10 @@ fn alarms_of(conditions: &[Condition]) -> Vec<String> {
             Trouble::Crashing { crashes } => {
                 format!("app `{app}` serves again, {}: see `onward app failures {app}`", crashed(crashes))
             }
+            Trouble::Incomplete { process } => {
+                format!("app `{app}` has no copy of `{process}` that runs: see `onward app failures {app}`")
+            }
+            Trouble::Unwell { reason } => format!("app `{app}`: {reason}; see `onward app failures {app}`"),
             Trouble::NeverServed { rollout } => format!(
                 "app `{app}` never served, and its rollout {rollout} failed: see `onward rollout get {app} {rollout}`"
             ),

@@ -3,6 +3,7 @@
 mod client;
 pub(crate) mod condition;
 pub(crate) mod manifest;
+mod parts;
 mod routes;
 mod spec;
 pub mod wire;

@@ -1,5 +1,6 @@
 //! The full declaration of an app.
 
+use super::parts::{self, Backup, Process};
 use crate::deployments::jobs::wire as jobs;
 use crate::wire::Invalid;
 use onward_statemachine::compat;
@@ -46,7 +47,7 @@ pub struct Spec {
         deserialize_with = "crate::wire::text::map"
     )]
     pub build_env: BTreeMap<String, String>,
-    /// The resource limits of each copy, in a container.
+    /// The resource limits of each copy.
     #[serde(default, skip_serializing_if = "Resources::is_empty")]
     pub resources: Resources,
     /// Persistent folders of the image, by name: `uploads: /var/www/uploads`. They stay on their node, as `$DATA_DIR`
@@ -83,8 +84,8 @@ pub struct Spec {
     /// Whether paths without a file lead to its `index.html`, for single-page apps.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub spa: bool,
-    /// Shell text that runs it in the built tree. It listens on the port that `$PORT` says. An image runs its own command if
-    /// this is empty.
+    /// Shell text that runs it in the built tree. It listens on the port that `$PORT` says. Where this is empty, an image runs
+    /// its own command, and a source what its Procfile says.
     #[serde(default)]
     #[schema(required = true)]
     pub run: String,
@@ -116,6 +117,26 @@ pub struct Spec {
     /// Variables of `build_env` that get the value of a secret, with its name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub build_secrets: BTreeMap<String, String>,
+    /// The app's processes besides `web`, which `run`, `replicas` and `resources` describe: workers, which open no port. Without
+    /// `run` and an image, those of the source's Procfile count too.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub processes: BTreeMap<String, Process>,
+    /// Whether each node that the app may run on has one copy of `web`. A change takes effect at once.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub every_node: bool,
+    /// The network in which each node listens on `ports`, as `10.0.0.0/8` or `127.0.0.1`; by default at the address of its
+    /// ingress. A change takes effect at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub publish_at: Option<String>,
+    /// How long a copy may hang until it is replaced, in seconds: 20 if not said, 0 for ever. A change takes effect at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hung_after_s: Option<u32>,
+    /// Whether the ingress keeps a log of the app's requests. A change takes effect at once.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub log_requests: bool,
+    /// How the app's data are backed up. A change takes effect at once.
+    #[serde(default, skip_serializing_if = "Backup::is_default")]
+    pub backup: Backup,
 }
 
 impl Default for Spec {
@@ -149,6 +170,12 @@ impl Default for Spec {
             drain_ms: drain_ms(),
             secrets: BTreeMap::new(),
             build_secrets: BTreeMap::new(),
+            processes: BTreeMap::new(),
+            every_node: false,
+            publish_at: None,
+            hung_after_s: None,
+            log_requests: false,
+            backup: Backup::default(),
         }
     }
 }
@@ -186,10 +213,10 @@ pub struct Source {
 #[serde(deny_unknown_fields)]
 #[schema(as = AppResources)]
 pub struct Resources {
-    /// Memory, in MiB: at least 6. A container that uses more is killed.
+    /// Memory, in MiB: at least 6. A container that uses more is killed, and a plain process is replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_mib: Option<u32>,
-    /// CPU time, in thousandths of a processor: 1500 for one and a half.
+    /// CPU time, in thousandths of a processor: 1500 for one and a half. For containers only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu_milli: Option<u32>,
 }
@@ -449,6 +476,17 @@ impl TryFrom<Spec> for apps::Spec {
                 selector: spec.placement.selector,
                 spread: spec.placement.spread,
             },
+            workers: spec
+                .processes
+                .into_iter()
+                .map(|(name, process)| (apps::ProcessName(name), process.into()))
+                .collect(),
+            every_node: spec.every_node,
+            publish_at: spec.publish_at.as_deref().map(parts::network).transpose()?,
+            hung_after_s: spec.hung_after_s.unwrap_or(apps::HUNG_AFTER_S_DEFAULT),
+            log_requests: spec.log_requests,
+            backup: spec.backup.into(),
+            lineage: apps::Lineage::default(),
         })
     }
 }
@@ -507,6 +545,16 @@ impl From<apps::Spec> for Spec {
             drain_ms: spec.drain_ms,
             secrets,
             build_secrets,
+            processes: spec
+                .workers
+                .into_iter()
+                .map(|(name, process)| (name.0, process.into()))
+                .collect(),
+            every_node: spec.every_node,
+            publish_at: spec.publish_at.map(|network| network.to_string()),
+            hung_after_s: Some(spec.hung_after_s).filter(|seconds| *seconds != apps::HUNG_AFTER_S_DEFAULT),
+            log_requests: spec.log_requests,
+            backup: spec.backup.into(),
         }
     }
 }

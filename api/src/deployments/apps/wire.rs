@@ -1,5 +1,6 @@
 //! Apps and their declarations.
 
+pub use super::parts::{Backup, Process};
 pub use super::spec::*;
 use crate::deployments::data::Data;
 use crate::deployments::instances::wire::Serving;
@@ -36,13 +37,17 @@ pub struct App {
     /// The app's data folder, if it has written there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Data>,
-    /// The app's problem: `down` (no instance serves, though one did), `crashing` (it serves, and crashes repeatedly)
-    /// or `never_served` (its last rollout failed, and none succeeded before).
+    /// The app's problem: `down` (no instance serves, though one did), `crashing` (it serves, and crashes repeatedly),
+    /// `never_served` (its last rollout failed, and none succeeded before), `incomplete` (one of its processes has no copy) or
+    /// `unwell` (a copy hung or outgrew its memory lately).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
     /// Whether the declaration differs from the running release, so that a deploy is needed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_deploy: bool,
+    /// The commits or digests that were rolled back: a deploy takes them only where it names a ref.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rolled_back: Vec<String>,
 }
 
 impl App {
@@ -59,6 +64,10 @@ impl App {
             data: data.map(Data::from),
             trouble: trouble.map(|trouble| trouble.as_str().to_owned()),
             needs_deploy,
+            rolled_back: instances::rolled_back(view, &name)?
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
             ..App::from((name, row, serving))
         })
     }
@@ -79,6 +88,7 @@ impl From<(apps::Name, apps::App, Option<instances::Serving>)> for App {
             data: None,
             trouble: None,
             needs_deploy: false,
+            rolled_back: Vec::new(),
         }
     }
 }
@@ -183,6 +193,22 @@ pub enum Event {
     DataGivenUp {
         /// The app's name.
         app: String,
+    },
+    /// Something happened to the backups of the app's data.
+    Backups {
+        /// The app's name.
+        app: String,
+        /// `asked`, `made`, `restoring`, `loaded`, `resumed`, `failed` or `forgotten`.
+        step: String,
+        /// The number of the backup that was made, or is restored.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        backup: Option<u64>,
+        /// The id of the node that made it, or restores it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<u64>,
+        /// Why it failed.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason: Option<String>,
     },
     /// A node runs no apps from here on.
     NodeDrained {

@@ -1,8 +1,8 @@
 //! Commands in apps, for clients.
 
-use super::APP_EXEC;
 use super::wire::{ERRORS, FromCommand, OUTPUT, TerminalSize, ToCommand};
-use crate::client::{Client, Error};
+use super::{APP_CONNECT, APP_EXEC};
+use crate::client::{Call, Client, Error};
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
 use http::header;
@@ -62,14 +62,27 @@ impl Client {
         words: Vec<String>,
         terminal: Option<TerminalSize>,
     ) -> Result<(CommandInput, Command), Error> {
-        self.only_now()?;
-        let key = generate_key();
         let call = APP_EXEC
             .with(&[&app])?
             .maybe("instance", which.instance)
             .maybe("new", which.new.then_some(true))
             .maybe("release", which.release)
-            .maybe("node", which.node)
+            .maybe("node", which.node);
+        let (mut input, command) = self.upgraded(call).await?;
+        input.say(&ToCommand::Start { words, terminal }).await?;
+        Ok((input, command))
+    }
+
+    /// Connects to a copy of an app: at this port of its container, or at the one that it serves on.
+    pub async fn app_connect(&self, app: &str, port: Option<u16>) -> Result<(CommandInput, Command), Error> {
+        self.upgraded(APP_CONNECT.with(&[&app])?.maybe("port", port))
+            .await
+    }
+
+    async fn upgraded(&self, call: Call) -> Result<(CommandInput, Command), Error> {
+        self.only_now()?;
+        let key = generate_key();
+        let call = call
             .header(header::CONNECTION, "upgrade")
             .header(header::UPGRADE, "websocket")
             .header(header::SEC_WEBSOCKET_VERSION, "13")
@@ -91,9 +104,7 @@ impl Client {
         let upgraded = upgraded.map_err(|error| unreadable(error.to_string()))?;
         let socket = WebSocketStream::from_raw_socket(upgraded, Role::Client, None).await;
         let (sends, receives) = socket.split();
-        let mut input = CommandInput { sends };
-        input.say(&ToCommand::Start { words, terminal }).await?;
-        Ok((input, Command { receives, server }))
+        Ok((CommandInput { sends }, Command { receives, server }))
     }
 }
 

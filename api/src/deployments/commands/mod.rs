@@ -10,7 +10,7 @@ use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::params::query;
-use crate::server::problem::{HEADER_INVALID, NOT_FOUND, QUERY_INVALID};
+use crate::server::problem::{HEADER_INVALID, NOT_FOUND, Problem, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Path};
 use axum::extract::{FromRequestParts, Request, WebSocketUpgrade};
 pub use client::{Command, CommandInput, CommandOutput, Which};
@@ -41,6 +41,47 @@ endpoints! {
     /// Runs a command in an app, over a WebSocket: text messages are JSON, binary ones input and output
     APP_EXEC = GET "/v1/apps/{app}/exec" => exec,
         Named(Write, App), query<Where>, websocket<ToCommand, FromCommand>;
+
+    /// Connects to the port of an app, over a WebSocket: the connection is the input and output of a command that has begun
+    APP_CONNECT = GET "/v1/apps/{app}/connect" => connect,
+        Named(Write, App), query<WhichPort>, websocket<ToCommand, FromCommand>;
+}
+
+query! {
+    /// Which port of an app.
+    WhichPort {
+        /// this port of its container; the one that it serves on if not said, and of a plain process
+        port: Option<u64>,
+    }
+}
+
+async fn connect(
+    app: App,
+    Path(name): Path<String>,
+    Params(which): Params<WhichPort>,
+    request: Request,
+) -> Answer {
+    let name = Name(name);
+    let port = which.port.map(u16::try_from).transpose();
+    let port = port.map_err(|_| QUERY_INVALID.because("query parameter `port` takes 1 to 65535"))?;
+    let known = app.read(Fresh::default(), |view| apps::get(view, &name)).await?;
+    known.or_else(|| missing(&name))?;
+    let (upgrade, permit) = (upgrade(&app, request).await?, app.stream_permit()?);
+    Ok(upgrade.on_upgrade(async move |socket| {
+        serve::connect(&app, name, port, socket).await;
+        drop(permit);
+    }))
+}
+
+async fn upgrade(app: &App, request: Request) -> Result<WebSocketUpgrade, Problem> {
+    let (mut parts, _) = request.into_parts();
+    let upgrade = WebSocketUpgrade::from_request_parts(&mut parts, app).await;
+    let upgrade = upgrade.map_err(|_| {
+        HEADER_INVALID.because(
+            "this route speaks WebSocket, and the request asks for none: `onward exec APP -- COMMAND` does",
+        )
+    })?;
+    Ok(upgrade.max_message_size(serve::MESSAGE_MAX))
 }
 
 /// Where a command is to run.
@@ -73,15 +114,7 @@ async fn exec(app: App, Path(name): Path<String>, Params(which): Params<Where>, 
     if let Some(node) = found.node.filter(|node| *node != here) {
         return relay::to(&app, node, &name, &found.within, request).await;
     }
-    let (mut parts, _) = request.into_parts();
-    let upgrade = WebSocketUpgrade::from_request_parts(&mut parts, &app).await;
-    let upgrade = upgrade.map_err(|_| {
-        HEADER_INVALID.because(
-            "this route speaks WebSocket, and the request asks for none: `onward exec APP -- COMMAND` does",
-        )
-    })?;
-    let permit = app.stream_permit()?;
-    let upgrade = upgrade.max_message_size(serve::MESSAGE_MAX);
+    let (upgrade, permit) = (upgrade(&app, request).await?, app.stream_permit()?);
     Ok(upgrade.on_upgrade(async move |socket| {
         serve::serve(&app, name, found.within, socket).await;
         drop(permit);
@@ -90,7 +123,7 @@ async fn exec(app: App, Path(name): Path<String>, Params(which): Params<Where>, 
 
 fn find(view: &dyn View, app: &Name, which: &Where) -> Result<Option<ExecTarget>, Fault> {
     let serving = instances::serving(view, app)?.unwrap_or_default();
-    let active = serving.active.last();
+    let active = serving.web().next_back().or(serving.active.last());
     if which.new == Some(true) {
         let newest = || Ok(releases::newest(view, app)?.map(|(number, _)| number));
         let release = match which

@@ -24,7 +24,29 @@ pub(super) async fn serve(app: &App, name: Name, within: Within, socket: WebSock
         let command = asked(app, name, within, &mut receives).await?;
         start(app, command, &mut sends).await
     };
-    let end = match begun.await {
+    let begun = begun.await;
+    carry(app, begun, sends, receives).await;
+}
+
+/// Connects the client of the socket to an app.
+pub(super) async fn connect(app: &App, name: Name, port: Option<u16>, socket: WebSocket) {
+    tracing::info!(app = %name, port, caller = ?app.session.caller(), "a client connects to an app");
+    let begun = match &app.dependencies.apps {
+        Some(apps) => apps.connect(name, port).await.map_err(failed),
+        None => Err(failed("this node runs no apps".to_owned())),
+    };
+    let (sends, receives) = socket.split();
+    carry(app, begun, sends, receives).await;
+}
+
+/// Carries input and output until either side has ended, and says how.
+async fn carry(
+    app: &App,
+    begun: Result<RunningCommand, FromCommand>,
+    mut sends: SplitSink<WebSocket, Message>,
+    mut receives: SplitStream<WebSocket>,
+) {
+    let end = match begun {
         Err(end) => end,
         Ok(RunningCommand { input, mut output }) => {
             let receives = hand_on(&mut receives, input);

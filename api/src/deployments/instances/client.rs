@@ -1,10 +1,10 @@
 //! Rollouts and instances, for clients.
 
 use super::routes::{
-    APP_CANCEL, APP_DEPLOY, APP_FAILURES, APP_INSTANCES, APP_RESTART, APP_ROLLBACK, INSTANCE_LIST,
-    ROLLOUT_GET, ROLLOUT_LIST,
+    APP_CANCEL, APP_DEPLOY, APP_FAILURES, APP_INSTANCES, APP_RELEASE, APP_RESTART, APP_ROLLBACK,
+    INSTANCE_LIST, ROLLOUT_GET, ROLLOUT_LIST,
 };
-use super::wire::{Deploy, Failure, Instance, Queued, Restart, Rollback, Rollout};
+use super::wire::{Deploy, Failure, Instance, NewRelease, Queued, Restart, Rollback, Rollout};
 use crate::client::{Answer, Client, List, Paging};
 
 /// Rollouts, and the instances that they run.
@@ -14,6 +14,11 @@ impl Client {
         let reference = reference.map(str::to_owned);
         let call = APP_DEPLOY.with(&[&app])?;
         self.call(call.json(&Deploy { reference })).await
+    }
+
+    /// Rolls out an app as it is declared; by default with the code that serves.
+    pub async fn app_release(&self, app: &str, new: &NewRelease) -> Answer<Queued> {
+        self.call(APP_RELEASE.with(&[&app])?.json(new)).await
     }
 
     /// Rolls back to an earlier release; by default to the last one that served before.

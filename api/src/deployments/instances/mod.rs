@@ -45,6 +45,7 @@ codes!(instances::Refusal {
     ServesAlready => 409 "rollout_serves_already",
     Restarts => 409 "rollout_restarts",
     NoPlace => 409 "rollout_no_place",
+    Unlike => 409 "rollout_unlike",
 });
 
 /// A command's reply, as its own route would return it.

@@ -1,6 +1,6 @@
 //! Rollouts, and what they run: `/v1/apps/{app}/deploy`, `/v1/apps/{app}/rollouts`, `/v1/instances`.
 
-use super::wire::{Deploy, Failure, Instance, Queued, Restart, Rollback, Rollout};
+use super::wire::{Deploy, Failure, Instance, NewRelease, Queued, Restart, Rollback, Rollout};
 use crate::deployments::{list_of, missing, one_of};
 use crate::endpoint::endpoints;
 use crate::server::access::Kind;
@@ -25,6 +25,10 @@ endpoints! {
     /// Deploys an app at a branch, tag, commit or digest
     APP_DEPLOY = POST "/v1/apps/{app}/deploy" => deploy,
         Named(Write, App), writes, answer<Queued>, body<Deploy>;
+
+    /// Rolls out an app as it is declared: with the code that serves, that of another app, or a source that is built anew
+    APP_RELEASE = POST "/v1/apps/{app}/release" => release,
+        Named(Write, App), writes, answer<Queued>, body<NewRelease>;
 
     /// Rolls an app back to an earlier release
     APP_ROLLBACK = POST "/v1/apps/{app}/rollback" => rollback,
@@ -75,6 +79,19 @@ async fn deploy(
     let command = instances::Command::Deploy {
         app: Name(name),
         reference,
+    };
+    queued(&app.propose(call, AnyCommand::Instances(command)).await?)
+}
+
+async fn release(
+    app: App,
+    Path(name): Path<String>,
+    call: Call,
+    MaybeJson(new): MaybeJson<NewRelease>,
+) -> Answer {
+    let command = instances::Command::Release {
+        app: Name(name),
+        code: new.try_into()?,
     };
     queued(&app.propose(call, AnyCommand::Instances(command)).await?)
 }

@@ -3,6 +3,7 @@
 use super::APP_LOGS;
 use super::wire::LogPart;
 use crate::client::{Call, Client, Error, Live};
+use crate::wire::Time;
 use std::time::Duration;
 
 /// An idle server sends a keep-alive every few seconds; a server that is silent for this long is given up.
@@ -25,22 +26,34 @@ pub struct WhichLogs {
     pub run: Option<u64>,
 }
 
+/// Selects more than [`WhichLogs`] does. It gains fields over time: start from the default.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogFilter {
+    /// Begin at this time, and with the instances that have ended since.
+    pub since: Option<Time>,
+    /// The requests that the ingress served, instead of what the app wrote.
+    pub requests: bool,
+}
+
 /// The output of instances or a build, part by part.
 #[derive(Debug)]
 pub struct Logs {
     live: Live,
     path: String,
     which: WhichLogs,
+    filter: LogFilter,
     cursor: Option<String>,
     ended: bool,
 }
 
 impl Logs {
-    async fn open(client: &Client, path: String, which: WhichLogs) -> Result<Self, Error> {
+    async fn open(client: &Client, path: String, which: WhichLogs, filter: LogFilter) -> Result<Self, Error> {
         let mut logs = Logs {
             live: Live::new(client, SILENCE_MAX)?,
             path,
             which,
+            filter,
             cursor: None,
             ended: false,
         };
@@ -78,6 +91,8 @@ impl Logs {
             .maybe("build", which.build)
             .maybe("run", which.run)
             .maybe("previous", which.previous.then_some(true))
+            .maybe("requests", self.filter.requests.then_some(true))
+            .maybe("since", self.filter.since.map(|since| since.0.to_rfc3339()))
             .maybe("cursor", self.cursor.clone());
         self.live.connect(&call).await.map(drop)
     }
@@ -86,6 +101,16 @@ impl Logs {
 impl Client {
     /// Opens the output of an app's instances or build.
     pub async fn app_logs(&self, app: &str, which: WhichLogs) -> Result<Logs, Error> {
-        Logs::open(self, APP_LOGS.path_with(&[&app])?, which).await
+        self.app_logs_filtered(app, which, LogFilter::default()).await
+    }
+
+    /// The same, from a time on or of its requests.
+    pub async fn app_logs_filtered(
+        &self,
+        app: &str,
+        which: WhichLogs,
+        filter: LogFilter,
+    ) -> Result<Logs, Error> {
+        Logs::open(self, APP_LOGS.path_with(&[&app])?, which, filter).await
     }
 }

@@ -1,16 +1,17 @@
 //! Reads several outputs as one stream, to their end or for as long as the client listens.
 
 use super::select::{self, LogSelector, Source, Speaker};
-use super::wire::LogPart;
-use super::{END, NEXT, start, written};
+use super::wire::{LogPart, Written};
+use super::{END, NEXT, TIMES, start, written};
 use crate::server::app::App;
 use crate::server::problem::{self, CURSOR_INVALID, NOT_FOUND, ROUTE_NOT_FOUND};
-use crate::wire::Problem;
+use crate::wire::{Problem, time};
 use http::StatusCode;
 use onward_node::{LogPosition, Piece, Start};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Ordinal;
 use onward_statemachine::deployments::{builds, jobs};
+use onward_statemachine::{Millis, NodeId};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -76,10 +77,10 @@ impl Following {
         })
     }
 
-    /// Starts `lines` lines before the end of each output.
-    pub(super) fn begin(&mut self, sources: Vec<Source>, lines: u64) {
+    /// Starts at the same place of each output.
+    pub(super) fn begin(&mut self, sources: Vec<Source>, start: Start) {
         for source in sources {
-            self.add(source, Start::Last(lines));
+            self.add(source, start);
         }
         // Instances that have already ended do not count as new ones to follow.
         let serving = self
@@ -116,6 +117,7 @@ impl Following {
             let source = self.app.dependencies.reader.read(|view| match kind {
                 "b" => select::of_build(view, &self.name, builds::Number(number)),
                 "r" => select::of_run(view, &self.name, jobs::Number(number)),
+                "n" => Ok(Some(select::of_ingress(&self.name, NodeId(number)))),
                 _ => select::instance(view, &self.name, number),
             });
             if let Some(source) = source {
@@ -133,6 +135,7 @@ impl Following {
                 Speaker::Instance(_, ordinal) => format!("i{ordinal}.{start}"),
                 Speaker::Build(number) => format!("b{number}.{start}"),
                 Speaker::Run(number) => format!("r{number}.{start}"),
+                Speaker::Ingress(node) => format!("n{node}.{start}"),
             });
         }
         parts.join("~")
@@ -207,12 +210,17 @@ impl Following {
                     let nothing = || Piece {
                         next: match reading.start {
                             Start::At(place) => place,
-                            Start::Last(_) => LogPosition::default(),
+                            Start::Last(_) | Start::Since(_) => LogPosition::default(),
                         },
                         end: true,
                         ..Piece::default()
                     };
-                    let Piece { bytes, next, end } = piece.unwrap_or_else(nothing);
+                    let Piece {
+                        bytes,
+                        times,
+                        next,
+                        end,
+                    } = piece.unwrap_or_else(nothing);
                     reading.start = Start::At(next);
                     // Once the end of an instance is known, all of its output is already there.
                     reading.over = if follow { ended && bytes.is_empty() } else { end };
@@ -221,7 +229,11 @@ impl Following {
                         self.turn = which + 1;
                     }
                     if !bytes.is_empty() {
-                        return Some(self.part(about, |part| part.write(bytes)));
+                        let times = times
+                            .into_iter()
+                            .map(|(bytes, at)| Written { bytes, at: time(at) })
+                            .collect();
+                        return Some(self.part(LogPart { times, ..about }, |part| part.write(bytes)));
                     }
                 }
                 Err(problem) => {
@@ -259,6 +271,7 @@ impl Following {
                 Speaker::Instance(_, ordinal) => select::instance(view, name, ordinal.0),
                 Speaker::Build(number) => select::of_build(view, name, number),
                 Speaker::Run(number) => select::of_run(view, name, number),
+                Speaker::Ingress(_) => Ok(Some(reading.source.clone())),
             });
             let known = known.collect::<Result<Vec<_>, _>>()?;
             let new = if later {
@@ -293,6 +306,7 @@ impl Following {
             Speaker::Instance(_, ordinal) => ("instance", ordinal.to_string()),
             Speaker::Build(number) => ("build", number.to_string()),
             Speaker::Run(number) => ("run", number.to_string()),
+            Speaker::Ingress(_) => ("requests", "true".to_owned()),
         };
         let query = [which, ("from", written(from))];
         let path = format!("/v1/apps/{}/output", self.name);
@@ -306,6 +320,7 @@ impl Following {
             .and_then(|next| start(next.to_str().ok()?));
         match (answer.status, next) {
             (StatusCode::OK, Some(Start::At(next))) => Ok(Some(Piece {
+                times: answer.headers.get(TIMES).and_then(times).unwrap_or_default(),
                 bytes: answer.body,
                 next,
                 end: answer.headers.contains_key(END),
@@ -327,10 +342,18 @@ impl Following {
     }
 }
 
+fn times(header: &http::HeaderValue) -> Option<Vec<(u64, Millis)>> {
+    let one = |text: &str| {
+        let (bytes, at) = text.split_once('@')?;
+        Some((bytes.parse().ok()?, Millis(at.parse().ok()?)))
+    };
+    header.to_str().ok()?.split(',').map(one).collect()
+}
+
 fn ordinal(source: &Source) -> Ordinal {
     match source.speaker {
         Speaker::Instance(_, ordinal) => ordinal,
-        Speaker::Build(_) | Speaker::Run(_) => Ordinal(0),
+        Speaker::Build(_) | Speaker::Run(_) | Speaker::Ingress(_) => Ordinal(0),
     }
 }
 
@@ -338,6 +361,7 @@ fn ordinal(source: &Source) -> Ordinal {
 fn about(source: &Source) -> LogPart {
     let mut part = LogPart {
         node: Some(source.node.0),
+        process: source.process.clone(),
         ..LogPart::default()
     };
     match source.speaker {
@@ -346,6 +370,7 @@ fn about(source: &Source) -> LogPart {
         }
         Speaker::Build(number) => part.build = Some(number.0),
         Speaker::Run(number) => part.run = Some(number.0),
+        Speaker::Ingress(_) => {}
     }
     part
 }

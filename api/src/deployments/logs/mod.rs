@@ -13,15 +13,16 @@ use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::params::query;
-use crate::server::problem::{NOT_FOUND, QUERY_INVALID};
+use crate::server::problem::{NOT_FOUND, Problem, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Path};
 use axum::body::Body;
 use axum::response::Response;
-pub use client::{Logs, WhichLogs};
+pub use client::{LogFilter, Logs, WhichLogs};
 use follow::Following;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use onward_access::AuthorizedView;
 use onward_node::{LogPosition, Start};
+use onward_statemachine::Millis;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{builds, jobs};
 use select::LogSelector;
@@ -34,6 +35,8 @@ const LINES_DEFAULT: u64 = 100;
 const NEXT: HeaderName = HeaderName::from_static("onward-next");
 /// The header that marks the current end of the output.
 const END: HeaderName = HeaderName::from_static("onward-end");
+/// The header with the times of a piece: `BYTES@MS`, with commas between.
+const TIMES: HeaderName = HeaderName::from_static("onward-times");
 
 query! {
     /// Which output, and how much of it.
@@ -50,6 +53,10 @@ query! {
         run: Option<u64>,
         /// only the instance that ended last
         previous: Option<bool>,
+        /// the requests that the ingress served, where the app has `log_requests`
+        requests: Option<bool>,
+        /// begin at this time (RFC 3339) instead, and with the instances that have ended since
+        since: Option<String>,
         /// go on after the part with this `cursor`
         cursor: Option<String>,
     }
@@ -64,6 +71,8 @@ query! {
         build: Option<u64>,
         /// of this run of a job
         run: Option<u64>,
+        /// of the requests that its ingress served
+        requests: Option<bool>,
         /// `last100` for the last hundred lines, or what `Onward-Next` of the piece before said
         from: Option<String>,
     }
@@ -88,35 +97,21 @@ async fn logs(
     headers: HeaderMap,
 ) -> Answer {
     let name = Name(name);
-    let lines = match which.lines.as_deref() {
-        None => LINES_DEFAULT,
-        Some("all") => u64::MAX,
-        Some(text) => text.parse().map_err(|_| {
-            QUERY_INVALID.because(format!(
-                "query parameter `lines` is `{text}`; it takes a whole number or `all`"
-            ))
-        })?,
-    };
-    let wanted = LogSelector {
-        instance: which.instance,
-        build: which.build,
-        run: which.run,
-        previous: which.previous.unwrap_or(false),
-    };
-    let kinds = [
-        wanted.instance.is_some(),
-        wanted.build.is_some(),
-        wanted.run.is_some(),
-        wanted.previous,
-    ];
-    if kinds.into_iter().filter(|is| *is).count() > 1 {
-        return Err(QUERY_INVALID
-            .because("query parameters `instance`, `build`, `run` and `previous` exclude each other"));
-    }
+    let (wanted, start) = wanted(&which)?;
     // Logs are needed most when something is wrong, so an unconfirmed replica will do.
     let found = |view: &AuthorizedView<'_>| {
-        let known = apps::get(view, &name)?.is_some();
-        Ok((known, select::select(view, &name, wanted)?))
+        let declared = apps::get(view, &name)?;
+        let sources = match &declared {
+            Some(row) if wanted.requests => {
+                let members = app.dependencies.cluster.status().members.into_iter();
+                let logging = members.filter(|_| row.spec.log_requests);
+                logging
+                    .map(|member| select::of_ingress(&name, member.id))
+                    .collect()
+            }
+            _ => select::select(view, &name, wanted)?,
+        };
+        Ok((declared.is_some(), sources))
     };
     let latest = app.read(Fresh::default(), found).await;
     let seen = match latest {
@@ -144,7 +139,7 @@ async fn logs(
     let mut following = Following::new(&app, name, wanted, follow)?;
     match which.cursor.as_deref() {
         Some(cursor) => following.resume(cursor)?,
-        None => following.begin(sources, lines),
+        None => following.begin(sources, start),
     }
     let body = futures::stream::unfold(following, move |mut following| async move {
         let part = following.next().await?;
@@ -167,6 +162,49 @@ async fn logs(
     Ok(response)
 }
 
+/// The outputs that a request asks for, and where to begin in each.
+fn wanted(which: &Which) -> Result<(LogSelector, Start), Problem> {
+    let lines = match which.lines.as_deref() {
+        None => LINES_DEFAULT,
+        Some("all") => u64::MAX,
+        Some(text) => text.parse().map_err(|_| {
+            QUERY_INVALID.because(format!(
+                "query parameter `lines` is `{text}`; it takes a whole number or `all`"
+            ))
+        })?,
+    };
+    let since = which
+        .since
+        .as_deref()
+        .map(chrono::DateTime::parse_from_rfc3339)
+        .transpose();
+    let since = since.map_err(|_| {
+        QUERY_INVALID.because("query parameter `since` takes a time, as 2030-01-31T14:30:00Z")
+    })?;
+    let since = since.map(|since| Millis(since.timestamp_millis().max(0).cast_unsigned()));
+    let wanted = LogSelector {
+        instance: which.instance,
+        build: which.build,
+        run: which.run,
+        previous: which.previous.unwrap_or(false),
+        requests: which.requests.unwrap_or(false),
+        since,
+    };
+    let kinds = [
+        wanted.instance.is_some(),
+        wanted.build.is_some(),
+        wanted.run.is_some(),
+        wanted.previous,
+        wanted.requests,
+    ];
+    if kinds.into_iter().filter(|is| *is).count() > 1 {
+        return Err(QUERY_INVALID.because(
+            "query parameters `instance`, `build`, `run`, `previous` and `requests` exclude each other",
+        ));
+    }
+    Ok((wanted, since.map_or(Start::Last(lines), Start::Since)))
+}
+
 /// Explains why there is no output to read, with the remedy.
 fn nothing(app: &Name, wanted: LogSelector) -> String {
     match wanted {
@@ -185,6 +223,9 @@ fn nothing(app: &Name, wanted: LogSelector) -> String {
             "app `{app}` has no instance {instance} that was started, or it is no longer kept; `onward app instances {app}` \
              shows its instances"
         ),
+        LogSelector { requests: true, .. } => {
+            format!("no requests of app `{app}` are kept: `onward app set {app} --log-requests` keeps them")
+        }
         LogSelector { previous: true, .. } => format!("no instance of app `{app}` has ended"),
         _ => format!("nothing of app `{app}` was built or run; `onward deploy {app}` does that"),
     }
@@ -203,10 +244,11 @@ fn as_text(part: &LogPart) -> Vec<u8> {
     }
 }
 
-/// A position in an output, as written in headers, parameters and cursors: `12.345`, or `last100`.
+/// A position in an output, as written in headers, parameters and cursors: `12.345`, `last100`, or `since` and a time in ms.
 fn written(start: Start) -> String {
     match start {
         Start::Last(lines) => format!("last{lines}"),
+        Start::Since(at) => format!("since{}", at.0),
         Start::At(place) => format!("{}.{}", place.aside, place.offset),
     }
 }
@@ -214,6 +256,9 @@ fn written(start: Start) -> String {
 fn start(text: &str) -> Option<Start> {
     if let Some(lines) = text.strip_prefix("last") {
         return lines.parse().ok().map(Start::Last);
+    }
+    if let Some(at) = text.strip_prefix("since") {
+        return at.parse().ok().map(Millis).map(Start::Since);
     }
     let (aside, offset) = text.split_once('.')?;
     Some(Start::At(LogPosition {
@@ -232,6 +277,7 @@ async fn output(app: App, Path(name): Path<String>, Params(which): Params<WhichP
             ))
         })?,
     };
+    let here = app.dependencies.cluster.status().node;
     // A node that has an output has applied the entries that led to it.
     let source = app
         .dependencies
@@ -240,9 +286,10 @@ async fn output(app: App, Path(name): Path<String>, Params(which): Params<WhichP
             (Some(instance), None, None) => select::instance(view, &name, instance),
             (None, Some(build), None) => select::of_build(view, &name, builds::Number(build)),
             (None, None, Some(run)) => select::of_run(view, &name, jobs::Number(run)),
-            _ => Ok(None),
+            _ => Ok(apps::get(view, &name)?
+                .filter(|_| which.requests == Some(true))
+                .map(|_| select::of_ingress(&name, here))),
         });
-    let here = app.dependencies.cluster.status().node;
     if let Some(source) = source.as_ref().filter(|source| source.node != here) {
         return Err(QUERY_INVALID.because(format!(
             "node {0} has this output, and node {here} was asked: set `http.advertise` of node {0} to an address at which \
@@ -261,6 +308,15 @@ async fn output(app: App, Path(name): Path<String>, Params(which): Params<WhichP
     let next = HeaderValue::from_str(&written(Start::At(piece.next)));
     let headers = response.headers_mut();
     headers.insert(NEXT, next.expect("digits are fit for a header"));
+    let times: Vec<String> = piece
+        .times
+        .iter()
+        .map(|(bytes, at)| format!("{bytes}@{}", at.0))
+        .collect();
+    headers.insert(
+        TIMES,
+        HeaderValue::from_str(&times.join(",")).expect("digits are fit for a header"),
+    );
     if piece.end {
         headers.insert(END, HeaderValue::from_static("true"));
     }

@@ -1,10 +1,11 @@
 //! Selects the instances or builds whose output a request means.
 
+use crate::deployments::instances::wire::worker;
 use onward_node::Output;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{self, Ordinal};
 use onward_statemachine::deployments::{builds, jobs, releases};
-use onward_statemachine::{Fault, NodeId, View};
+use onward_statemachine::{Fault, Millis, NodeId, View};
 
 /// The outputs that a request asks for; by default those of the running instances.
 #[derive(Debug, Clone, Copy, Default)]
@@ -14,12 +15,20 @@ pub(super) struct LogSelector {
     pub(super) run: Option<u64>,
     /// The instance that ended last.
     pub(super) previous: bool,
+    /// The requests that the ingress of each node served.
+    pub(super) requests: bool,
+    /// The instances that ended at this time or later, too.
+    pub(super) since: Option<Millis>,
 }
 
 impl LogSelector {
     /// Whether instances that come later are wanted, too.
     pub(super) fn later(&self) -> bool {
-        self.instance.is_none() && self.build.is_none() && self.run.is_none() && !self.previous
+        self.instance.is_none()
+            && self.build.is_none()
+            && self.run.is_none()
+            && !self.previous
+            && !self.requests
     }
 }
 
@@ -28,6 +37,7 @@ pub(super) enum Speaker {
     Instance(releases::Number, Ordinal),
     Build(builds::Number),
     Run(jobs::Number),
+    Ingress(NodeId),
 }
 
 /// An output and where it is.
@@ -36,6 +46,8 @@ pub(super) struct Source {
     pub(super) speaker: Speaker,
     pub(super) node: NodeId,
     pub(super) output: Output,
+    /// The process of an instance, unless that is `web`.
+    pub(super) process: Option<String>,
     /// How it ended, if it did.
     pub(super) ended: Option<String>,
 }
@@ -56,6 +68,7 @@ fn of_instance(
     Ok(row.filter(|row| row.process.is_some()).map(|row| Source {
         speaker: Speaker::Instance(release, ordinal),
         node: row.node,
+        process: worker(row.process_name),
         output: Output::Instance {
             app: app.clone(),
             release,
@@ -84,6 +97,7 @@ pub(super) fn of_build(view: &dyn View, app: &Name, number: builds::Number) -> R
         speaker: Speaker::Build(number),
         node,
         output: Output::Build(build.inputs),
+        process: None,
         ended,
     }))
 }
@@ -94,6 +108,7 @@ pub(super) fn of_run(view: &dyn View, app: &Name, number: jobs::Number) -> Resul
     Ok(run.map(|run| Source {
         speaker: Speaker::Run(number),
         node: run.node,
+        process: None,
         output: Output::Run {
             app: app.clone(),
             number,
@@ -104,6 +119,17 @@ pub(super) fn of_run(view: &dyn View, app: &Name, number: jobs::Number) -> Resul
             Some(reason) => in_short(&reason),
         }),
     }))
+}
+
+/// The requests for an app that the ingress of a node served.
+pub(super) fn of_ingress(app: &Name, node: NodeId) -> Source {
+    Source {
+        speaker: Speaker::Ingress(node),
+        node,
+        output: Output::Requests(app.clone()),
+        process: None,
+        ended: None,
+    }
 }
 
 /// Every instance of an app that is known, oldest first.
@@ -165,6 +191,13 @@ pub(super) fn select(view: &dyn View, app: &Name, wanted: LogSelector) -> Result
         ));
     }
     let mut live = serving.live;
+    if let Some(since) = wanted.since {
+        found.clear();
+        for (release, ordinal) in serving.ended {
+            let ended_at = instances::instance(view, app, release, ordinal)?.and_then(|row| row.ended_at);
+            live.extend((ended_at >= Some(since)).then_some((release, ordinal)));
+        }
+    }
     live.sort_by_key(|(_, ordinal)| *ordinal);
     for key in live {
         found.extend(of_instance(view, app, key)?);

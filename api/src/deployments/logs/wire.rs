@@ -1,6 +1,6 @@
 //! The output of instances and builds.
 
-use crate::wire::{Invalid, from_base64, split_bytes};
+use crate::wire::{Invalid, Time, from_base64, split_bytes};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -14,6 +14,12 @@ pub struct LogPart {
     /// The number of the instance that wrote it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub instance: Option<u64>,
+    /// The process that the instance is a copy of, unless that is `web`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
+    /// When the output was written, where that is known: so many bytes at this time, then the next ones.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub times: Vec<Written>,
     /// The number of the build that wrote it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub build: Option<u64>,
@@ -41,6 +47,15 @@ pub struct LogPart {
     /// Whether nothing comes after this part. A stream that ends without it broke off.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub end: bool,
+}
+
+/// Some bytes of an output.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Written {
+    /// How many.
+    pub bytes: u64,
+    /// When the last of them was written, by the clock of its node.
+    pub at: Time,
 }
 
 impl LogPart {

@@ -37,12 +37,12 @@ impl Starter {
                 let found = self.0.program_of(&app, number).await;
                 let (release, program) = found.map_err(|failure| failure.reason)?;
                 let reader = format!("app/{app}/{number}");
-                let env = self.0.unsealed(&release.spec.env, reader).await;
+                let found = self.0.surroundings((&release.spec, &program), reader, None).await;
                 Ok(ExecTarget::Alone {
                     app,
                     release: number,
                     program,
-                    env: env.map_err(|failure| failure.reason)?,
+                    env: found.map_err(|failure| failure.reason)?.0,
                 })
             }
         }
@@ -53,7 +53,7 @@ impl Commands for Starter {
     fn start(&self, command: AppCommand) -> BoxFuture<'_, Result<RunningCommand, String>> {
         Box::pin(async move {
             let place = self.place(&command).await?;
-            let user = self.0.user().await.map_err(|failure| failure.reason)?;
+            let user = self.0.user_of_apps().await.map_err(|failure| failure.reason)?;
             let exec = Exec {
                 place,
                 words: command.words,

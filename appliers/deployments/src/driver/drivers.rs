@@ -1,9 +1,11 @@
 //! The drivers of a node as one: an instance belongs to the driver for its kind of program.
 
 use super::container::{Contained, ContainerDriver};
-use super::process::ProcessDriver;
+use super::process::{HALTED, ProcessDriver};
 use super::site::SiteDriver;
-use super::{Driver, DriverError, Exec, ExecTarget, InstanceId, Order, Program, Status, procfs};
+use super::{
+    Driver, DriverError, Exec, ExecTarget, InstanceId, Order, Program, Status, WITH_CLUSTER, procfs,
+};
 use crate::commands::Running;
 use onward_node::BoxFuture;
 use std::path::PathBuf;
@@ -40,11 +42,17 @@ impl Driver for Drivers {
                 let started = self.sites.start(&order.id, site.clone(), *address);
                 Box::pin(async move { started })
             }
-            Program::Image { id, run, container } => {
+            Program::Image {
+                id,
+                run,
+                container,
+                hosts,
+            } => {
                 let contained = Contained {
                     image: id.clone(),
                     run: run.clone(),
                     container: container.clone(),
+                    hosts: hosts.clone(),
                     env: order.env,
                 };
                 Box::pin(async move { Box::pin(self.containers.start(&order.id, contained)).await })
@@ -53,10 +61,16 @@ impl Driver for Drivers {
     }
 
     fn status(&self, id: &InstanceId) -> Status {
-        match self.kind(id) {
+        let status = match self.kind(id) {
             Kind::Container => self.containers.status(id),
             Kind::Site => self.sites.status(id),
             Kind::Process => self.processes.status(id),
+        };
+        match status {
+            Status::Exited { .. } if self.processes.home(id).join(HALTED).exists() => Status::Exited {
+                reason: WITH_CLUSTER.to_owned(),
+            },
+            status => status,
         }
     }
 

@@ -11,6 +11,7 @@ mod prepare;
 pub mod process;
 pub mod procfs;
 pub(crate) mod site;
+pub(crate) mod usage;
 
 pub(crate) use drivers::Drivers;
 use site::Site;
@@ -20,7 +21,7 @@ use crate::user::User;
 use nix::sys::signal::Signal;
 use onward_node::{BoxFuture, Terminal};
 use onward_statemachine::Revision;
-use onward_statemachine::deployments::apps::{Container, Name};
+use onward_statemachine::deployments::apps::{self, Container, Name};
 use onward_statemachine::deployments::instances::{Ordinal, Process};
 use onward_statemachine::deployments::releases;
 use std::collections::BTreeMap;
@@ -108,7 +109,22 @@ pub enum Program {
         id: String,
         run: String,
         container: Container,
+        /// The private names of apps.
+        hosts: Vec<String>,
     },
+}
+
+impl Program {
+    /// The same, with the command and the limits of a process.
+    pub(crate) fn of_process(mut self, process: apps::Process) -> Program {
+        if let Program::Image { container, .. } = &mut self {
+            (container.memory_mib, container.cpu_milli) = (process.memory_mib, process.cpu_milli);
+        }
+        if let Program::Tree { run, .. } | Program::Image { run, .. } = &mut self {
+            *run = process.run;
+        }
+        self
+    }
 }
 
 /// A command with an attached client.
@@ -134,6 +150,9 @@ pub(crate) enum ExecTarget {
         env: BTreeMap<String, String>,
     },
 }
+
+/// Why an instance has ended that did not crash.
+pub(crate) const WITH_CLUSTER: &str = "it was stopped with its cluster";
 
 /// The status of an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -49,12 +49,12 @@ pub(super) const POLL: Duration = Duration::from_millis(20);
 
 /// Waits for the run command and leaves its exit status. `$1` is the command, `$2` the file. A stop signal goes to the
 /// whole group; the supervisor itself only keeps waiting.
-/// `$3` is the mark that its children inherit; without prlimit(1) there is none. `$4` are the words before the command that make
+/// `$3` is the mark that its children inherit; without prlimit(1) there is none. The rest are the words before the command that make
 /// it another user's. The command has the usual umask; what the supervisor writes is the node's.
 const SUPERVISOR: &str = r#"
 trap : TERM INT HUP
 prlimit --pid $$ --rttime="$3:" >/dev/null 2>&1
-(umask 022; exec $4 sh -c "$1") &
+(umask 022; run=$1; shift 3; exec "$@" sh -c "$run") &
 child=$!
 exec >/dev/null 2>&1
 wait "$child"; status=$?
@@ -247,7 +247,7 @@ impl ProcessDriver {
             .args(["-c", SUPERVISOR, "onward-instance", run])
             .arg(home.join("exit"))
             .arg(inherited_mark(&format!("{}{id}", self.scope)).to_string())
-            .arg(order.user.words().join(" "))
+            .args(order.user.words())
             .current_dir(self.work_folder(id))
             .env_clear()
             .env("PATH", environment::path())
@@ -405,9 +405,21 @@ impl Driver for ProcessDriver {
     }
 }
 
+/// The file in the folder of an instance which says that it was stopped with its cluster.
+pub(super) const HALTED: &str = "halted";
+
 /// Ends every instance that has a handle below `folder`, whichever cluster and node it is of.
 pub(crate) async fn stop_all(folder: &Path, grace: Duration) -> Result<(), DriverError> {
-    stop_kept(folder, kept(folder), grace).await
+    let ids = kept(folder);
+    for home in ids
+        .iter()
+        .map(|id| id.home(folder))
+        .filter(|home| !home.join("exit").exists())
+    {
+        // Without the mark, its end counts as a crash.
+        let _ = fs::write(home.join(HALTED), "");
+    }
+    stop_kept(folder, ids, grace).await
 }
 
 /// Ends those of these instances that have a handle below `folder`.

@@ -109,7 +109,7 @@ pub(crate) fn of_instance(mark: &str, limit: u64) -> Vec<MarkedProcess> {
         .collect()
 }
 
-fn pids() -> impl Iterator<Item = u32> {
+pub(super) fn pids() -> impl Iterator<Item = u32> {
     let entries = fs::read_dir("/proc").into_iter().flatten();
     entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
 }

@@ -1,16 +1,17 @@
 //! Acting: each action does its work, or finds it done, and reports.
 
+use super::backups::Frozen;
 use super::check::too_early;
 use super::plan::Action;
 use crate::build::{BuildError, Builds};
 use crate::config::DriverKind;
 use crate::data::Store;
 use crate::driver::container::Images;
-use crate::driver::{Driver, DriverError, InstanceId, Order, Program, Status, procfs};
+use crate::driver::{Driver, DriverError, InstanceId, Order, Program, Status, WITH_CLUSTER};
 use crate::exchange::Exchange;
 use crate::git::Git;
 use crate::lease::Leases;
-use crate::logs::without_output;
+use crate::private::Names;
 use crate::user::{User, UserError, Users};
 use onward_node::{Cluster, Files, Proposal, ProposeError, Proposer, Reader, Secrets, Unsealed};
 use onward_servers_ingress::Ingress;
@@ -28,8 +29,6 @@ use std::time::Duration;
 
 /// How long a report may take to reach the log.
 pub(super) const PROPOSE_MS: u64 = 10_000;
-/// How long an instance that no longer gets requests stays at least, so that every node has the new routes.
-const SETTLE_MS: u64 = 1_000;
 /// How often a drain or a health check looks at its instance.
 pub(super) const LOOK: Duration = Duration::from_millis(50);
 /// The grace period of an unknown instance.
@@ -42,6 +41,8 @@ pub(crate) enum ActError {
     Propose(#[from] ProposeError),
     #[error(transparent)]
     Driver(#[from] DriverError),
+    #[error(transparent)]
+    Read(#[from] onward_node::ReadError),
 }
 
 pub(crate) struct Failure {
@@ -106,6 +107,9 @@ pub(crate) struct Worker {
     /// Whether a setting says where instances listen, so that others reach them there.
     pub(crate) shown: bool,
     pub(crate) users: Users,
+    pub(crate) names: Names,
+    /// The apps that are stopped for the moment that a backup takes.
+    pub(crate) frozen: Frozen,
     /// The folder that has all of deployments.
     pub(crate) folder: PathBuf,
     pub(crate) proposer: Arc<dyn Proposer>,
@@ -161,6 +165,8 @@ impl Worker {
                 Ok(())
             }
             Action::RunJob { app, run } => self.run_job(app, *run).await,
+            Action::TakeBackup { app, asked } => self.take_backup(app, *asked).await,
+            Action::LoadBackup { app, since } => self.load_backup(app, *since).await,
             Action::ReportData { app, news } => self.report_data(app, *news).await,
             decision => {
                 if let Action::ReportExit { id, .. } = decision {
@@ -206,10 +212,18 @@ impl Worker {
                 reason,
             },
             Action::Trim { app } => Command::Trim { app },
+            Action::Add { app, process, reason } => Command::Add { app, process, reason },
+            Action::Retire { app, ordinal } => Command::Retire { app, ordinal },
+            Action::Backups { app, command } => {
+                return onward_statemachine::Command::AppData(data::Command::Backups { app, command });
+            }
             Action::Halt { app } => Command::Halt { app },
             Action::Lose { id, node } => {
                 let reason = format!("node {node} is out of contact");
                 ended(&id, node, Ending::Lost, reason)
+            }
+            Action::ReportExit { id, reason } if reason == WITH_CLUSTER => {
+                ended(&id, self.node, Ending::Stopped, reason)
             }
             Action::ReportExit { id, reason } => ended(&id, self.node, Ending::Exited, reason),
             Action::Forget { app } => return self.forget(app),
@@ -242,6 +256,8 @@ impl Worker {
             }
             Action::Work { .. }
             | Action::RunJob { .. }
+            | Action::TakeBackup { .. }
+            | Action::LoadBackup { .. }
             | Action::Drain { .. }
             | Action::Remove { .. }
             | Action::ReportData { .. } => {
@@ -263,6 +279,13 @@ impl Worker {
             let app = app.clone();
             commands.push(onward_statemachine::Command::Jobs(jobs::Command::Forget { app }));
         }
+        if self.reader.read(|view| data::backups(view, &app)) != data::Backups::default() {
+            let (app, command) = (app.clone(), data::BackupCommand::Forget);
+            commands.push(onward_statemachine::Command::AppData(data::Command::Backups {
+                app,
+                command,
+            }));
+        }
         commands.push(onward_statemachine::Command::Apps(apps::Command::Remove {
             name: app,
         }));
@@ -282,6 +305,18 @@ impl Worker {
                 Ok(None)
             }
         }
+    }
+
+    /// Proposes, and returns why that was refused, if it was.
+    pub(super) async fn refusal_of(
+        &self,
+        command: onward_statemachine::Command,
+    ) -> Result<Option<String>, ActError> {
+        let proposal = Proposal::new(self.actor.clone(), command);
+        Ok(match self.proposer.propose(proposal, PROPOSE_MS).await? {
+            Outcome::Accepted { .. } => None,
+            Outcome::Refused { refusal, .. } => Some(refusal.to_string()),
+        })
     }
 
     /// Does the step that a rollout is at, and reports the result.
@@ -362,7 +397,7 @@ impl Worker {
     }
 
     async fn start(&self, app: &Name, rollout: &Rollout) -> Result<StepEnd, ActError> {
-        let Some((id, _)) = self.instance_of(app, rollout) else {
+        let Some((id, Instance { process_name, .. })) = self.instance_of(app, rollout) else {
             return Ok(StepEnd::Overtaken);
         };
         if let Some(reason) = self.missing_data(app) {
@@ -376,28 +411,29 @@ impl Worker {
             let reason = "its node runs containers alone (`driver` in `[apps]`), and has the data of the app";
             return Ok(passing(reason.to_owned()));
         }
-        let user = match self.user().await {
-            Ok(user) => user,
-            Err(failure) => return Ok(failure.into()),
-        };
         if let Err(error) = self.leases.renew(self).await {
             return Ok(passing(error.to_string()));
         }
         let reader = format!("app/{}/{}/{}", id.app, id.release, id.ordinal);
-        let env = match self.unsealed(&release.spec.env, reader).await {
-            Ok(env) => env,
+        let unnamed = process_name.is_web().then_some(app);
+        let (mut env, user) = match self
+            .surroundings((&release.spec, &program), reader, unnamed)
+            .await
+        {
+            Ok(found) => found,
             Err(failure) => return Ok(failure.into()),
         };
+        env.insert("ONWARD_PROCESS".to_owned(), process_name.0.clone());
         let order = Order {
             id,
-            program,
+            program: program.of_process(release.spec.process(&process_name)),
             env,
             user,
         };
         let status = self.driver.start(order).await;
         Ok(match status {
             Ok(Status::Running(process)) => StepEnd::Done(Progress::Started { process }),
-            Ok(Status::Exited { reason }) => passing(too_early(reason)),
+            Ok(Status::Exited { reason }) => too_early(reason),
             Ok(Status::Absent) => passing("its process did not come into being".to_owned()),
             Err(error) => passing(error.to_string()),
         })
@@ -409,57 +445,6 @@ impl Worker {
             Status::Running(_) => None,
             Status::Exited { reason } => Some(reason),
             Status::Absent => Some("its node knows nothing of it any more".to_owned()),
-        }
-    }
-
-    /// Lets an instance finish its requests, stops it, and reports that.
-    async fn drain(&self, id: &InstanceId) -> Result<(), ActError> {
-        let row = self
-            .reader
-            .read(|view| instances::instance(view, &id.app, id.release, id.ordinal));
-        let Some(instance) = row.filter(|row| row.created == id.created && !row.state.is_end()) else {
-            return Ok(());
-        };
-        let spec = self.release(&id.app, id.release).map(|release| release.spec);
-        let (drain_ms, grace_ms) = spec.map_or((0, apps::STOP_GRACE_MS_DEFAULT), |spec| {
-            // TCP connections are long-lived, as those to databases, and the next instance waits for the end of this
-            // one.
-            let lasts = spec.protocol == apps::Protocol::Tcp && spec.is_single();
-            (if lasts { 0 } else { spec.drain_ms }, spec.stop_grace_ms)
-        });
-        if instance.active_from.is_some() {
-            self.quiet(id, &instance, drain_ms).await;
-        }
-        // An instance that ended by itself is reported as such; its output is already in the report of its failure.
-        let (ending, reason) = match self.driver.status(id) {
-            Status::Exited { reason } => (Ending::Exited, without_output(&reason).to_owned()),
-            Status::Running(_) | Status::Absent => (Ending::Stopped, "it was stopped".to_owned()),
-        };
-        self.driver.stop(id, Duration::from_millis(grace_ms)).await?;
-        let command = ended(id, self.node, ending, reason);
-        self.propose(onward_statemachine::Command::Instances(command))
-            .await
-            .map(|_| ())
-    }
-
-    /// Waits until no request is under way to an instance: none of this ingress, and no connection of any other, once
-    /// all have had time to learn of the switch. At most as long as the app allows.
-    async fn quiet(&self, id: &InstanceId, instance: &Instance, drain_ms: u64) {
-        let from = instance.draining_from.unwrap_or_default();
-        let process = instance.process.as_ref();
-        loop {
-            let waited_ms = self.proposer.now().since(from);
-            let settled =
-                waited_ms >= SETTLE_MS.min(drain_ms) && self.ingress.revision() >= instance.modified;
-            let busy = || {
-                self.ingress.in_flight(&id.app, id.ordinal) > 0
-                    || process.is_some_and(|process| procfs::connections(process) > 0)
-            };
-            let gone = self.gone(id).is_some();
-            if gone || waited_ms >= drain_ms || (settled && !busy()) {
-                return;
-            }
-            tokio::time::sleep(LOOK).await;
         }
     }
 
@@ -491,7 +476,7 @@ pub(super) fn passing(reason: String) -> StepEnd {
     })
 }
 
-fn ended(id: &InstanceId, node: NodeId, ending: Ending, reason: String) -> Command {
+pub(super) fn ended(id: &InstanceId, node: NodeId, ending: Ending, reason: String) -> Command {
     Command::ReportEnded {
         app: id.app.clone(),
         release: id.release,

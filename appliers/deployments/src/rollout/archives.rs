@@ -3,7 +3,7 @@
 use super::act::{ActError, Failure, Worker};
 use crate::build::BuildError;
 use onward_statemachine::deployments::apps::{self, Name, SourceId};
-use onward_statemachine::deployments::{instances, releases};
+use onward_statemachine::deployments::{data, instances, releases};
 use onward_statemachine::files::{self, Digest};
 use onward_statemachine::{Command, Fault, View};
 use std::collections::BTreeSet;
@@ -21,14 +21,15 @@ impl Worker {
         })
     }
 
-    /// Ensures that an archive stays for as long as a release may need it.
+    /// Ensures that an archive stays for as long as a release of an app may need it. It may be one `of` another app.
     pub(super) async fn keep_archive(
         &self,
-        app: &Name,
+        (app, of): (&Name, &Name),
         name: &str,
         commit: &SourceId,
     ) -> Result<(), Failure> {
-        let digest = self.archived(app, name, commit.as_str())?;
+        let own = self.archived(app, name, commit.as_str());
+        let digest = own.or_else(|_| self.archived(of, name, commit.as_str()))?;
         let content = self.reader.read(|view| files::content(view, &digest));
         // The archive may have been removed just now; then the next attempt reports that.
         let size = content.map_or(0, |content| content.size);
@@ -60,7 +61,7 @@ impl Worker {
         Ok(self.files.path(digest).await?)
     }
 
-    /// Releases the archives that no release needs any more.
+    /// Releases the archives that no release needs any more, and the backups that are not kept.
     pub(super) async fn release_archives(&self) -> Result<(), ActError> {
         for holder in self.reader.read(unneeded) {
             self.propose(Command::Files(files::Command::Release { holder }))
@@ -89,7 +90,19 @@ fn unneeded(view: &dyn View) -> Result<Vec<String>, Fault> {
         let (app, _) = holder.split_at(holder.rfind('/').map_or(0, |slash| slash + 1));
         !needed.contains(holder) && !busy.contains(app)
     });
-    Ok(holders)
+    let mut dropped = files::holders(view, data::HOLDERS)?;
+    for (app, backups) in data::all_backups(view)? {
+        // A backup that is being made may have the content of one that was dropped.
+        let prefix = format!("{}{app}/", data::HOLDERS);
+        dropped.retain(|holder| !(backups.asked.is_some() && holder.starts_with(&prefix)));
+        dropped.retain(|holder| {
+            backups
+                .kept
+                .iter()
+                .all(|backup| data::holder(&app, backup.digest) != *holder)
+        });
+    }
+    Ok([holders, dropped].concat())
 }
 
 #[cfg(test)]

@@ -1,10 +1,16 @@
 //! Whether a new instance may serve: it answers its health check at its assigned address, and has not ended.
 
 use super::act::{ActError, Failure, LOOK, StepEnd, Worker, passing};
+use crate::driver::InstanceId;
+use crate::health::Unhealthy;
 use crate::logs::{with_output, without_output};
 use crate::{elsewhere, health};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{Kind, Progress, Rollout};
+use std::time::Duration;
+
+/// How long a worker has to run until it counts as well.
+const WORKER_RUNS: Duration = Duration::from_secs(2);
 
 impl Worker {
     /// The step that asks an instance until it is healthy.
@@ -25,6 +31,10 @@ impl Worker {
                 tokio::time::sleep(LOOK).await;
             }
         };
+        if !instance.process_name.is_web() {
+            let ended = tokio::time::timeout(WORKER_RUNS, gone).await;
+            return ended.map_or(StepEnd::Done(Progress::Checked), too_early);
+        }
         let by_what = match release.spec.is_contained() {
             true => "`port` of the app says where its image listens".to_owned(),
             false => format!("HOST={}, PORT={}", process.address, process.port),
@@ -38,12 +48,16 @@ impl Worker {
         };
         tokio::select! {
             biased;
-            reason = gone => passing(too_early(reason)),
+            reason = gone => too_early(reason),
             healthy = healthy => match (healthy, self.gone(&id)) {
-                (_, Some(reason)) => passing(too_early(reason)),
+                (_, Some(reason)) => too_early(reason),
                 (Ok(()), None) => StepEnd::Done(Progress::Checked),
-                (Err(reason), None) => match elsewhere::elsewhere(&process, &self.driver.activity(&id)) {
-                    None => passing(with_output(&reason, &self.driver.log_file(&id))),
+                (Err(Unhealthy { reason, is_lasting }), None) => match elsewhere::elsewhere(&process, &self.driver.activity(&id)) {
+                    None => StepEnd::Failed(Failure {
+                        reason: with_output(&(reason + self.hint(&id)), &self.driver.log_file(&id)),
+                        // Each attempt takes the whole time.
+                        permanent: is_lasting || rollout.failures > 0,
+                    }),
                     Some(found) => StepEnd::Failed(Failure {
                         reason: format!("{}: {by_what}; {reason}", found.reason),
                         permanent: true,
@@ -57,6 +71,14 @@ impl Worker {
         }
     }
 
+    /// Advice for an instance that is not healthy.
+    fn hint(&self, id: &InstanceId) -> &'static str {
+        match self.driver.activity(id).listens.is_empty() {
+            true => "; it opens no port: one that needs none is a worker (`--process NAME=COMMAND`)",
+            false => "",
+        }
+    }
+
     /// The step whose work is its own report: the switch. The app's data are reported first, so that they count as
     /// missing if this node is lost the next moment.
     pub(super) async fn ready_to_switch(&self, app: &Name, rollout: &Rollout) -> Result<StepEnd, ActError> {
@@ -64,23 +86,27 @@ impl Worker {
             return Ok(StepEnd::Overtaken);
         };
         if let Some(reason) = self.gone(&id) {
-            return Ok(passing(too_early(reason)));
+            return Ok(too_early(reason));
+        }
+        if let Err(failure) = self.restore_dump(&id).await {
+            return Ok(failure.into());
         }
         self.report_first_data(app).await?;
         Ok(StepEnd::Done(Progress::Switched))
     }
 }
 
-/// Why an instance ended before it served, for people.
-pub(super) fn too_early(reason: String) -> String {
-    match reason.starts_with("it exited with status 0") {
-        true => {
-            let how = without_output(&reason);
-            let output = &reason[how.len()..];
-            format!(
-                "{how}; the run command has to go on for as long as the app runs, in the foreground{output}"
-            )
-        }
-        false => reason,
-    }
+/// The failure of an instance that ended before it served.
+pub(super) fn too_early(reason: String) -> StepEnd {
+    let (how, output) = reason.split_at(without_output(&reason).len());
+    let advice = match how.strip_prefix("it exited with status ") {
+        Some("0") => "; the run command has to go on for as long as the app runs, in the foreground",
+        // The shell did not find the program, or could not run it.
+        Some("126" | "127") => "",
+        _ => return passing(reason),
+    };
+    StepEnd::Failed(Failure {
+        reason: format!("{how}{advice}{output}"),
+        permanent: true,
+    })
 }

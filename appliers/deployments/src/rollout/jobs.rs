@@ -8,6 +8,7 @@ use crate::commands::Running;
 use crate::driver::process::{LOG_BYTES_MAX, write_durably};
 use crate::driver::{Exec, ExecTarget, Program};
 use crate::logs::{rotate, with_output};
+use crate::user::User;
 use chrono_tz::Tz;
 use croner::Cron;
 use onward_node::{CommandEvent, CommandOutput};
@@ -181,7 +182,7 @@ impl Worker {
         program: Program,
         output: &Path,
     ) -> Result<(), Failure> {
-        let Some(text) = &spec.before else { return Ok(()) };
+        let Some(text) = spec.before() else { return Ok(()) };
         let newest = self.reader.read(|view| releases::newest(view, app));
         let number = newest.map_or(releases::Number(0), |(number, _)| number).next();
         let ran = self.run_once(app, number, spec, program, text, output).await;
@@ -200,16 +201,32 @@ impl Worker {
         text: &str,
         output: &Path,
     ) -> Result<(), Failure> {
+        let (env, user) = self
+            .surroundings((spec, &program), format!("app/{app}/{number}"), None)
+            .await?;
+        let place = ExecTarget::Alone {
+            app: app.clone(),
+            release: number,
+            program,
+            env,
+        };
+        self.run_text(place, user, text, output).await
+    }
+
+    /// Runs shell text, whose output is added to `output`.
+    pub(super) async fn run_text(
+        &self,
+        place: ExecTarget,
+        user: User,
+        text: &str,
+        output: &Path,
+    ) -> Result<(), Failure> {
+        let words = ["/bin/sh", "-c", text].map(str::to_owned).to_vec();
         let exec = Exec {
-            place: ExecTarget::Alone {
-                app: app.clone(),
-                release: number,
-                program,
-                env: self.unsealed(&spec.env, format!("app/{app}/{number}")).await?,
-            },
-            words: ["/bin/sh", "-c", text].map(str::to_owned).to_vec(),
+            place,
+            words,
             terminal: None,
-            user: self.user().await?,
+            user,
         };
         let failed = |reason: String| Failure {
             reason,

@@ -6,15 +6,18 @@
 
 mod act;
 mod archives;
+mod artifacts;
+mod backups;
 mod build;
 mod check;
 mod data;
+mod drain;
 mod jobs;
 mod observe;
 mod plan;
 mod tidy;
 
-pub(crate) use act::Worker;
+pub(crate) use act::{Failure, Worker};
 pub(crate) use jobs::output_of;
 pub(crate) use tidy::Cleanup;
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Reads the desired state from the log, and the observed state from this node.
 
 use super::act::Worker;
-use super::plan::{App, Desired, InstanceRecord, Observed, Takes};
+use super::plan::{App, Demand, Desired, InstanceRecord, Observed, Takes};
 use crate::config::DriverKind;
 use crate::data::DataReport;
 use crate::driver::{InstanceId, Status};
@@ -83,7 +83,11 @@ impl Observer {
             return BTreeMap::new();
         }
         self.looked = Some(Instant::now());
-        let apps = self.desired.apps.iter();
+        let apps = self
+            .desired
+            .apps
+            .iter()
+            .filter(|(_, app)| !app.backups.holds_app());
         let apps = apps.map(|(name, app)| (name, app.data.as_ref()));
         worker.data.news(worker.node, apps)
     }
@@ -163,61 +167,7 @@ fn desired(view: &dyn View) -> Result<Desired, Fault> {
     loop {
         let page = apps::list(view, after.as_ref(), PAGE)?;
         for (name, row) in page.items {
-            let serving = instances::serving(view, &name)?.unwrap_or_default();
-            let mut app = App {
-                running: row.running && !row.deleting,
-                deleting: row.deleting,
-                data: data::get(view, &name)?,
-                replicas: row.spec.replicas as usize,
-                single: row.spec.is_single(),
-                paused: row.spec.paused,
-                selector: row.spec.placement.selector(),
-                spread: row.spec.placement.spread.clone(),
-                takes: match row.spec.is_contained() && row.spec.site.is_none() {
-                    true => Takes::Container,
-                    false if row.spec.runs_processes() => Takes::Process,
-                    false => Takes::Nothing,
-                },
-                memory_mib: row.spec.container.memory_mib.unwrap_or(0),
-                ..App::default()
-            };
-            for (release, ordinal) in &serving.live {
-                if let Some(instance) = instances::instance(view, &name, *release, *ordinal)? {
-                    let id = InstanceId {
-                        app: name.clone(),
-                        release: *release,
-                        ordinal: *ordinal,
-                        created: instance.created,
-                    };
-                    app.live.push((id, instance));
-                }
-            }
-            if let Some(number) = serving.rollout
-                && let Some(rollout) = instances::rollout(view, &name, number)?
-            {
-                app.built_on = match rollout.build {
-                    Some(build) => builds::get(view, &name, build)?.and_then(|build| match build.state {
-                        builds::State::Succeeded { node } => Some(node),
-                        _ => None,
-                    }),
-                    None => None,
-                };
-                app.rollout = Some((number, rollout));
-            }
-            if let Some(active) = serving.active.last() {
-                app.scheduled = super::jobs::scheduled(view, &name, active.release)?.into();
-            }
-            for number in jobs::times(view, &name)?.running.into_values() {
-                if let Some(run) = jobs::get(view, &name, number)? {
-                    app.runs.push((number, run.node));
-                }
-            }
-            let newest = builds::newest(view, &name)?;
-            app.building = newest.and_then(|(number, build)| match build.state {
-                builds::State::Running { node } => Some((number, build.attempt, node)),
-                _ => None,
-            });
-            app.serving = serving;
+            let app = app(view, &name, &row)?;
             desired.apps.insert(name, app);
         }
         match page.next {
@@ -225,6 +175,96 @@ fn desired(view: &dyn View) -> Result<Desired, Fault> {
             None => return Ok(desired),
         }
     }
+}
+
+fn app(view: &dyn View, name: &Name, row: &apps::App) -> Result<App, Fault> {
+    let serving = instances::serving(view, name)?.unwrap_or_default();
+    let backups = data::backups(view, name)?;
+    let mut app = App {
+        running: row.running && !row.deleting && !backups.holds_app(),
+        backups,
+        backup: row.spec.backup.clone(),
+        deleting: row.deleting,
+        data: data::get(view, name)?,
+        paused: row.spec.paused,
+        selector: row.spec.placement.selector(),
+        spread: row.spec.placement.spread.clone(),
+        takes: match row.spec.is_contained() && row.spec.site.is_none() {
+            true => Takes::Container,
+            false if row.spec.runs_processes() => Takes::Process,
+            false => Takes::Nothing,
+        },
+        ..App::default()
+    };
+    for (release, ordinal) in &serving.live {
+        if let Some(instance) = instances::instance(view, name, *release, *ordinal)? {
+            let id = InstanceId {
+                app: name.clone(),
+                release: *release,
+                ordinal: *ordinal,
+                created: instance.created,
+            };
+            app.live.push((id, instance));
+        }
+    }
+    if let Some(number) = serving.rollout
+        && let Some(rollout) = instances::rollout(view, name, number)?
+    {
+        app.built_on = built_on(view, name, &rollout)?;
+        app.next = instances::next_process(view, name, number, &rollout)?;
+        app.rollout = Some((number, rollout));
+    }
+    if let Some(active) = serving.active.last() {
+        app.scheduled = super::jobs::scheduled(view, name, active.release)?.into();
+    }
+    for number in jobs::times(view, name)?.running.into_values() {
+        if let Some(run) = jobs::get(view, name, number)? {
+            app.runs.push((number, run.node));
+        }
+    }
+    let newest = builds::newest(view, name)?;
+    app.building = newest.and_then(|(number, build)| match build.state {
+        builds::State::Running { node } => Some((number, build.attempt, node)),
+        _ => None,
+    });
+    let release = app
+        .rollout
+        .as_ref()
+        .map_or(serving.release, |(_, rollout)| rollout.release);
+    app.processes = processes(&instances::running_as(view, name, release)?, &serving);
+    app.serving = serving;
+    Ok(app)
+}
+
+fn processes(spec: &apps::Spec, serving: &instances::Serving) -> Vec<Demand> {
+    let wanted = |name| {
+        let process = spec.process(&name);
+        Demand {
+            copies: instances::wanted(spec, serving, &name),
+            every_node: process.every_node,
+            single: process.is_single(),
+            memory_mib: process.memory_mib.unwrap_or(0),
+            name,
+        }
+    };
+    spec.process_names().into_iter().map(wanted).collect()
+}
+
+/// Where the build of a rollout was made, for this app or for the one that it is taken from.
+fn built_on(view: &dyn View, app: &Name, rollout: &instances::Rollout) -> Result<Option<NodeId>, Fault> {
+    if let instances::Kind::Deploy { spec: Some(spec), .. } = &rollout.kind
+        && let Some(taken) = &spec.lineage.taken
+    {
+        return super::artifacts::built_on(view, &taken.app, &taken.inputs);
+    }
+    let build = rollout
+        .build
+        .map(|build| builds::get(view, app, build))
+        .transpose()?;
+    Ok(match build.flatten().map(|build| build.state) {
+        Some(builds::State::Succeeded { node }) => Some(node),
+        _ => None,
+    })
 }
 
 /// The resources that this node offers to apps.

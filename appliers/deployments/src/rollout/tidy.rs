@@ -3,10 +3,14 @@
 
 use super::act::Worker;
 use crate::build::NeededBuilds;
+use crate::logs::REQUESTS;
+use crate::passage::CACHES;
 use onward_node::Freshness;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::deployments::{apps, builds, instances, releases};
 use onward_statemachine::{Fault, View};
+use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -49,6 +53,10 @@ impl Applier for Cleanup {
         let fresh = worker.reader.barrier(Freshness::Linearizable).await;
         fresh.map_err(|error| format!("sources and builds stay until the next look: {error}"))?;
         let apps = pass.read(|view| apps::list(view, None, usize::MAX));
+        let names: BTreeSet<_> = apps.items.iter().map(|(app, _)| app.0.clone()).collect();
+        for folder in [CACHES, REQUESTS] {
+            keep_those_of(&worker.folder.join(folder), &names).await;
+        }
         let repositories = apps
             .items
             .into_iter()
@@ -75,6 +83,23 @@ impl Applier for Cleanup {
             ));
         }
         Ok(Next::new("waits"))
+    }
+}
+
+/// Removes the entries of a folder that are named after none of these apps.
+async fn keep_those_of(folder: &Path, apps: &BTreeSet<String>) {
+    for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        let path = entry.path();
+        if !path
+            .file_stem()
+            .is_some_and(|app| apps.contains(&*app.to_string_lossy()))
+        {
+            // A failed removal is retried later.
+            let _ = match path.is_dir() {
+                true => tokio::fs::remove_dir_all(path).await,
+                false => tokio::fs::remove_file(path).await,
+            };
+        }
     }
 }
 

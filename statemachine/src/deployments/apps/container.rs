@@ -1,8 +1,9 @@
 //! Apps that run in containers: of an image from a registry, or of one that a Dockerfile in their source makes.
 
 use super::types::{PATH_BYTES_MAX, PORTS_MAX, Spec};
-use super::{Refusal, Source, SourceId};
+use super::{EnvValue, REBUILT, Refusal, Source, SourceId};
 use crate::core::{check_label, check_length};
+use crate::deployments::PROCESSES_FEATURE_LEVEL;
 use crate::deployments::builds::{Inputs, Recipe};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,6 +66,9 @@ impl Spec {
 
     /// The inputs of its build at a commit.
     pub fn inputs(&self, commit: SourceId) -> Inputs {
+        if let Some(taken) = &self.lineage.taken {
+            return taken.inputs.clone();
+        }
         let Container {
             base_image,
             dockerfile,
@@ -77,7 +81,9 @@ impl Spec {
             (None, _, Some(path)) => Recipe::Dockerfile { path },
             (None, _, None) => command.map_or(Recipe::Tree, Recipe::Shell),
         };
-        let env = self.build_env.clone();
+        let mut env = self.build_env.clone();
+        let rebuilt = self.lineage.rebuilt;
+        env.extend(rebuilt.map(|at| (REBUILT.to_owned(), EnvValue::Plain(at.to_string()))));
         Inputs { commit, recipe, env }
     }
 }
@@ -107,7 +113,7 @@ fn is_tag(text: &str) -> bool {
 }
 
 /// Checks the image and container settings.
-pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
+pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
     if let Some(image) = spec.source.image() {
         check_name(image)?;
         for (field, is_set) in [
@@ -147,7 +153,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
         }
     }
     if let Some(image) = &spec.container.base_image {
-        check_base_image(spec, image)?;
+        check_base_image(spec, image, level)?;
     }
     match spec.container.port {
         Some(0) => return refuse("port", "it takes 1 to 65535"),
@@ -161,30 +167,45 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
     }
     check_volumes(spec)?;
     check_ports(spec)?;
-    let Container {
-        memory_mib,
-        cpu_milli,
-        ..
-    } = spec.container;
-    let limited = memory_mib.is_some() || cpu_milli.is_some();
-    if limited && !spec.is_contained() {
+    let is_limited = spec.container.memory_mib.or(spec.container.cpu_milli).is_some();
+    if is_limited && !spec.is_contained() && level < PROCESSES_FEATURE_LEVEL {
         return refuse(
             "resources",
             "only containers are held to them: the app takes an `image` or a `dockerfile`",
+        );
+    }
+    check_limits(
+        "resources",
+        spec,
+        spec.container.memory_mib,
+        spec.container.cpu_milli,
+    )
+}
+
+pub(super) fn check_limits(
+    field: &str,
+    spec: &Spec,
+    memory_mib: Option<u32>,
+    cpu_milli: Option<u32>,
+) -> Result<(), Refusal> {
+    if cpu_milli.is_some() && !spec.is_contained() {
+        return refuse(
+            field,
+            "only containers are held to a share of the processors: the app takes an `image` or a `dockerfile`",
         );
     }
     if memory_mib.is_some_and(|mib| mib < MEMORY_MIB_MIN)
         || cpu_milli.is_some_and(|milli| milli < CPU_MILLI_MIN)
     {
         return refuse(
-            "resources",
+            field,
             "memory_mib takes at least 6, and cpu_milli at least 10, thousandths of a processor",
         );
     }
     Ok(())
 }
 
-fn check_base_image(spec: &Spec, image: &str) -> Result<(), Refusal> {
+fn check_base_image(spec: &Spec, image: &str, level: u32) -> Result<(), Refusal> {
     let source = Source::of_image(image);
     check_name(source.image().unwrap_or_default())?;
     source.check_reference(source.reference())?;
@@ -194,7 +215,7 @@ fn check_base_image(spec: &Spec, image: &str) -> Result<(), Refusal> {
             "the Dockerfile says what it begins with (`FROM`): leave out one of them",
         );
     }
-    if spec.run.is_empty() && spec.site.is_none() {
+    if spec.reads_procfile() && level < PROCESSES_FEATURE_LEVEL {
         return refuse("run", "the base image does not know the app: say what runs it");
     }
 
@@ -259,7 +280,7 @@ fn check_volumes(spec: &Spec) -> Result<(), Refusal> {
     }
 }
 
-fn refuse(field: &str, rule: &str) -> Result<(), Refusal> {
+pub(super) fn refuse(field: &str, rule: &str) -> Result<(), Refusal> {
     Err(Refusal::Container {
         field: field.to_owned(),
         rule: rule.to_owned(),

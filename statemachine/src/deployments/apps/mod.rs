@@ -11,10 +11,13 @@
 //! Limits: [`ENV_ENTRIES_MAX`], [`ENV_BYTES_MAX`], [`ROUTES_MAX`], [`COMMAND_BYTES_MAX`], [`URL_BYTES_MAX`].
 
 mod archive;
+mod backup;
 mod check;
 mod command;
 mod container;
 mod event;
+mod lineage;
+mod processes;
 mod query;
 mod site;
 mod source;
@@ -22,11 +25,14 @@ mod types;
 mod validate;
 
 pub use archive::{ARCHIVE_HOLDERS, archive_holder, archive_id, archived};
+pub use backup::{BACKUPS_KEPT_DEFAULT, Backup};
 pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use container::{Container, at as image_at, digest, digest_of};
 pub use event::Event;
 pub(crate) use event::evolve;
+pub use lineage::{ForeignBuild, Lineage, REBUILT};
+pub use processes::{Process, ProcessName, Procfile, check_procfile};
 pub(crate) use query::routes;
 pub use query::{get, list, route_owner};
 pub use site::Site;

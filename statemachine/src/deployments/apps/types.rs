@@ -1,11 +1,13 @@
 use super::container::Container;
 use super::site::Site;
 use super::source::Source;
+use super::{Backup, Lineage, Process, ProcessName};
 use crate::compat::app_spec;
 use crate::core::{Fault, Generation, Key, Millis, Revision, Table, Tables};
 use crate::deployments::jobs::Job;
 use crate::keys;
 use crate::machines::registry::Selector;
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -111,9 +113,53 @@ pub struct Spec {
     pub single: Option<bool>,
     /// Whether deploys wait once the first copy has switched. A change needs no deploy.
     pub paused: bool,
+    /// Its processes besides `web`, which the fields above describe.
+    pub workers: BTreeMap<ProcessName, Process>,
+    /// Whether each node that it may run on has one copy of `web`. A change needs no deploy, nor does one of the next four.
+    pub every_node: bool,
+    /// The network in which each node listens on `ports`; at the address of its ingress without one.
+    pub publish_at: Option<IpNet>,
+    /// How long a copy may hang until it is replaced, in s; 0 for ever.
+    pub hung_after_s: u32,
+    /// Whether the ingress keeps a log of its requests.
+    pub log_requests: bool,
+    pub backup: Backup,
+    pub lineage: Lineage,
 }
 
 impl Spec {
+    /// A declaration that says nothing but its source.
+    pub fn of(source: Source) -> Spec {
+        Spec {
+            source,
+            build: None,
+            build_env: Env::new(),
+            run: String::new(),
+            protocol: Protocol::Http,
+            env: Env::new(),
+            routes: Vec::new(),
+            health: Health::default(),
+            stop_grace_ms: STOP_GRACE_MS_DEFAULT,
+            drain_ms: DRAIN_MS_DEFAULT,
+            container: Container::default(),
+            replicas: 1,
+            before: None,
+            jobs: BTreeMap::new(),
+            placement: Placement::default(),
+            ports: BTreeMap::new(),
+            site: None,
+            single: None,
+            paused: false,
+            workers: BTreeMap::new(),
+            every_node: false,
+            publish_at: None,
+            hung_after_s: HUNG_AFTER_S_DEFAULT,
+            log_requests: false,
+            backup: Backup::default(),
+            lineage: Lineage::default(),
+        }
+    }
+
     /// Whether two instances never run at once. An app with volumes may well be a database, which two instances would
     /// destroy.
     pub fn is_single(&self) -> bool {
@@ -227,6 +273,8 @@ impl Default for Health {
 
 /// The default of [`Spec::stop_grace_ms`].
 pub const STOP_GRACE_MS_DEFAULT: u64 = 10_000;
+/// The default of [`Spec::hung_after_s`].
+pub const HUNG_AFTER_S_DEFAULT: u32 = 20;
 /// The default of [`Spec::drain_ms`].
 pub const DRAIN_MS_DEFAULT: u64 = 30_000;
 

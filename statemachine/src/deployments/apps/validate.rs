@@ -1,7 +1,7 @@
 //! The shape of a declaration: every rule that looks at nothing but the declaration itself.
 
 use super::types::*;
-use super::{Refusal, Source, container, site};
+use super::{Refusal, Source, backup, container, processes, site};
 use crate::core::{check_label, check_label_key, check_length};
 use crate::deployments::jobs::{JOBS_MAX, Job, SCHEDULE_BYTES_MAX};
 use crate::machines::registry::Selector;
@@ -26,7 +26,7 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
         Source::Image { .. } => {}
     }
     source.check_reference(source.reference())?;
-    container::check(spec)?;
+    container::check(spec, level)?;
     site::check(spec)?;
     check_placement(&spec.placement)?;
     if !(1..=REPLICAS_MAX).contains(&spec.replicas) {
@@ -38,12 +38,16 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     if let Some(build) = &spec.build {
         check_command("build", build)?;
     }
-    if !(spec.run.is_empty() && (spec.is_contained() || spec.site.is_some())) {
+    let may_be_empty =
+        spec.is_contained() || spec.site.is_some() || level >= deployments::PROCESSES_FEATURE_LEVEL;
+    if !(spec.run.is_empty() && may_be_empty) {
         check_command("run", &spec.run)?;
     }
     if let Some(before) = &spec.before {
         check_command("before", before)?;
     }
+    processes::check(spec)?;
+    backup::check(&spec.backup)?;
     check_jobs(&spec.jobs)?;
     check_env("build_env", &spec.build_env, with_secrets)?;
     check_env("env", &spec.env, with_secrets)?;
@@ -184,7 +188,7 @@ pub fn check_reference(reference: &str) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn check_command(field: &'static str, text: &str) -> Result<(), Refusal> {
+pub(super) fn check_command(field: &str, text: &str) -> Result<(), Refusal> {
     check_length(field, text, COMMAND_BYTES_MAX)?;
     if text.contains('\0') || text.trim().is_empty() {
         return Err(Refusal::CommandText {

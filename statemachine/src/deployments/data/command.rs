@@ -1,7 +1,9 @@
-use super::Event;
+use super::BackupCommand;
 use super::types::*;
+use super::{Event, backups};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Accepted, Context, Decision, DiskEffect, NodeId, Properties, Stop, View};
+use crate::deployments::PROCESSES_FEATURE_LEVEL;
 use crate::deployments::apps::{self, Name};
 use crate::deployments::instances::bounded;
 use serde::{Deserialize, Serialize};
@@ -34,12 +36,14 @@ pub enum Command {
     },
     /// Let an app run without its data. A node that still has them reports them again.
     GiveUp { app: Name },
+    /// From feature level 9 on.
+    Backups { app: Name, command: BackupCommand },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Found { .. } | Command::Await { .. } => DiskEffect::Keeps,
+            Command::Found { .. } | Command::Await { .. } | Command::Backups { .. } => DiskEffect::Keeps,
             Command::Gone { .. } | Command::GiveUp { .. } => DiskEffect::Frees,
         }
     }
@@ -49,6 +53,7 @@ impl Properties for Command {
             Command::Found { .. } | Command::Gone { .. } | Command::Await { .. } | Command::GiveUp { .. } => {
                 FEATURE_LEVEL
             }
+            Command::Backups { .. } => PROCESSES_FEATURE_LEVEL,
         }
     }
 }
@@ -57,7 +62,13 @@ impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
         match self {
             Command::GiveUp { app } => need(Verb::Write, Kind::App, Objects::named(&app.0)),
-            Command::Found { .. } | Command::Gone { .. } | Command::Await { .. } => {
+            Command::Backups { app, command } if command.is_of_user() => {
+                need(Verb::Write, Kind::App, Objects::named(&app.0));
+            }
+            Command::Found { .. }
+            | Command::Gone { .. }
+            | Command::Await { .. }
+            | Command::Backups { .. } => {
                 need(Verb::Write, Kind::Cluster, Objects::ONLY);
             }
         }
@@ -75,14 +86,27 @@ pub enum Refusal {
     /// The app has no data.
     #[error("nothing is known of data of app `{app}`, so there are none to give up")]
     NotFound { app: Name },
+    /// There is nothing to back up.
+    #[error("app `{app}` has written nothing into $DATA_DIR or a volume")]
+    Empty { app: Name },
+    /// No such backup.
+    #[error("app `{app}` has no such backup: `onward app backups {app}` shows those that are kept")]
+    BackupNotFound { app: Name },
+    /// A restore is under way.
+    #[error("the data of app `{app}` are being restored: try again when it serves")]
+    Restoring { app: Name },
+    /// No such node.
+    #[error("there is no node {node} that runs apps: `onward node list` shows those that do")]
+    NodeNotFound { node: NodeId },
 }
 
-fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
+pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
     Err(Stop::Refuse(refusal))
 }
 
-pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
+pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
     match command {
+        Command::Backups { app, command } => backups::decide(view, ctx, app, command),
         Command::Found {
             app,
             store,

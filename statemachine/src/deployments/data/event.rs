@@ -1,4 +1,5 @@
 use super::types::*;
+use super::{BackupEvent, backups};
 use crate::core::{Context, Fault, NodeId, Txn};
 use crate::deployments::apps::Name;
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,8 @@ pub enum Event {
     },
     /// The app runs without its data.
     GivenUp { app: Name },
+    /// Something happened to the app's backups.
+    Backups { app: Name, event: BackupEvent },
 }
 
 impl Event {
@@ -34,6 +37,7 @@ impl Event {
             Event::Found { app, .. }
             | Event::Gone { app }
             | Event::Awaited { app, .. }
+            | Event::Backups { app, .. }
             | Event::GivenUp { app } => app,
         }
     }
@@ -57,6 +61,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             };
             DATA.put(txn, app, &data);
         }
+        Event::Backups { app, event } => backups::evolve(txn, ctx, app, event)?,
         Event::Gone { app } | Event::GivenUp { app } => DATA.delete(txn, app),
         Event::Awaited { app, waits } => {
             let mut data = DATA.expect(txn, app)?;

@@ -8,13 +8,20 @@
 //!
 //! Rows outlive their app: the folder does, and an app that is declared again finds it.
 //!
-//! Owns the `app data` table. Limits: [`PATH_BYTES_MAX`].
+//! Backups of the data are among the files of the cluster. An app is held still while one is restored, on any node; a move is
+//! a backup of the still app that is restored elsewhere.
+//!
+//! Owns the `app data` and `app backups` tables. Limits: [`PATH_BYTES_MAX`].
 
+mod backups;
 mod check;
 mod command;
 mod event;
 mod types;
 
+pub use backups::{
+    Backup, BackupCommand, BackupEvent, Backups, HOLDERS, Restoring, all_backups, backups, holder,
+};
 pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;

@@ -48,6 +48,20 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
     for ((app, _), _) in FAILURES.list(view, &Range::all(), usize::MAX)? {
         owned(&app, "a failure");
     }
+    let mut ports = BTreeSet::new();
+    for (app, private) in super::private_ports(view)? {
+        if !names.contains(&app)
+            || !private
+                .own
+                .into_iter()
+                .chain([private.port])
+                .all(|port| ports.insert(port))
+        {
+            broken.push(format!(
+                "app `{app}` has {private:?}, and no rollouts, or not alone"
+            ));
+        }
+    }
     violations.extend(broken.into_iter().map(|what| Violation::new("instances", what)));
     Ok(())
 }

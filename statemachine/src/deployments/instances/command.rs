@@ -1,8 +1,8 @@
 use super::types::*;
-use super::{Event, report, request, switch};
+use super::{Code, Event, report, request, switch};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Context, Decision, DiskEffect, NodeId, Properties, Stop, View};
-use crate::deployments::apps::{self, Name, SourceId};
+use crate::deployments::apps::{self, Name, ProcessName, SourceId};
 use crate::deployments::{self, builds, releases};
 use crate::log::system::FEATURE_LEVEL_OLDEST;
 use serde::{Deserialize, Serialize};
@@ -80,13 +80,35 @@ pub enum Command {
     },
     /// Stop surplus copies of an app.
     Trim { app: Name },
+    /// Deploy the declaration with other code than the newest. From feature level 9 on, as those below.
+    Release { app: Name, code: Code },
+    /// Run one more copy of a process that every node is to have.
+    Add {
+        app: Name,
+        process: ProcessName,
+        reason: String,
+    },
+    /// Stop an active copy, and start none in its place.
+    Retire { app: Name, ordinal: Ordinal },
+    /// An active copy runs, and has to be replaced.
+    ReportUnwell {
+        app: Name,
+        ordinal: Ordinal,
+        reason: String,
+    },
+    /// End a rollout that has switched, though earlier instances still have connections.
+    Finish { app: Name, rollout: RolloutNumber },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Deploy { .. } | Command::Rollback { .. } => DiskEffect::Grows,
-            Command::Restart { .. } | Command::Fill { .. } | Command::Assign { .. } => DiskEffect::Keeps,
+            Command::Deploy { .. } | Command::Rollback { .. } | Command::Release { .. } => DiskEffect::Grows,
+            Command::Restart { .. }
+            | Command::Fill { .. }
+            | Command::Assign { .. }
+            | Command::Add { .. }
+            | Command::ReportUnwell { .. } => DiskEffect::Keeps,
             // Deleting an app waits until its instances have ended and are forgotten.
             Command::Advance { .. }
             | Command::Fail { .. }
@@ -94,6 +116,8 @@ impl Properties for Command {
             | Command::Halt { .. }
             | Command::Cancel { .. }
             | Command::Trim { .. }
+            | Command::Retire { .. }
+            | Command::Finish { .. }
             | Command::Forget { .. } => DiskEffect::Frees,
         }
     }
@@ -102,6 +126,11 @@ impl Properties for Command {
         match self {
             Command::Fill { .. } | Command::Trim { .. } => deployments::FEATURE_LEVEL,
             Command::Cancel { .. } => FEATURE_LEVEL,
+            Command::Release { .. }
+            | Command::Add { .. }
+            | Command::Retire { .. }
+            | Command::ReportUnwell { .. }
+            | Command::Finish { .. } => deployments::PROCESSES_FEATURE_LEVEL,
             Command::Deploy { .. }
             | Command::Rollback { .. }
             | Command::Restart { .. }
@@ -122,8 +151,19 @@ impl Needs for Command {
             | Command::Rollback { app, .. }
             | Command::Restart { app, .. }
             | Command::Cancel { app } => need(Verb::Write, Kind::App, Objects::named(&app.0)),
+            Command::Release { app, code } => {
+                need(Verb::Write, Kind::App, Objects::named(&app.0));
+                // A build may hold what only those see who run commands in its app.
+                if let Code::Of { app, .. } = code {
+                    need(Verb::Write, Kind::App, Objects::named(&app.0));
+                }
+            }
             // Only members propose these commands.
             Command::Assign { .. }
+            | Command::Add { .. }
+            | Command::Retire { .. }
+            | Command::ReportUnwell { .. }
+            | Command::Finish { .. }
             | Command::Advance { .. }
             | Command::Fail { .. }
             | Command::ReportEnded { .. }
@@ -172,7 +212,9 @@ pub enum Progress {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// No such app.
-    #[error("there is no app `{app}`")]
+    #[error(
+        "there is no app `{app}`: `onward app set {app}` declares one, and `onward app list` shows the others"
+    )]
     AppNotFound { app: Name },
     /// The app is stopped.
     #[error("app `{app}` is stopped or being deleted; start it first")]
@@ -257,6 +299,11 @@ pub enum Refusal {
     /// No node can run the app.
     #[error("no node can run app `{app}`: {reason}")]
     NoPlace { app: Name, reason: String },
+    /// The build of one app cannot run as the other.
+    #[error(
+        "app `{app}` cannot run what was built for `{from}`: one of them runs in containers, and the other does not"
+    )]
+    Unlike { app: Name, from: Name },
 }
 
 pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -281,6 +328,11 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             reason,
         } => switch::fill(view, app, *replaces, reason),
         Command::Trim { app } => switch::trim(view, app),
+        Command::Release { app, code } => request::release(view, ctx, app, code),
+        Command::Add { app, process, reason } => switch::add(view, app, process, reason),
+        Command::Retire { app, ordinal } => switch::retire(view, app, *ordinal),
+        Command::ReportUnwell { app, ordinal, reason } => switch::unwell(view, app, *ordinal, reason),
+        Command::Finish { app, rollout } => report::finish(view, app, *rollout),
         Command::Assign {
             app,
             rollout,

@@ -1,17 +1,17 @@
 //! The condition of apps: their problems, for lists, metrics and alarms, and whether they run as declared.
 
-use super::switch;
 use super::types::*;
+use super::wanted::{running_as, wanted};
 use crate::core::{Fault, View};
-use crate::deployments::apps::{self, App, Name, Spec};
-use crate::deployments::releases;
+use crate::deployments::apps::{self, App, Name, ProcessName, Spec};
+use crate::deployments::{data, releases};
 use crate::log::system;
 
 /// The number of consecutive crashes at which an app counts as crashing.
 const CRASHES_MIN: u32 = 2;
 
 /// A problem of an app.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trouble {
     /// It should run, did once, and no instance serves.
     Down {
@@ -25,15 +25,21 @@ pub enum Trouble {
         /// That rollout.
         rollout: RolloutNumber,
     },
+    /// One of its processes has no copy, and others have.
+    Incomplete { process: ProcessName },
+    /// A copy hung, or outgrew its memory, within the last [`CRASH_WINDOW_MS`].
+    Unwell { reason: String },
 }
 
 impl Trouble {
     /// Its name in lower case.
-    pub fn as_str(self) -> &'static str {
+    pub fn as_str(&self) -> &'static str {
         match self {
             Trouble::Down { .. } => "down",
             Trouble::Crashing { .. } => "crashing",
             Trouble::NeverServed { .. } => "never_served",
+            Trouble::Incomplete { .. } => "incomplete",
+            Trouble::Unwell { .. } => "unwell",
         }
     }
 }
@@ -54,25 +60,46 @@ pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Re
         let failed = last.is_some_and(|row| row.step == Step::Failed);
         return Ok(failed.then_some(Trouble::NeverServed { rollout }));
     };
+    let now = system::clock(view)?.now;
+    let failure = FAILURES.get(view, &(name.clone(), serving.last_failure))?;
+    if let Some(failure) = failure.filter(|failure| now.since(failure.at) < CRASH_WINDOW_MS) {
+        if failure.step.is_none() && failure.reason.starts_with(UNWELL) {
+            return Ok(Some(Trouble::Unwell {
+                reason: failure.reason,
+            }));
+        }
+        let spec = running_as(view, name, Some(active.release))?;
+        let lacks = |process: &ProcessName| {
+            wanted(&spec, serving, process) > 0 && serving.copies_of(process).next().is_none()
+        };
+        let lacking = spec.process_names().into_iter().find(lacks);
+        if let Some(process) = lacking.filter(|_| serving.release == Some(active.release)) {
+            return Ok(Some(Trouble::Incomplete { process }));
+        }
+    }
     if crashes < CRASHES_MIN {
         return Ok(None);
     }
     // The count stays when the app has recovered, until it crashes again.
     let instance = INSTANCES.get(view, &(name.clone(), active.release, active.ordinal))?;
     let from = instance.and_then(|row| row.active_from).unwrap_or_default();
-    let served_ms = system::clock(view)?.now.since(from);
+    let served_ms = now.since(from);
     Ok((served_ms < CRASH_WINDOW_MS).then_some(Trouble::Crashing { crashes }))
 }
 
-/// Whether a single-instance app has no serving instance because the next one is on its way.
+/// Whether nothing of an app listens because its next instance is on its way: it never runs twice, or its data are restored.
 pub(super) fn is_being_replaced(view: &dyn View, name: &Name, serving: &Serving) -> Result<bool, Fault> {
-    let Some(number) = serving.rollout else {
+    let rollout = serving
+        .rollout
+        .map(|number| ROLLOUTS.expect(view, &(name.clone(), number)));
+    let failures = rollout.transpose()?.map(|rollout| rollout.failures);
+    let Some(app) = apps::get(view, name)?.filter(|app| app.running && serving.web().next().is_none()) else {
         return Ok(false);
     };
-    if !serving.active.is_empty() || serving.crashes > 0 || !switch::is_single(view, name)? {
-        return Ok(false);
-    }
-    Ok(ROLLOUTS.expect(view, &(name.clone(), number))?.failures == 0)
+    Ok(match data::backups(view, name)?.restoring {
+        Some(_) => failures.unwrap_or(0) == 0,
+        None => app.spec.is_single() && serving.crashes == 0 && failures == Some(0),
+    })
 }
 
 /// An app that should run.
@@ -85,6 +112,14 @@ pub struct Condition {
     pub failures: u64,
     /// The app's problem, if any.
     pub trouble: Option<Trouble>,
+}
+
+/// Whether the first process of an app has a copy.
+fn serves(view: &dyn View, name: &Name, serving: &Serving) -> Result<bool, Fault> {
+    if serving.active.is_empty() || serving.web().next().is_some() {
+        return Ok(!serving.active.is_empty());
+    }
+    Ok(!running_as(view, name, serving.release)?.process_names()[0].is_web())
 }
 
 /// The condition of every app that should run and was deployed, in order of name.
@@ -101,7 +136,7 @@ pub fn conditions(view: &dyn View) -> Result<Vec<Condition>, Fault> {
                 continue;
             }
             found.push(Condition {
-                serves: !serving.active.is_empty(),
+                serves: serves(view, &name, &serving)?,
                 failures: serving.last_failure,
                 trouble: trouble(view, &name, &app, &serving)?,
                 app: name,
@@ -129,22 +164,11 @@ pub fn needs_deploy(view: &dyn View, name: &Name, spec: &Spec) -> Result<bool, F
             spec: Some(coming), ..
         } = &rollout.kind
         {
-            return Ok(!runs_alike(coming, spec));
+            return Ok(!coming.runs_as(spec));
         }
         release = rollout.release.or(release);
     }
     let Some(number) = release else { return Ok(true) };
     let release = releases::get(view, name, number)?;
-    Ok(release.is_none_or(|release| !runs_alike(&release.spec, spec)))
-}
-
-/// Whether two declarations differ in nothing that takes a deploy.
-fn runs_alike(one: &Spec, other: &Spec) -> bool {
-    let mut one = one.clone();
-    one.replicas = other.replicas;
-    one.placement.clone_from(&other.placement);
-    one.ports.clone_from(&other.ports);
-    one.single = other.single;
-    one.paused = other.paused;
-    one == *other
+    Ok(release.is_none_or(|release| !release.spec.runs_as(spec)))
 }

@@ -1,6 +1,7 @@
+use super::private;
 use super::types::*;
 use crate::core::{Context, Fault, Generation, Millis, NodeId, Range, Txn};
-use crate::deployments::apps::{Name, SourceId};
+use crate::deployments::apps::{Name, ProcessName, Protocol, SourceId};
 use crate::deployments::{builds, releases};
 use serde::{Deserialize, Serialize};
 
@@ -90,6 +91,22 @@ pub enum Event {
     Forgotten { app: Name },
     /// The routes lead to one more copy, and the rollout goes on with the next.
     CopySwitched { app: Name, rollout: RolloutNumber },
+    /// As [`Event::Placed`], of another process than `web`.
+    WorkerPlaced {
+        app: Name,
+        rollout: RolloutNumber,
+        release: releases::Number,
+        ordinal: Ordinal,
+        node: NodeId,
+        process: ProcessName,
+    },
+    /// An active instance has to be replaced.
+    Unwell {
+        app: Name,
+        release: releases::Number,
+        ordinal: Ordinal,
+        reason: String,
+    },
 }
 
 impl Event {
@@ -100,6 +117,8 @@ impl Event {
             | Event::Assigned { app, .. }
             | Event::Fetched { app, .. }
             | Event::Placed { app, .. }
+            | Event::WorkerPlaced { app, .. }
+            | Event::Unwell { app, .. }
             | Event::Started { app, .. }
             | Event::Checked { app, .. }
             | Event::Switched { app, .. }
@@ -141,6 +160,24 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             ordinal,
             node,
         } => placed(txn, ctx, (app, *release, *ordinal), *rollout, *node),
+        Event::WorkerPlaced {
+            app,
+            rollout,
+            release,
+            ordinal,
+            node,
+            process,
+        } => {
+            let key = (app, *release, *ordinal);
+            placed(txn, ctx, key, *rollout, *node)?;
+            change_instance(txn, ctx, key, |row| row.process_name = process.clone())
+        }
+        Event::Unwell {
+            app,
+            release,
+            ordinal,
+            reason,
+        } => unwell(txn, ctx, (app, *release, *ordinal), reason),
         Event::Started {
             app,
             rollout,
@@ -244,7 +281,7 @@ fn queued(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> 
     serving.rollout = Some(*number);
     serving.last_rollout = *number;
     SERVING.put(txn, app, &serving);
-    Ok(())
+    private::give(txn, app)
 }
 
 fn placed(
@@ -255,6 +292,7 @@ fn placed(
     node: NodeId,
 ) -> Result<(), Fault> {
     let instance = Instance {
+        process_name: ProcessName::default(),
         rollout: number,
         node,
         state: State::Starting,
@@ -305,15 +343,20 @@ fn switched(
         row.state = State::Active;
         row.active_from = Some(ctx.now);
     })?;
+    let is_web = instance.process_name.is_web();
+    if is_web && spec.is_contained() && spec.protocol == Protocol::Tcp {
+        private::claim(txn, app, process.port)?;
+    }
     change_serving(txn, app, |serving| {
         serving.active.push(Active {
+            process_name: instance.process_name,
             release,
             ordinal,
             node: instance.node,
             address: process.address,
             port: process.port,
             protocol: spec.protocol,
-            routes: spec.routes,
+            routes: if is_web { spec.routes } else { Vec::new() },
             since: ctx.revision,
         });
         if !last {
@@ -420,6 +463,26 @@ fn ended(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
     Ok(())
 }
 
+fn unwell(
+    txn: &mut Txn<'_>,
+    ctx: &Context,
+    key: (&Name, releases::Number, Ordinal),
+    reason: &str,
+) -> Result<(), Fault> {
+    change_instance(txn, ctx, key, |row| row.reason = Some(reason.to_owned()))?;
+    let instance = INSTANCES.expect(txn, &(key.0.clone(), key.1, key.2))?;
+    let failure = Failure {
+        rollout: instance.rollout,
+        step: None,
+        attempt: 1,
+        node: Some(instance.node),
+        reason: reason.to_owned(),
+        at: ctx.now,
+        next_attempt_at: None,
+    };
+    record(txn, key.0, &failure)
+}
+
 /// Deletes the rows of instances that ended long ago.
 fn forget_ended(txn: &mut Txn<'_>, app: &Name) -> Result<(), Fault> {
     let mut serving = SERVING.expect(txn, app)?;
@@ -455,6 +518,9 @@ fn forgotten(txn: &mut Txn<'_>, app: &Name) -> Result<(), Fault> {
         FAILURES.delete(txn, &key);
     }
     SERVING.delete(txn, app);
+    if private::PORTS.contains(txn, app)? {
+        private::PORTS.delete(txn, app);
+    }
     Ok(())
 }
 

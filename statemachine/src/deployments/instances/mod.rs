@@ -19,32 +19,41 @@
 //! runs once all copies are switched. Until then a rollout that fails, or is cancelled, takes its copies with it, and what is
 //! missing of the release before is started again.
 //!
-//! For an app that never runs twice, the serving instance must stop before the next starts, and an instance on a lost
+//! An app with several processes has them replaced in the same way, its workers first: where one of them fails, `web` is
+//! untouched.
+//!
+//! For a process that never runs twice, the serving instance must stop before the next starts, and an instance on a lost
 //! node counts as gone only when it has ended there for certain.
 //!
-//! Owns the `rollouts`, `instances`, `failures` and `serving` tables.
+//! Owns the `rollouts`, `instances`, `failures`, `serving` and `private ports` tables.
 //!
 //! Limits: [`ATTEMPTS_MAX`], [`FAILURES_KEPT_MAX`], [`ROLLOUTS_KEPT_MAX`], [`ENDED_KEPT_MAX`], [`TRAIL_MAX`],
 //! [`REASON_BYTES_MAX`].
 
 mod check;
+mod code;
 mod command;
 mod condition;
 mod event;
+mod private;
 mod query;
 mod report;
 mod request;
 mod switch;
 mod types;
+mod wanted;
 
 pub(crate) use check::check;
+pub use code::{Code, rolled_back};
 pub use command::{Command, Fence, Progress, Refusal, decide};
 pub use condition::{Condition, Trouble, conditions, needs_deploy, trouble};
 pub use event::Event;
 pub(crate) use event::evolve;
+pub use private::{PrivatePorts, private_ports};
 pub use query::{
     InstanceCursor, Routing, Target, failures, instance, instances, rollout, rollouts, routing, serving,
     serving_page,
 };
 pub(crate) use types::TABLES;
 pub use types::*;
+pub use wanted::{next_process, running_as, wanted};

@@ -77,7 +77,7 @@ pub struct Routing {
     pub revision: Revision,
     /// Every route that is declared, or served by a release that had it.
     pub routes: BTreeMap<Route, Target>,
-    /// The active instances of every app that has some.
+    /// The active instances of `web`, of every app that has some.
     pub active: BTreeMap<Name, Vec<Active>>,
     /// Apps without an active instance that will have the next in a moment.
     pub replaced: BTreeSet<Name>,
@@ -102,7 +102,8 @@ pub fn routing(view: &dyn View) -> Result<Routing, Fault> {
         routing.routes.insert(route, Target { app, released });
     }
     SERVING.scan(view, &Range::all(), Order::Ascending, |app, serving| {
-        if serving.active.is_empty() {
+        let web: Vec<Active> = serving.web().cloned().collect();
+        if web.is_empty() {
             if is_being_replaced(view, &app, &serving)? {
                 routing.replaced.insert(app);
             }
@@ -115,7 +116,7 @@ pub fn routing(view: &dyn View) -> Result<Routing, Fault> {
             });
             target.released |= target.app == app;
         }
-        routing.active.insert(app, serving.active);
+        routing.active.insert(app, web);
         Ok(ControlFlow::Continue(()))
     })?;
     Ok(routing)

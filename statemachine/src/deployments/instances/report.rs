@@ -2,10 +2,14 @@
 
 use super::command::{Fence, Progress, Refusal, refuse};
 use super::types::*;
+use super::wanted::{next_process, running_as};
 use super::{Event, query, switch};
 use crate::core::{Accepted, Context, Decision, Fault, NodeId, Stop, View};
 use crate::deployments::apps::Name;
-use crate::deployments::{builds, releases};
+use crate::deployments::{builds, knows_processes, releases};
+
+/// The most crashes that delay the restarts of an app with several processes, all of which wait for the one that crashes.
+const SHARED_CRASHES_MAX: u32 = 7;
 
 /// The rollout of a report, if it is where the report says.
 fn fenced(view: &dyn View, fence: &Fence) -> Result<Rollout, Stop<Refusal>> {
@@ -54,7 +58,9 @@ pub(super) fn assign(
         return Ok(Accepted::unchanged());
     }
     let mut events = Vec::new();
-    if switch::is_single(view, app)? {
+    let name = current_instance(view, app, &rollout)?.map(|row| row.process_name);
+    let spec = running_as(view, app, rollout.release)?;
+    if spec.process(&name.unwrap_or_default()).is_single() {
         // The instance may run until its lease is over.
         events.extend(let_go(view, app, &rollout)?);
     } else if let (Some(release), Some(ordinal), Some(lost)) =
@@ -120,9 +126,7 @@ pub(super) fn advance(
             if !matches {
                 return out_of_place();
             }
-            Ok(Accepted::events(placed(
-                view, &app, number, *release, fence.node,
-            )?))
+            Ok(Accepted::events(placed(view, fence, *release, rollout)?))
         }
         (Step::Starting, Progress::Started { process }) => Ok(Accepted::event(Event::Started {
             app,
@@ -150,7 +154,12 @@ pub(super) fn fail(
         return refuse(Refusal::OutOfPlace { app, rollout, step });
     }
     let failures = rollout.failures.saturating_add(1);
-    let again = rollout.kind.runs_again() || (!permanent && failures < ATTEMPTS_MAX);
+    // The leader asks for a missing worker again, after it has seen to what else the app lacks.
+    let is_worker = current_instance(view, &app, &rollout)?.is_some_and(|row| !row.process_name.is_web());
+    let again = match rollout.kind.runs_again() {
+        true => !is_worker || failures < ATTEMPTS_MAX,
+        false => !permanent && failures < ATTEMPTS_MAX,
+    };
     let mut events = let_go(view, &app, &rollout)?;
     if !again {
         events.extend(switch::take_back(&app, &SERVING.expect(view, &app)?));
@@ -164,7 +173,7 @@ pub(super) fn fail(
     if let (true, Step::Starting | Step::Checking | Step::Switching, Some(release)) =
         (again, rollout.step, rollout.release)
     {
-        events.extend(placed(view, &app, number, release, fence.node)?);
+        events.extend(placed(view, fence, release, Rollout { failures, ..rollout })?);
     }
     Ok(Accepted::events(events))
 }
@@ -194,9 +203,15 @@ pub(super) fn ended(
         return refuse(Refusal::StillActive { app, ordinal });
     }
     let serving = SERVING.expect(view, app)?;
-    let restart_at = (row.state == State::Active).then(|| {
+    let is_alone = running_as(view, app, Some(release))?.process_names().len() == 1;
+    let was_halted = *ending == Ending::Stopped && knows_processes(view)?;
+    let restart_at = (row.state == State::Active && !was_halted).then(|| {
         let crashes = crashes_with(&serving, &row, ctx.now);
-        ctx.now.plus(backoff_ms(crashes))
+        ctx.now.plus(backoff_ms(if is_alone {
+            crashes
+        } else {
+            crashes.min(SHARED_CRASHES_MAX)
+        }))
     });
     let mut events = vec![Event::Ended {
         app: app.clone(),
@@ -227,25 +242,53 @@ pub(super) fn ended(
     Ok(Accepted::events(events))
 }
 
-/// Places a new instance for a rollout. If it has to be the only one, the serving instance must stop first.
+pub(super) fn finish(view: &dyn View, app: &Name, number: RolloutNumber) -> Decision<Event, Refusal, Reply> {
+    let rollout = existing(view, app, number)?;
+    if rollout.step != Step::Draining {
+        return stale(app, number, &rollout);
+    }
+    Ok(Accepted::event(Event::Finished {
+        app: app.clone(),
+        rollout: number,
+    }))
+}
+
+/// Places a new instance for a rollout. If it has to be the only one of its process, the serving one must stop first.
 fn placed(
     view: &dyn View,
-    app: &Name,
-    rollout: RolloutNumber,
+    fence: &Fence,
     release: releases::Number,
-    node: NodeId,
+    mut row: Rollout,
 ) -> Result<Vec<Event>, Fault> {
-    let serving = SERVING.expect(view, app)?;
+    let (app, rollout, node) = (fence.app.clone(), fence.rollout, fence.node);
+    let serving = SERVING.expect(view, &app)?;
+    row.release = Some(release);
+    let process = next_process(view, &app, rollout, &row)?;
     let mut events = Vec::new();
-    if switch::is_single(view, app)? {
-        events.extend(serving.active.iter().map(|active| switch::drain(app, active)));
+    if running_as(view, &app, row.release)?.process(&process).is_single() {
+        events.extend(
+            serving
+                .copies_of(&process)
+                .map(|active| switch::drain(&app, active)),
+        );
     }
-    events.push(Event::Placed {
-        app: app.clone(),
-        rollout,
-        release,
-        ordinal: serving.last_ordinal.next(),
-        node,
+    let ordinal = serving.last_ordinal.next();
+    events.push(match process.is_web() {
+        true => Event::Placed {
+            app,
+            rollout,
+            release,
+            ordinal,
+            node,
+        },
+        false => Event::WorkerPlaced {
+            app,
+            rollout,
+            release,
+            ordinal,
+            node,
+            process,
+        },
     });
     Ok(events)
 }

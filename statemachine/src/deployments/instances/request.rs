@@ -1,10 +1,12 @@
 //! Requests of users: deciding which rollout to queue.
 
+use super::code::{self, Chosen, Code};
 use super::command::{Refusal, refuse};
 use super::types::*;
 use super::{Event, query, switch};
 use crate::core::{Accepted, Context, Decision, Fault, Millis, Order, Range, Stop, View};
 use crate::deployments::apps::{self, App, Name, Spec};
+use crate::deployments::data;
 use crate::deployments::nodes::{self, Offer};
 use crate::deployments::releases::{self, Release};
 use crate::log::system;
@@ -16,18 +18,39 @@ pub(super) fn deploy(
     reference: Option<&str>,
 ) -> Decision<Event, Refusal, Reply> {
     let app = running(view, name)?;
-    let reference = reference.unwrap_or(app.spec.source.reference());
-    let checked = app.spec.source.check_reference(reference);
-    checked.map_err(|refusal| Stop::Refuse(Refusal::Reference(refusal)))?;
+    let chosen = code::newest(view, name, &app.spec, reference)?;
+    queue_deploy(view, name, &app, chosen)
+}
+
+pub(super) fn release(
+    view: &dyn View,
+    ctx: &Context,
+    name: &Name,
+    code: &Code,
+) -> Decision<Event, Refusal, Reply> {
+    let app = running(view, name)?;
+    let chosen = code::choose(view, ctx, name, &app.spec, code)?;
+    queue_deploy(view, name, &app, chosen)
+}
+
+fn queue_deploy(view: &dyn View, name: &Name, app: &App, chosen: Chosen) -> Decision<Event, Refusal, Reply> {
     if let Some(reason) = nowhere(view, &app.spec)? {
         let app = name.clone();
         return refuse(Refusal::NoPlace { app, reason });
     }
-    let kind = Kind::Deploy {
-        reference: reference.to_owned(),
-        spec: Some(Box::new(app.spec.clone())),
+    let spec = Spec {
+        lineage: chosen.lineage,
+        ..app.spec.clone()
     };
-    queue(view, name, &app, kind, None, Millis(0))
+    let kind = Kind::Deploy {
+        reference: chosen.reference,
+        spec: Some(Box::new(spec)),
+    };
+    let mut accepted = queue(view, name, app, kind, None, Millis(0))?;
+    if let Some(Event::Queued { commit, .. }) = accepted.events.last_mut() {
+        *commit = chosen.commit;
+    }
+    Ok(accepted)
 }
 
 /// Why no node can run an app, judging by the offers that nodes reported.
@@ -76,7 +99,14 @@ pub(super) fn rollback(
     {
         return keep(view, name, &app, &serving, number);
     }
-    let earlier = || serving.good.range(..serving.release?).next_back().copied();
+    let present = serving
+        .release
+        .map(|number| releases::get(view, name, number))
+        .transpose()?;
+    let replaced = present
+        .flatten()
+        .and_then(|present| present.spec.lineage.replaces);
+    let earlier = || replaced.or(serving.good.range(..serving.release?).next_back().copied());
     let Some(number) = release.or_else(earlier) else {
         return refuse(Refusal::NoEarlierRelease { app: name.clone() });
     };
@@ -274,7 +304,7 @@ pub(super) fn halt(view: &dyn View, name: &Name) -> Decision<Event, Refusal, Rep
     let Some(app) = apps::get(view, name)? else {
         return refuse(Refusal::AppNotFound { app: name.clone() });
     };
-    if app.running {
+    if app.running && !data::backups(view, name)?.holds_app() {
         return refuse(Refusal::AppRunning { app: name.clone() });
     }
     let serving = query::serving(view, name)?.unwrap_or_default();
@@ -309,7 +339,11 @@ fn running(view: &dyn View, name: &Name) -> Result<App, Stop<Refusal>> {
     }
 }
 
-fn existing_release(view: &dyn View, app: &Name, number: releases::Number) -> Result<Release, Stop<Refusal>> {
+pub(super) fn existing_release(
+    view: &dyn View,
+    app: &Name,
+    number: releases::Number,
+) -> Result<Release, Stop<Refusal>> {
     match releases::get(view, app, number)? {
         Some(release) => Ok(release),
         None => refuse(Refusal::ReleaseNotFound {

@@ -2,22 +2,13 @@
 
 use super::command::{Refusal, refuse};
 use super::types::*;
+use super::wanted::{Parted, running_as, wanted};
 use super::{Event, query, report, request};
 use crate::core::{Accepted, Decision, Fault, Stop, View};
-use crate::deployments::apps::{self, Name};
-
-/// How many copies of an app are to run.
-fn wanted(view: &dyn View, app: &Name) -> Result<usize, Fault> {
-    Ok(apps::get(view, app)?.map_or(1, |app| app.spec.replicas as usize))
-}
-
-/// Whether an app never has two instances at once.
-pub(super) fn is_single(view: &dyn View, app: &Name) -> Result<bool, Fault> {
-    Ok(apps::get(view, app)?.is_some_and(|app| app.spec.is_single()))
-}
+use crate::deployments::apps::{self, Name, ProcessName};
 
 /// The switch: one more instance becomes active. Earlier instances drain: all of them with the last copy, else only the
-/// surplus. If nothing drains after the last copy, the rollout is done.
+/// surplus of its process. If nothing drains after the last copy, the rollout is done.
 pub(super) fn switch(
     view: &dyn View,
     app: Name,
@@ -25,28 +16,36 @@ pub(super) fn switch(
     rollout: &Rollout,
 ) -> Decision<Event, Refusal, Reply> {
     let row = report::current_instance(view, &app, rollout)?;
-    if row.is_none_or(|row| row.state != State::Healthy) {
+    let Some(Instance {
+        state: State::Healthy,
+        process_name: name,
+        node,
+        ..
+    }) = row
+    else {
         let step = rollout.step;
         let rollout = number;
         return refuse(Refusal::OutOfPlace { app, rollout, step });
+    };
+    let (serving, spec) = (
+        SERVING.expect(view, &app)?,
+        running_as(view, &app, rollout.release)?,
+    );
+    let parted = Parted::of(view, &app, &serving, (number, &rollout.kind))?;
+    let short = parted.short(&spec, &serving, Some(&name));
+    let is_last = short.is_empty() || matches!(rollout.kind, Kind::Add { .. });
+    let mut before = parted.leaving;
+    if !is_last {
+        before.retain(|active| active.process_name == name);
     }
-    let serving = SERVING.expect(view, &app)?;
-    let wanted = wanted(view, &app)?;
-    let (mut before, mut stay) = (Vec::new(), 0);
-    for active in &serving.active {
-        let row = INSTANCES.expect(view, &(app.clone(), active.release, active.ordinal))?;
-        let stays = match &rollout.kind {
-            Kind::Fill { replaces, .. } => *replaces != Some(active.ordinal),
-            Kind::Deploy { .. } | Kind::Rollback | Kind::Restart { .. } => row.rollout == number,
-        };
-        match stays {
-            true => stay += 1,
-            false => before.push(active),
+    if short.contains(&name) && !matches!(rollout.kind, Kind::Fill { .. }) {
+        match spec.process(&name).every_node {
+            true => before.retain(|active| active.node == node),
+            false => {
+                let copies = serving.copies_of(&name).count() + 1;
+                before.truncate(copies.saturating_sub(wanted(&spec, &serving, &name)));
+            }
         }
-    }
-    let is_last = stay + 1 >= wanted;
-    if !is_last && !matches!(rollout.kind, Kind::Fill { .. }) {
-        before.truncate((serving.active.len() + 1).saturating_sub(wanted));
     }
     let drains = !before.is_empty() || draining(view, &app, &serving)?;
     let mut events: Vec<Event> = before.into_iter().map(|active| drain(&app, active)).collect();
@@ -102,7 +101,13 @@ pub(super) fn fill(
     let is_active = |ordinal| serving.active.iter().any(|active| active.ordinal == ordinal);
     let missing = match replaces {
         Some(ordinal) => is_active(ordinal),
-        None => serving.active.len() < wanted(view, name)?,
+        None if apps::get(view, name)?.is_none() => true,
+        None => {
+            let spec = running_as(view, name, serving.release)?;
+            let lacks =
+                |process: &ProcessName| serving.copies_of(process).count() < wanted(&spec, &serving, process);
+            spec.process_names().iter().any(lacks)
+        }
     };
     if !missing {
         return refuse(Refusal::NotActive { app: name.clone() });
@@ -118,8 +123,70 @@ pub(super) fn trim(view: &dyn View, name: &Name) -> Decision<Event, Refusal, Rep
         let app = name.clone();
         return Err(Stop::Refuse(Refusal::Busy { app, rollout }));
     }
-    let surplus = serving.active.iter().skip(wanted(view, name)?);
-    Ok(Accepted::events(
-        surplus.map(|active| drain(name, active)).collect(),
-    ))
+    let mut events = Vec::new();
+    if !serving.active.is_empty() {
+        let spec = running_as(view, name, serving.release)?;
+        for process in spec.process_names() {
+            let surplus = serving
+                .copies_of(&process)
+                .skip(wanted(&spec, &serving, &process));
+            events.extend(surplus.map(|active| drain(name, active)));
+        }
+    }
+    Ok(Accepted::events(events))
+}
+
+pub(super) fn add(
+    view: &dyn View,
+    app: &Name,
+    process: &ProcessName,
+    reason: &str,
+) -> Decision<Event, Refusal, Reply> {
+    let serving = query::serving(view, app)?.unwrap_or_default();
+    if serving.copies_of(process).next().is_none() {
+        return refuse(Refusal::NotActive { app: app.clone() });
+    }
+    let (reason, process) = (bounded(reason, REASON_BYTES_MAX), process.clone());
+    request::run_again(view, app, &serving, Kind::Add { reason, process })
+}
+
+/// The summary of an app, and its active copy of this number.
+fn active(view: &dyn View, app: &Name, ordinal: Ordinal) -> Result<(Serving, Active), Stop<Refusal>> {
+    let serving = query::serving(view, app)?.unwrap_or_default();
+    match serving
+        .active
+        .iter()
+        .find(|active| active.ordinal == ordinal)
+        .cloned()
+    {
+        Some(active) => Ok((serving, active)),
+        None => refuse(Refusal::NotActive { app: app.clone() }),
+    }
+}
+
+pub(super) fn retire(view: &dyn View, app: &Name, ordinal: Ordinal) -> Decision<Event, Refusal, Reply> {
+    Ok(Accepted::event(drain(app, &active(view, app, ordinal)?.1)))
+}
+
+/// Takes a copy out of service. The last one of `web` stays until another is healthy: the fault may not be its own.
+pub(super) fn unwell(
+    view: &dyn View,
+    app: &Name,
+    ordinal: Ordinal,
+    reason: &str,
+) -> Decision<Event, Refusal, Reply> {
+    let (serving, active) = active(view, app, ordinal)?;
+    let reason = bounded(&format!("{UNWELL}{reason}"), REASON_BYTES_MAX);
+    let mut accepted = match active.process_name.is_web() && serving.web().count() == 1 {
+        true => fill(view, app, Some(ordinal), &reason)?,
+        false => Accepted::event(drain(app, &active)),
+    };
+    let unwell = Event::Unwell {
+        app: app.clone(),
+        release: active.release,
+        ordinal,
+        reason,
+    };
+    accepted.events.insert(0, unwell);
+    Ok(accepted)
 }

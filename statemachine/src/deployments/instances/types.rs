@@ -1,6 +1,6 @@
-use crate::compat::copies;
+use crate::compat::{copies, instance};
 use crate::core::{Actor, Generation, Millis, NodeId, Revision, Table, Tables};
-use crate::deployments::apps::{Name, Protocol, Route, SourceId, Spec};
+use crate::deployments::apps::{Name, ProcessName, Protocol, Route, SourceId, Spec};
 use crate::deployments::{builds, releases};
 use crate::keys;
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,8 @@ pub const REASON_BYTES_MAX: usize = 2048;
 pub const GOOD_KEPT_MAX: usize = 50;
 /// An instance that served this long, in ms of log time, is no longer counted as crashing when it ends.
 pub const CRASH_WINDOW_MS: u64 = 10 * 60 * 1000;
+/// How the reason of a failure begins that says why a copy is replaced while it still runs.
+pub const UNWELL: &str = "a copy is replaced: ";
 /// The longest delay between two attempts, in ms.
 pub const BACKOFF_MS_MAX: u64 = 5 * 60 * 1000;
 
@@ -123,12 +125,14 @@ pub enum Kind {
         /// The copy that the first new copy replaces, whose node is out of contact.
         replaces: Option<Ordinal>,
     },
+    /// Run one more copy of a process that every node is to have. From feature level 9 on.
+    Add { reason: String, process: ProcessName },
 }
 
 impl Kind {
     /// Whether the rollout reruns the present release, so that it is retried until it succeeds.
     pub fn runs_again(&self) -> bool {
-        matches!(self, Kind::Restart { .. } | Kind::Fill { .. })
+        matches!(self, Kind::Restart { .. } | Kind::Fill { .. } | Kind::Add { .. })
     }
 }
 
@@ -197,7 +201,10 @@ pub struct Passage {
 
 /// One running copy of an app, or one that ran.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "instance::Instance", into = "instance::Instance")]
 pub struct Instance {
+    /// The process of the app that it is a copy of.
+    pub process_name: ProcessName,
     /// The rollout that started it.
     pub rollout: RolloutNumber,
     pub node: NodeId,
@@ -212,7 +219,7 @@ pub struct Instance {
     pub draining_from: Option<Millis>,
     /// Log time of its end.
     pub ended_at: Option<Millis>,
-    /// How it ended, for people.
+    /// How it ended, or why it is to end, for people.
     pub reason: Option<String>,
     /// When it was placed; with the app's name this is its identity for ever.
     pub created: Revision,
@@ -306,7 +313,7 @@ pub struct Failure {
 pub struct Serving {
     /// The rollout that is not finished.
     pub rollout: Option<RolloutNumber>,
-    /// The instances that the routes lead to, oldest first.
+    /// The instances that are in service, oldest first.
     #[serde(with = "copies")]
     pub active: Vec<Active>,
     /// The release that last became active in all copies, which a restart runs.
@@ -329,9 +336,26 @@ pub struct Serving {
     pub restart_at: Millis,
 }
 
-/// An instance that an app's routes lead to, with all that an ingress needs to know of it.
+impl Serving {
+    /// The active instances of one process.
+    pub fn copies_of<'a>(&'a self, name: &'a ProcessName) -> impl Iterator<Item = &'a Active> {
+        self.active
+            .iter()
+            .filter(move |active| active.process_name == *name)
+    }
+
+    /// The active instances that listen.
+    pub fn web(&self) -> impl DoubleEndedIterator<Item = &Active> {
+        self.active.iter().filter(|active| active.process_name.is_web())
+    }
+}
+
+/// An active instance, with all that an ingress needs to know of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Active {
+    /// Stored by [`Serving`].
+    #[serde(skip)]
+    pub process_name: ProcessName,
     pub release: releases::Number,
     pub ordinal: Ordinal,
     pub node: NodeId,
@@ -357,7 +381,7 @@ pub(super) const INSTANCES: Table<(Name, releases::Number, Ordinal), Instance> =
     Table::new(keys::INSTANCES, "instances");
 pub(super) const FAILURES: Table<(Name, u64), Failure> = Table::new(keys::FAILURES, "failures");
 pub(super) const SERVING: Table<Name, Serving> = Table::new(keys::SERVING, "serving");
-pub(crate) const TABLES: Tables = &[&ROLLOUTS, &INSTANCES, &FAILURES, &SERVING];
+pub(crate) const TABLES: Tables = &[&ROLLOUTS, &INSTANCES, &FAILURES, &SERVING, &super::private::PORTS];
 
 #[cfg(test)]
 mod tests {
@@ -379,6 +403,7 @@ mod tests {
     #[test]
     fn copies_that_crash_together_count_once() {
         let since = |ms: u64| Instance {
+            process_name: ProcessName::default(),
             rollout: RolloutNumber(1),
             node: NodeId(1),
             state: State::Active,

@@ -2,8 +2,8 @@ use super::types::*;
 use super::{Event, query};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Accepted, Context, Decision, DiskEffect, Properties, Stop, View};
-use crate::deployments::apps::{self, Name};
-use crate::deployments::{builds, instances};
+use crate::deployments::apps::{self, Name, Procfile};
+use crate::deployments::{PROCESSES_FEATURE_LEVEL, builds, instances};
 use crate::log::system::FEATURE_LEVEL_OLDEST;
 use serde::{Deserialize, Serialize};
 
@@ -16,12 +16,18 @@ pub enum Command {
     },
     /// Forget all releases of an app that is being deleted.
     Forget { app: Name },
+    /// As [`Command::Create`], with the Procfile of its source. From feature level 9 on.
+    CreateWith {
+        app: Name,
+        rollout: instances::RolloutNumber,
+        procfile: Procfile,
+    },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Create { .. } => DiskEffect::Grows,
+            Command::Create { .. } | Command::CreateWith { .. } => DiskEffect::Grows,
             Command::Forget { .. } => DiskEffect::Frees,
         }
     }
@@ -29,6 +35,7 @@ impl Properties for Command {
     fn feature_level(&self) -> u32 {
         match self {
             Command::Create { .. } | Command::Forget { .. } => FEATURE_LEVEL_OLDEST,
+            Command::CreateWith { .. } => PROCESSES_FEATURE_LEVEL,
         }
     }
 }
@@ -64,7 +71,12 @@ fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
 
 pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
     match command {
-        Command::Create { app, rollout } => decide_create(view, app, *rollout),
+        Command::Create { app, rollout } => decide_create(view, app, *rollout, &Procfile::new()),
+        Command::CreateWith {
+            app,
+            rollout,
+            procfile,
+        } => decide_create(view, app, *rollout, procfile),
         Command::Forget { app } => match apps::get(view, app)? {
             Some(row) if row.deleting && instances::serving(view, app)?.is_none() => {
                 Ok(Accepted::event(Event::Forgotten { app: app.clone() }))
@@ -78,6 +90,7 @@ fn decide_create(
     view: &dyn View,
     app: &Name,
     number: instances::RolloutNumber,
+    procfile: &Procfile,
 ) -> Decision<Event, Refusal, Reply> {
     let newest = query::newest(view, app)?;
     if let Some((made, _)) = newest.as_ref().filter(|(_, release)| release.rollout == number) {
@@ -90,7 +103,7 @@ fn decide_create(
     let Some(instances::Rollout {
         kind: instances::Kind::Deploy {
             reference,
-            spec: Some(spec),
+            spec: Some(mut spec),
         },
         generation,
         commit: Some(commit),
@@ -103,6 +116,7 @@ fn decide_create(
             rollout: number,
         });
     };
+    spec.lineage.procfile.clone_from(procfile);
     let inputs = spec.inputs(commit.clone());
     let made = builds::get(view, app, build)?
         .filter(|row| row.inputs == inputs)

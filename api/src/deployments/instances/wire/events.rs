@@ -54,6 +54,17 @@ pub enum RolloutEvent {
         /// The id of the node.
         node: u64,
     },
+    /// An instance that serves hangs, or has outgrown its memory, and is replaced.
+    Unwell {
+        /// The app's name.
+        app: String,
+        /// The number of the release that the instance runs.
+        release: u64,
+        /// The number of the instance among those of its app.
+        instance: u64,
+        /// What is wrong with it.
+        reason: String,
+    },
     /// The process of the instance was started.
     Started {
         /// The app's name.
@@ -141,10 +152,10 @@ pub enum RolloutEvent {
 
 impl From<instances::Event> for RolloutEvent {
     fn from(event: instances::Event) -> Self {
-        use instances::Event as AffectedObjects;
+        use instances::Event as Logged;
         let app = event.app().0.clone();
         match event {
-            AffectedObjects::Queued {
+            Logged::Queued {
                 rollout,
                 kind,
                 release,
@@ -155,12 +166,12 @@ impl From<instances::Event> for RolloutEvent {
                 what: kind.into(),
                 release: release.map(|number| number.0),
             },
-            AffectedObjects::Assigned { rollout, node, .. } => RolloutEvent::Assigned {
+            Logged::Assigned { rollout, node, .. } => RolloutEvent::Assigned {
                 app,
                 rollout: rollout.0,
                 node: node.0,
             },
-            AffectedObjects::Fetched {
+            Logged::Fetched {
                 rollout,
                 commit,
                 build,
@@ -171,7 +182,14 @@ impl From<instances::Event> for RolloutEvent {
                 commit: commit.to_string(),
                 build: build.0,
             },
-            AffectedObjects::Placed {
+            Logged::Placed {
+                rollout,
+                release,
+                ordinal,
+                node,
+                ..
+            }
+            | Logged::WorkerPlaced {
                 rollout,
                 release,
                 ordinal,
@@ -184,28 +202,28 @@ impl From<instances::Event> for RolloutEvent {
                 instance: ordinal.0,
                 node: node.0,
             },
-            AffectedObjects::Started { rollout, process, .. } => RolloutEvent::Started {
+            Logged::Started { rollout, process, .. } => RolloutEvent::Started {
                 app,
                 rollout: rollout.0,
                 address: process.address,
                 port: process.port,
                 pid: process.pid,
             },
-            AffectedObjects::Checked { rollout, .. } => RolloutEvent::Checked {
+            Logged::Checked { rollout, .. } => RolloutEvent::Checked {
                 app,
                 rollout: rollout.0,
             },
-            AffectedObjects::Switched { rollout, .. } | AffectedObjects::CopySwitched { rollout, .. } => {
+            Logged::Switched { rollout, .. } | Logged::CopySwitched { rollout, .. } => {
                 RolloutEvent::Switched {
                     app,
                     rollout: rollout.0,
                 }
             }
-            AffectedObjects::Finished { rollout, .. } => RolloutEvent::Finished {
+            Logged::Finished { rollout, .. } => RolloutEvent::Finished {
                 app,
                 rollout: rollout.0,
             },
-            AffectedObjects::Failed {
+            Logged::Failed {
                 rollout,
                 reason,
                 next_attempt_at,
@@ -216,17 +234,28 @@ impl From<instances::Event> for RolloutEvent {
                 reason,
                 next_attempt_at: next_attempt_at.map(time),
             },
-            AffectedObjects::Superseded { rollout, reason, .. } => RolloutEvent::Superseded {
+            Logged::Superseded { rollout, reason, .. } => RolloutEvent::Superseded {
                 app,
                 rollout: rollout.0,
                 reason,
             },
-            AffectedObjects::Draining { release, ordinal, .. } => RolloutEvent::Draining {
+            Logged::Unwell {
+                release,
+                ordinal,
+                reason,
+                ..
+            } => RolloutEvent::Unwell {
+                app,
+                release: release.0,
+                instance: ordinal.0,
+                reason,
+            },
+            Logged::Draining { release, ordinal, .. } => RolloutEvent::Draining {
                 app,
                 release: release.0,
                 instance: ordinal.0,
             },
-            AffectedObjects::Ended {
+            Logged::Ended {
                 release,
                 ordinal,
                 ending,
@@ -246,7 +275,7 @@ impl From<instances::Event> for RolloutEvent {
                 reason,
                 restart_at: restart_at.map(time),
             },
-            AffectedObjects::Forgotten { .. } => RolloutEvent::Forgotten { app },
+            Logged::Forgotten { .. } => RolloutEvent::Forgotten { app },
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::deployments::apps::wire::{Protocol, Route};
 use crate::wire::{Time, known, time};
 pub use events::RolloutEvent;
 use onward_statemachine::deployments::{apps, instances};
-pub use requests::{AppCancel, AppDeploy, AppRestart, AppRollback, Deploy, Restart, Rollback};
+pub use requests::{AppCancel, AppDeploy, AppRestart, AppRollback, Deploy, NewRelease, Restart, Rollback};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -41,7 +41,8 @@ pub struct Serving {
 }
 
 impl From<instances::Serving> for Serving {
-    fn from(serving: instances::Serving) -> Self {
+    fn from(mut serving: instances::Serving) -> Self {
+        serving.active.sort_by_key(|active| !active.process_name.is_web());
         let mut copies = serving.active.into_iter().map(Active::from);
         Serving {
             rollout: serving.rollout.map(|number| number.0),
@@ -81,6 +82,14 @@ pub struct Active {
     pub routes: Vec<Route>,
     /// The revision at which the routes were switched to it.
     pub since: u64,
+    /// The process that it is a copy of, unless that is `web`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
+}
+
+/// The name of a process, unless that is `web`.
+pub(crate) fn worker(name: apps::ProcessName) -> Option<String> {
+    (!name.is_web()).then_some(name.0)
 }
 
 impl From<instances::Active> for Active {
@@ -94,6 +103,7 @@ impl From<instances::Active> for Active {
             protocol: active.protocol.into(),
             routes: active.routes.into_iter().map(Route::from).collect(),
             since: active.since.0,
+            process: worker(active.process_name),
         }
     }
 }
@@ -123,9 +133,9 @@ impl From<instances::Kind> for Kind {
         match kind {
             instances::Kind::Deploy { reference, .. } => Kind::Deploy { reference },
             instances::Kind::Rollback => Kind::Rollback {},
-            instances::Kind::Restart { reason } | instances::Kind::Fill { reason, .. } => {
-                Kind::Restart { reason }
-            }
+            instances::Kind::Restart { reason }
+            | instances::Kind::Fill { reason, .. }
+            | instances::Kind::Add { reason, .. } => Kind::Restart { reason },
         }
     }
 }
@@ -258,6 +268,9 @@ pub struct Instance {
     pub created: u64,
     /// The revision at which it last changed.
     pub modified: u64,
+    /// The process that it is a copy of, unless that is `web`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
 }
 
 impl From<(instances::InstanceCursor, instances::Instance)> for Instance {
@@ -276,6 +289,7 @@ impl From<(instances::InstanceCursor, instances::Instance)> for Instance {
             address,
             port,
             pid,
+            process: worker(row.process_name),
             placed_at: time(row.placed_at),
             active_from: row.active_from.map(time),
             draining_from: row.draining_from.map(time),

@@ -1,5 +1,6 @@
 //! Requests for rollouts.
 
+use crate::wire::Invalid;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::{instances, releases};
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,52 @@ pub struct Deploy {
     /// The branch, tag or commit; the app's own where it is missing.
     #[serde(default, rename = "ref", skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
+}
+
+/// Asks for a release of the app as it is declared: by default with the code that serves.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct NewRelease {
+    /// Take the newest source, as a deploy does, and build it anew even if it was built before.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub rebuild: bool,
+    /// With `rebuild`: the branch, tag or commit; the app's own where it is missing.
+    #[serde(rename = "ref", skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
+    /// Take the build of this app.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
+    /// With `from`: the number of that app's release; the one that serves where it is missing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<u64>,
+}
+
+impl TryFrom<NewRelease> for instances::Code {
+    type Error = Invalid;
+    fn try_from(
+        NewRelease {
+            rebuild,
+            reference,
+            from,
+            release,
+        }: NewRelease,
+    ) -> Result<Self, Invalid> {
+        match (rebuild, reference, from, release.map(releases::Number)) {
+            (false, None, None, None) => Ok(instances::Code::Present),
+            (true, reference, None, None) => Ok(instances::Code::Anew { reference }),
+            (false, None, Some(app), release) => Ok(instances::Code::Of {
+                app: Name(app),
+                release,
+            }),
+            (false, Some(_), ..) => Err(Invalid::new("ref", "it goes with `rebuild`")),
+            (_, _, None, _) => Err(Invalid::new("release", "it goes with `from`")),
+            _ => Err(Invalid::new(
+                "rebuild",
+                "the build of another app is taken as it is: leave out one of them",
+            )),
+        }
+    }
 }
 
 /// Asks for a rollback.

@@ -54,13 +54,16 @@ impl ContainerDriver {
             ExecTarget::Alone {
                 app,
                 release,
-                program: Program::Image { id, container, .. },
+                program: Program::Image {
+                    id, container, hosts, ..
+                },
                 env,
             } => {
                 let order = Contained {
                     image: id,
                     run: String::new(),
                     container,
+                    hosts,
                     env,
                 };
                 let image = self.shared.engine.ask("looking at the image", async |docker| {

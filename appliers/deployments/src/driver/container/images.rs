@@ -278,7 +278,7 @@ impl Images {
         tree: &Path,
         dockerfile: &Dockerfile,
         arguments: &BTreeMap<String, String>,
-        build: &str,
+        (build, anew): (&str, bool),
         log: &Path,
     ) -> Result<String, BuildError> {
         if let Dockerfile::At(path) = dockerfile
@@ -293,6 +293,7 @@ impl Images {
             .buildargs(&arguments)
             .rm(true)
             .forcerm(true)
+            .nocache(anew)
             .build();
         begin(log).map_err(BuildError::io("writing the log of a build"))?;
         let context =

@@ -11,6 +11,7 @@ mod context;
 mod engine;
 mod exec;
 mod images;
+mod networks;
 mod output;
 mod start;
 mod volumes;
@@ -30,6 +31,8 @@ use bollard::query_parameters::{
     InspectContainerOptions, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder,
     StopContainerOptionsBuilder,
 };
+use ipnet::Ipv4Net;
+use onward_node::Live;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Process;
 use serde::{Deserialize, Serialize};
@@ -63,6 +66,9 @@ struct Shared {
     /// `CLUSTER/NODE/`.
     scope: String,
     seen: Mutex<BTreeMap<InstanceId, ObservedContainer>>,
+    gateways: Live<Vec<Ipv4Net>>,
+    /// Held while `gateways` is brought up to date.
+    listing: tokio::sync::Mutex<()>,
 }
 
 /// The last observed state of a container.
@@ -127,6 +133,8 @@ impl ContainerDriver {
         ContainerDriver {
             shared: Arc::new(Shared {
                 seen: Mutex::new(seen.collect()),
+                gateways: Live::new(Vec::new()),
+                listing: tokio::sync::Mutex::default(),
                 engine,
                 folder,
                 data,
@@ -216,11 +224,13 @@ impl ContainerDriver {
         }
         // This fails while the app has other containers.
         let network = self.network(&id.app);
-        let _ = engine
-            .ask("removing a network", async |docker| {
-                docker.remove_network(&network).await
-            })
-            .await;
+        let removed = engine.ask("removing a network", async |docker| {
+            docker.remove_network(&network).await
+        });
+        if removed.await.is_ok() {
+            // The next look makes up for one that fails.
+            let _ = self.look_at_networks().await;
+        }
         Ok(())
     }
 
@@ -275,7 +285,7 @@ impl ContainerDriver {
             // An engine that is not there, or silent, is asked again.
             if self.shared.engine.host().is_some() {
                 if !swept {
-                    swept = self.end_unwatched().await.is_ok();
+                    swept = self.end_unwatched().await.is_ok() && self.look_at_networks().await.is_ok();
                 }
                 if let Err(error) = self.look().await {
                     tracing::debug!(%error, "the container engine was not asked");

@@ -1,10 +1,11 @@
 //! The output of a container, copied to a file as the process driver has it, so that it is read and rotated alike.
 //!
-//! The engine gives the time of each line. The time of the last one is kept beside the file: a node that starts again goes on
-//! behind it.
+//! The engine gives the time of each line. That of the last one of each stream is kept beside the file: a node that starts again
+//! goes on behind it. Long lines come in pieces, between which the other stream may have its own.
 
 use super::ContainerDriver;
 use crate::driver::InstanceId;
+use bollard::container::LogOutput;
 use bollard::query_parameters::LogsOptionsBuilder;
 use futures::StreamExt;
 use std::fs::File;
@@ -15,6 +16,10 @@ use std::time::Duration;
 
 /// The file with the time of the last line that was copied.
 const COPIED: &str = "log.copied";
+/// The length of a time of the engine.
+const TIME_BYTES: usize = 30;
+/// A line that is longer is written in parts.
+const LINE_BYTES_MAX: usize = 1 << 20;
 /// How long the last lines of a container that has ended may take.
 const LAST: Duration = Duration::from_secs(2);
 
@@ -50,7 +55,13 @@ impl ContainerDriver {
         let (name, home) = (self.name(id), self.home(id));
         let mut log = File::options().create(true).append(true).open(home.join("log"))?;
         let copied = home.join(COPIED);
-        let mut last = std::fs::read_to_string(&copied).unwrap_or_default();
+        let kept = std::fs::read_to_string(&copied).unwrap_or_default();
+        // Earlier releases kept one time for both streams.
+        let before = kept
+            .split_at_checked(TIME_BYTES)
+            .filter(|(_, errors)| !errors.is_empty());
+        let before: [&str; 2] = before.map_or([&kept, &kept], Into::into);
+        let mut last = before.map(str::to_owned);
         let place = File::options()
             .create(true)
             .write(true)
@@ -61,7 +72,7 @@ impl ContainerDriver {
             .stdout(true)
             .stderr(true)
             .timestamps(true)
-            .since(seconds(&last))
+            .since(seconds(before[0].min(before[1])))
             .build();
         let what = format!("reading the output of {name}");
         let lines = self
@@ -69,19 +80,32 @@ impl ContainerDriver {
             .engine
             .ask(what, async |docker| Ok(docker.logs(&name, Some(options))));
         let mut lines = std::pin::pin!(lines.await?);
-        while let Some(line) = lines.next().await {
-            let line = line?.into_bytes();
-            let Some(space) = line.iter().position(|byte| *byte == b' ') else {
+        let mut begun = [Vec::new(), Vec::new()];
+        while let Some(piece) = lines.next().await {
+            let piece = piece?;
+            let stream = usize::from(matches!(piece, LogOutput::StdErr { .. }));
+            let piece = piece.into_bytes();
+            let Some(space) = piece.iter().position(|byte| *byte == b' ') else {
                 continue;
             };
-            let time = String::from_utf8_lossy(&line[..space]).into_owned();
-            // The engine is asked for whole seconds. Times are of one length, and in order.
-            if time <= last {
+            let time = String::from_utf8_lossy(&piece[..space]);
+            // The engine is asked for whole seconds. Times are of one length.
+            if *time <= *before[stream] {
                 continue;
             }
-            log.write_all(&line[space + 1..])?;
-            place.write_all_at(time.as_bytes(), 0)?;
-            last = time;
+            let line = &mut begun[stream];
+            line.extend(&piece[space + 1..]);
+            if line.ends_with(b"\n") || line.len() > LINE_BYTES_MAX {
+                log.write_all(&std::mem::take(line))?;
+                last[stream] = time.into_owned();
+                place.write_all_at(
+                    format!("{:TIME_BYTES$}{:TIME_BYTES$}", last[0], last[1]).as_bytes(),
+                    0,
+                )?;
+            }
+        }
+        for line in begun.iter().filter(|line| !line.is_empty()) {
+            log.write_all(&[line, &b"\n"[..]].concat())?;
         }
         Ok(())
     }

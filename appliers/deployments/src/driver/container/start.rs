@@ -7,11 +7,10 @@ use crate::driver::{DriverError, InstanceId, Status};
 use crate::user::User;
 use bollard::models::{
     ContainerCreateBody, ContainerInspectResponse, HostConfig, HostConfigLogConfig, ImageConfig, Mount,
-    MountType, NetworkCreateRequest, RestartPolicy, RestartPolicyNameEnum,
+    MountType, RestartPolicy, RestartPolicyNameEnum,
 };
 use bollard::query_parameters::{
-    CreateContainerOptionsBuilder, DownloadFromContainerOptionsBuilder, InspectNetworkOptions,
-    StartContainerOptions,
+    CreateContainerOptionsBuilder, DownloadFromContainerOptionsBuilder, StartContainerOptions,
 };
 use futures::TryStreamExt;
 use onward_statemachine::deployments::apps::{Container, Name};
@@ -40,6 +39,8 @@ pub(crate) struct Contained {
     /// Shell text to run instead of the image's own command, if there is any.
     pub(crate) run: String,
     pub(crate) container: Container,
+    /// The private names of apps.
+    pub(crate) hosts: Vec<String>,
     pub(crate) env: BTreeMap<String, String>,
 }
 
@@ -151,6 +152,14 @@ impl ContainerDriver {
     ) -> Result<ContainerCreateBody, DriverError> {
         let network = self.network(app);
         self.make_network(&network).await?;
+        let gateway = self.look_at_networks().await?.remove(&network);
+        let hosts = gateway.iter().flat_map(|gateway| {
+            order
+                .hosts
+                .iter()
+                .map(|name| format!("{name}:{}", gateway.addr()))
+        });
+        let hosts = hosts.collect();
         let own = [
             ("HOST", "0.0.0.0".to_owned()),
             ("PORT", port.to_string()),
@@ -181,6 +190,7 @@ impl ContainerDriver {
             host_config: Some(HostConfig {
                 mounts: Some(mounts),
                 network_mode: Some(network),
+                extra_hosts: Some(hosts),
                 // A container that ended is replaced, not restarted.
                 restart_policy: Some(RestartPolicy {
                     name: Some(RestartPolicyNameEnum::NO),
@@ -213,33 +223,6 @@ impl ContainerDriver {
         }
         let folder = data.of(app);
         std::path::absolute(&folder).unwrap_or(folder)
-    }
-
-    async fn make_network(&self, network: &str) -> Result<(), DriverError> {
-        let engine = &self.shared.engine;
-        let found = engine.ask("looking for a network", async |docker| {
-            docker
-                .inspect_network(network, None::<InspectNetworkOptions>)
-                .await
-        });
-        match found.await {
-            Ok(_) => return Ok(()),
-            Err(error) if !error.is_missing() => return Err(error.into()),
-            Err(_) => {}
-        }
-        let request = NetworkCreateRequest {
-            name: network.to_owned(),
-            driver: Some("bridge".to_owned()),
-            labels: Some(HashMap::from([(SCOPE.to_owned(), self.shared.scope.clone())])),
-            ..NetworkCreateRequest::default()
-        };
-        let made = engine.ask("making the network of the app", async |docker| {
-            docker.create_network(request).await
-        });
-        match made.await {
-            Err(error) if !error.is_conflict() => Err(error.into()),
-            _ => Ok(()),
-        }
     }
 
     /// The user that an image runs as, by number: a name is looked up in the image's own list. `None` for root.

@@ -5,16 +5,24 @@
 //!
 //! Limits: [`PIECE_BYTES`], [`QUOTED_LINES`], [`QUOTED_BYTES`].
 
+mod times;
+
+pub(crate) use times::keep_time;
+
 use crate::build::Builds;
 use crate::driver::{Driver, InstanceId};
 use crate::rollout::output_of;
 use onward_node::{BoxFuture, LogPosition, Logs, Output, Piece, Start};
+use onward_statemachine::deployments::apps::Name;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
+use times::Times;
 
+/// The folder with the logs of requests, below that of deployments.
+pub(crate) const REQUESTS: &str = "requests";
 /// The most bytes of one piece.
 const PIECE_BYTES: usize = 64 << 10;
 /// The most lines of an output that the reason of a failure quotes.
@@ -37,7 +45,9 @@ pub(crate) struct LocalLogs {
 
 impl Logs for LocalLogs {
     fn read(&self, output: Output, start: Start) -> BoxFuture<'_, Option<Piece>> {
+        let is_timed = matches!(output, Output::Instance { .. } | Output::Requests(_));
         let log = match output {
+            Output::Requests(app) => requests_of(&self.folder, &app),
             Output::Instance {
                 app,
                 release,
@@ -54,7 +64,7 @@ impl Logs for LocalLogs {
         };
         Box::pin(async move {
             let read = tokio::task::spawn_blocking(move || {
-                read(&log, start).unwrap_or_else(|error| {
+                read(&log, start, is_timed).unwrap_or_else(|error| {
                     if error.kind() != ErrorKind::NotFound {
                         tracing::warn!(%error, log = %log.display(), "an output cannot be read");
                     }
@@ -64,6 +74,10 @@ impl Logs for LocalLogs {
             read.await.ok().flatten()
         })
     }
+}
+
+fn requests_of(folder: &Path, app: &Name) -> PathBuf {
+    folder.join(REQUESTS).join(format!("{app}.log"))
 }
 
 /// Where the older part of an output is.
@@ -80,24 +94,52 @@ fn open_aside(log: &Path) -> io::Result<(u64, Option<File>)> {
     }
 }
 
-fn read(log: &Path, start: Start) -> io::Result<Option<Piece>> {
+fn read(log: &Path, start: Start, is_timed: bool) -> io::Result<Option<Piece>> {
     let _guard = EMPTYING.read().unwrap_or_else(PoisonError::into_inner);
     let file = File::open(log)?;
     let length = file.metadata()?.len();
     let (id, older) = open_aside(log)?;
+    let times = Times::of(log, &file)?;
+    let older_times = older
+        .as_ref()
+        .map(|older| Times::of(&aside(log), older))
+        .transpose()?;
     let mut place = match start {
         Start::At(place) => place,
         Start::Last(lines) => last(&file, older.as_ref().map(|older| (id, older)), lines)?,
+        Start::Since(at) => match (times.since(at)?, &older_times) {
+            // An id other than the present one stands for the older part.
+            (0, Some(older)) => LogPosition {
+                aside: 0,
+                offset: older.since(at)?,
+            },
+            (offset, _) => LogPosition { aside: id, offset },
+        },
+    };
+    let piece_at = |file: &File, times: &Times, place: LogPosition| {
+        let mut bytes = piece(file, place.offset)?;
+        let times = if is_timed {
+            times.of_piece(place.offset, &mut bytes)?
+        } else {
+            Vec::new()
+        };
+        let next = LogPosition {
+            offset: place.offset + bytes.len() as u64,
+            ..place
+        };
+        io::Result::Ok(Piece {
+            bytes,
+            times,
+            next,
+            end: false,
+        })
     };
     if place.aside != id {
         // The output was rotated since the last piece: the rest is in the copy.
-        if let Some(older) = &older {
-            let bytes = piece(older, place.offset)?;
-            if !bytes.is_empty() {
-                let offset = place.offset + bytes.len() as u64;
-                let next = LogPosition { offset, ..place };
-                let end = false;
-                return Ok(Some(Piece { bytes, next, end }));
+        if let Some((older, times)) = older.as_ref().zip(older_times) {
+            let piece = piece_at(older, &times, place)?;
+            if !piece.bytes.is_empty() {
+                return Ok(Some(piece));
             }
         }
         place = LogPosition { aside: id, offset: 0 };
@@ -105,12 +147,10 @@ fn read(log: &Path, start: Start) -> io::Result<Option<Piece>> {
         // The file is shorter than before: a build that is made again begins its output anew.
         place.offset = 0;
     }
-    let bytes = piece(&file, place.offset)?;
-    place.offset += bytes.len() as u64;
+    let piece = piece_at(&file, &times, place)?;
     Ok(Some(Piece {
-        bytes,
-        next: place,
-        end: place.offset >= length,
+        end: piece.next.offset >= length,
+        ..piece
     }))
 }
 
@@ -192,6 +232,7 @@ pub(crate) fn rotate(log: &Path, bytes_max: u64) -> io::Result<()> {
     // Copy the bytes written meanwhile.
     io::copy(&mut file, &mut copy)?;
     std::fs::rename(&new, aside(log))?;
+    times::put_aside(log)?;
     file.set_len(0)
 }
 
@@ -273,7 +314,7 @@ mod tests {
     fn rest(log: &Path, mut start: Start) -> (String, Start) {
         let mut text = String::new();
         loop {
-            let Piece { bytes, next, end } = read(log, start).unwrap().unwrap();
+            let Piece { bytes, next, end, .. } = read(log, start, false).unwrap().unwrap();
             start = Start::At(next);
             text.push_str(&String::from_utf8(bytes).unwrap());
             if end {
@@ -327,7 +368,7 @@ mod tests {
         let (_, place) = rest(&log, place);
         std::fs::write(&log, "new\n").unwrap();
         assert_eq!(rest(&log, place).0, "new\n");
-        assert!(read(&folder.path().join("none"), Start::Last(1)).is_err());
+        assert!(read(&folder.path().join("none"), Start::Last(1), false).is_err());
     }
 
     #[test]

@@ -3,18 +3,23 @@
 //! Planning ignores actions under way: an action stays planned until its effect has reached the log, and one that is no
 //! longer planned is no longer wanted.
 
+mod backups;
+mod copies;
+mod place;
+
 use super::jobs::Scheduled;
 use crate::data::DataReport;
 use crate::driver::{InstanceId, Status};
-use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::Data;
+use onward_statemachine::deployments::apps::{self, Name, ProcessName};
+use onward_statemachine::deployments::data::{BackupCommand, Backups, Data};
 use onward_statemachine::deployments::instances::{
     Instance, Kind, Ordinal, Rollout, RolloutNumber, Serving, State, Step,
 };
 use onward_statemachine::deployments::nodes::{NodeProfile, Offer};
 use onward_statemachine::deployments::{builds, jobs};
 use onward_statemachine::machines::registry::Selector;
-use onward_statemachine::{Millis, NodeId};
+use onward_statemachine::{Millis, NodeId, Revision};
+use place::choose;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -22,7 +27,7 @@ use std::sync::Arc;
 /// An app's state in the log.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct App {
-    /// Whether it is declared, and should run.
+    /// Whether it is declared, should run, and is not held still for its data.
     pub(crate) running: bool,
     /// Whether it is being deleted.
     pub(crate) deleting: bool,
@@ -33,14 +38,12 @@ pub(crate) struct App {
     pub(crate) spread: Option<String>,
     /// The kind of runtime that it needs from its node.
     pub(crate) takes: Takes,
-    /// The memory that a copy may have; 0 where that is not limited.
-    pub(crate) memory_mib: u32,
-    /// Whether two instances of it never run at once.
-    pub(crate) single: bool,
+    /// Its processes, `web` first: those of the release that is rolled out, or else of the one that serves.
+    pub(crate) processes: Vec<Demand>,
+    /// The process of which its rollout starts a copy next.
+    pub(crate) next: ProcessName,
     /// Whether its deploys wait once the first copy has switched.
     pub(crate) paused: bool,
-    /// How many copies of it are to run; 0 counts as 1.
-    pub(crate) replicas: usize,
     /// The rollout that is not finished.
     pub(crate) rollout: Option<(RolloutNumber, Rollout)>,
     /// Instances that have not ended.
@@ -49,12 +52,52 @@ pub(crate) struct App {
     pub(crate) built_on: Option<NodeId>,
     /// Where its data are, if it has any.
     pub(crate) data: Option<Data>,
+    pub(crate) backups: Backups,
+    pub(crate) backup: apps::Backup,
     /// The scheduled jobs of the serving release.
     pub(crate) scheduled: Arc<[Scheduled]>,
     /// Runs of jobs that have not ended, and where.
     pub(crate) runs: Vec<(jobs::Number, NodeId)>,
     /// The build that is said to be under way, its attempt, and where.
     pub(crate) building: Option<(builds::Number, u32, NodeId)>,
+}
+
+/// How a process is to run.
+#[derive(Debug, Clone)]
+pub(crate) struct Demand {
+    pub(crate) name: ProcessName,
+    pub(crate) copies: usize,
+    pub(crate) every_node: bool,
+    /// Whether two instances of it never run at once.
+    pub(crate) single: bool,
+    /// The memory that a copy may have; 0 where that is not limited.
+    pub(crate) memory_mib: u32,
+}
+
+impl Default for Demand {
+    fn default() -> Self {
+        Demand {
+            name: ProcessName::default(),
+            copies: 1,
+            every_node: false,
+            single: false,
+            memory_mib: 0,
+        }
+    }
+}
+
+impl App {
+    fn process(&self, name: &ProcessName) -> Demand {
+        let found = self
+            .processes
+            .iter()
+            .find(|process| process.name == *name)
+            .cloned();
+        found.unwrap_or_else(|| Demand {
+            name: name.clone(),
+            ..Demand::default()
+        })
+    }
 }
 
 /// The kind of runtime that an app needs from its node.
@@ -75,42 +118,6 @@ pub(crate) struct Desired {
     pub(crate) drained: BTreeSet<NodeId>,
     /// The profiles of the nodes.
     pub(crate) places: BTreeMap<NodeId, NodeProfile>,
-}
-
-impl Desired {
-    /// Whether a node is one that the app may run on.
-    fn suits(&self, app: &App, node: NodeId) -> bool {
-        let runs = self.offer(node).is_none_or(|offer| match app.takes {
-            Takes::Container => offer.containers,
-            Takes::Process => offer.processes,
-            Takes::Nothing => true,
-        });
-        runs && app.selector.matches_labels(&self.labels(node))
-    }
-
-    fn offer(&self, node: NodeId) -> Option<Offer> {
-        self.places.get(&node).and_then(|place| place.offer)
-    }
-
-    /// Whether a node has the memory for one more copy of the app, if all copies use their limits.
-    fn has_room(&self, app: &App, node: NodeId) -> bool {
-        let Some(offer) = self.offer(node) else {
-            return true;
-        };
-        let promised = self.apps.values().map(|app| {
-            let here = app.live.iter().filter(|(_, row)| row.node == node).count() as u64;
-            here * u64::from(app.memory_mib)
-        });
-        let memory: u64 = promised.sum::<u64>() + u64::from(app.memory_mib);
-        app.memory_mib == 0 || memory <= u64::from(offer.memory_mib)
-    }
-
-    fn labels(&self, node: NodeId) -> BTreeMap<String, String> {
-        self.places
-            .get(&node)
-            .map(|place| place.labels.clone())
-            .unwrap_or_default()
-    }
 }
 
 /// The log's record of an instance that this node found.
@@ -175,6 +182,20 @@ pub(crate) enum Action {
         replaces: Option<Ordinal>,
         reason: String,
     },
+    /// Start a copy of a process that every node is to have.
+    Add {
+        app: Name,
+        process: ProcessName,
+        reason: String,
+    },
+    /// Stop a copy, and start none in its place.
+    Retire { app: Name, ordinal: Ordinal },
+    /// Decide about the backups of an app.
+    Backups { app: Name, command: BackupCommand },
+    /// Make the backup that was asked for at this revision.
+    TakeBackup { app: Name, asked: Revision },
+    /// Put the backup in place that was asked for at this revision.
+    LoadBackup { app: Name, since: Revision },
     /// Stop surplus copies.
     Trim { app: Name },
     /// Stop all instances of a stopped app.
@@ -225,8 +246,13 @@ impl fmt::Display for Action {
         match self {
             Action::Assign { app, node, .. } => write!(f, "gives the rollout of {app} to node {node}"),
             Action::Restart { app, .. } => write!(f, "restarts {app}"),
-            Action::Fill { app, .. } => write!(f, "starts missing copies of {app}"),
-            Action::Trim { app } => write!(f, "stops copies of {app} that are too many"),
+            Action::Backups { app, .. } => write!(f, "sees to the backups of {app}"),
+            Action::TakeBackup { app, .. } => write!(f, "backs up the data of {app}"),
+            Action::LoadBackup { app, .. } => write!(f, "restores the data of {app}"),
+            Action::Fill { app, .. } | Action::Add { app, .. } => write!(f, "starts missing copies of {app}"),
+            Action::Trim { app } | Action::Retire { app, .. } => {
+                write!(f, "stops copies of {app} that are too many")
+            }
             Action::Halt { app } => write!(f, "stops {app}"),
             Action::Lose { id, node } => write!(f, "gives up {id} on node {node}"),
             Action::Await { app, node, .. } => write!(f, "notes whether {app} waits for node {node}"),
@@ -259,7 +285,13 @@ pub(crate) fn plan(desired: &Desired, observed: &Observed) -> Plan {
         if observed.leads {
             lead(&mut plan, desired, observed, name, app);
             lead_jobs(&mut plan, observed, name, app);
+            let decided = backups::lead(desired, observed, app);
+            plan.actions.extend(decided.map(|command| Action::Backups {
+                app: name.clone(),
+                command,
+            }));
         }
+        plan.actions.extend(backups::work(observed, name, app));
         work(&mut plan, observed, name, app);
     }
     let known = desired.offer(observed.node);
@@ -299,7 +331,7 @@ fn lead(plan: &mut Plan, desired: &Desired, observed: &Observed, name: &Name, ap
             State::Active | State::Stopped | State::Lost => false,
         };
         // Until then it may run: its lease is renewed no more.
-        let leased = app.single
+        let leased = app.process(&instance.process_name).single
             && observed
                 .draining_ms
                 .get(id)
@@ -354,57 +386,9 @@ fn lead(plan: &mut Plan, desired: &Desired, observed: &Observed, name: &Name, ap
         }
         return;
     }
-    let (copies, replicas) = (&app.serving.active, app.replicas.max(1));
-    // Data keep their app where they are.
-    let drained = |node: NodeId| app.data.is_none() && desired.drained.contains(&node);
-    // An engine that is away for a while is no reason to move.
-    let misplaced = |node: NodeId| app.data.is_none() && !app.selector.matches_labels(&desired.labels(node));
-    let lost_copy = copies.iter().find(|active| lost(active.node)).or_else(|| {
-        copies
-            .iter()
-            .find(|active| drained(active.node) || misplaced(active.node))
-    });
-    let name = name.clone();
-    let action = match (lost_copy, copies.len()) {
-        (_, 0) if app.serving.release.is_none() => return,
-        (_, 0) => Action::Restart {
-            app: name,
-            replaces: None,
-            reason: "no instance serves".to_owned(),
-        },
-        (Some(active), count) => {
-            let (replaces, reason) = (
-                Some(active.ordinal),
-                match active.node {
-                    node if lost(node) => format!("node {node} is out of contact"),
-                    node if drained(node) => format!("node {node} is drained"),
-                    node => format!("node {node} is none that the app may run on"),
-                },
-            );
-            match count.max(replicas) {
-                1 => Action::Restart {
-                    app: name,
-                    replaces,
-                    reason,
-                },
-                _ => Action::Fill {
-                    app: name,
-                    replaces,
-                    reason,
-                },
-            }
-        }
-        (None, count) if count < replicas => Action::Fill {
-            app: name,
-            replaces: None,
-            reason: format!("{count} of {replicas} copies serve"),
-        },
-        (None, count) if count > replicas => Action::Trim { app: name },
-        _ => return,
-    };
-    if choose(desired, observed, app).is_some() {
-        plan.actions.push(action);
-    }
+    let action = copies::next(desired, observed, name, app);
+    plan.actions
+        .extend(action.filter(|_| choose(desired, observed, app).is_some()));
 }
 
 /// Plans the leader's decisions about the jobs of an app.
@@ -439,74 +423,6 @@ fn lead_jobs(plan: &mut Plan, observed: &Observed, name: &Name, app: &App) {
     }
 }
 
-/// The node for a rollout: the one that has the app's data, and no other; without data where the app runs or was built,
-/// since its files are there; else the one with the fewest instances, this one first among equals. Several copies are spread:
-/// the node with the fewest of them comes first.
-fn choose(desired: &Desired, observed: &Observed, app: &App) -> Option<NodeId> {
-    if let Some(data) = &app.data {
-        return Some(data.node).filter(|node| observed.in_contact(*node));
-    }
-    let takes = |node: NodeId| {
-        observed.in_contact(node) && !desired.drained.contains(&node) && desired.suits(app, node)
-    };
-    if app.replicas <= 1 {
-        let active = app.serving.active.first().map(|active| active.node);
-        let mut near = [active, app.built_on].into_iter().flatten();
-        if let Some(node) = near.find(|node| takes(*node)) {
-            return Some(node);
-        }
-    }
-    // Instances from before a deploy will be stopped, so they do not count.
-    let coming = app.rollout.as_ref().map(|(number, _)| *number);
-    let copies = |node: NodeId| {
-        let here = app.live.iter().filter(|(_, row)| row.node == node);
-        let stays =
-            |row: &Instance| row.state != State::Draining && (fills(app) || Some(row.rollout) == coming);
-        here.filter(|(_, row)| stays(row)).count()
-    };
-    // Among nodes that are alike in the label, or all have none.
-    let alike = |node: NodeId| {
-        let Some(label) = &app.spread else { return 0 };
-        let value = |node: NodeId| {
-            desired
-                .places
-                .get(&node)
-                .and_then(|place| place.labels.get(label))
-        };
-        let known = observed
-            .contacts
-            .keys()
-            .filter(|other| value(**other) == value(node));
-        known.map(|other| copies(*other)).sum()
-    };
-    let load = |node: NodeId| {
-        let live = desired.apps.values().flat_map(|app| &app.live);
-        let running = live.filter(|(_, instance)| instance.node == node).count();
-        let rollouts = desired.apps.values().filter_map(|app| app.rollout.as_ref());
-        running
-            + rollouts
-                .filter(|(_, rollout)| rollout.node == Some(node) && rollout.instance.is_none())
-                .count()
-    };
-    let candidates = observed.contacts.keys().copied().filter(|node| takes(*node));
-    candidates.min_by_key(|node| {
-        (
-            !desired.has_room(app, *node),
-            alike(*node),
-            copies(*node),
-            load(*node),
-            *node != observed.node,
-            *node,
-        )
-    })
-}
-
-/// Whether the rollout of an app only adds copies.
-fn fills(app: &App) -> bool {
-    let rollout = app.rollout.as_ref();
-    rollout.is_none_or(|(_, rollout)| matches!(rollout.kind, Kind::Fill { .. }))
-}
-
 /// Plans this node's work for an app.
 fn work(plan: &mut Plan, observed: &Observed, name: &Name, app: &App) {
     if let Some((number, rollout)) = &app.rollout
@@ -516,10 +432,19 @@ fn work(plan: &mut Plan, observed: &Observed, name: &Name, app: &App) {
             Step::Fetching | Step::Building | Step::Starting | Step::Checking | Step::Switching
         )
     {
-        let others = |(id, _): &(InstanceId, Instance)| Some(id.ordinal) != rollout.instance;
+        let (own, others): (Vec<_>, Vec<_>) = app
+            .live
+            .iter()
+            .partition(|(id, _)| Some(id.ordinal) == rollout.instance);
+        let waits = own.iter().any(|(_, Instance { process_name, .. })| {
+            app.process(process_name).single
+                && others
+                    .iter()
+                    .any(|(_, other)| other.process_name == *process_name)
+        });
         if observed.now < rollout.next_attempt_at {
             wake(plan, rollout.next_attempt_at);
-        } else if !(rollout.step == Step::Starting && app.single && app.live.iter().any(others)) {
+        } else if !(rollout.step == Step::Starting && waits) {
             plan.actions.push(Action::Work {
                 app: name.clone(),
                 rollout: *number,
@@ -573,5 +498,4 @@ fn wake(plan: &mut Plan, at: Millis) {
 }
 
 #[cfg(test)]
-#[path = "plan_tests.rs"]
 mod tests;

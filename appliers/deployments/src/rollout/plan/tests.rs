@@ -23,6 +23,7 @@ fn id(ordinal: u64) -> InstanceId {
 
 fn instance(node: u64, state: State) -> Instance {
     Instance {
+        process_name: ProcessName::default(),
         rollout: RolloutNumber(1),
         node: NodeId(node),
         state,
@@ -63,6 +64,7 @@ fn rollout(step: Step, node: Option<u64>) -> Option<(RolloutNumber, Rollout)> {
 /// A running app whose instance 1 serves on `node`.
 fn serving(node: u64) -> App {
     let active = Active {
+        process_name: ProcessName::default(),
         release: releases::Number(1),
         ordinal: Ordinal(1),
         node: NodeId(node),
@@ -74,6 +76,7 @@ fn serving(node: u64) -> App {
     };
     App {
         running: true,
+        processes: vec![Demand::default()],
         serving: Serving {
             active: vec![active],
             release: Some(releases::Number(1)),
@@ -439,7 +442,7 @@ fn copies_are_spread_filled_and_trimmed() {
     let with = |replicas, nodes: &[u64]| {
         let mut app = serving(1);
         let first = app.serving.active[0].clone();
-        app.replicas = replicas;
+        app.processes[0].copies = replicas;
         app.serving.active = Vec::new();
         app.live = Vec::new();
         for (ordinal, node) in (1..).zip(nodes) {
@@ -558,8 +561,11 @@ fn apps_run_on_nodes_that_suit_them() {
     };
     let assigned = |memory_mib| {
         let large = App {
-            memory_mib,
-            replicas: 2,
+            processes: vec![Demand {
+                memory_mib,
+                copies: 2,
+                ..Demand::default()
+            }],
             ..queued(on("", false))
         };
         let apps = [(name(), large), (Name("busy".into()), busy.clone())].into();
@@ -576,9 +582,23 @@ fn apps_run_on_nodes_that_suit_them() {
 #[test]
 fn one_that_is_single_starts_once_the_other_has_ended_for_certain() {
     let app = App {
-        single: true,
-        rollout: rollout(Step::Starting, Some(1)),
-        live: vec![(id(1), instance(3, State::Draining))],
+        processes: vec![Demand {
+            single: true,
+            ..Demand::default()
+        }],
+        rollout: rollout(Step::Starting, Some(1)).map(|(number, row)| {
+            (
+                number,
+                Rollout {
+                    instance: Some(id(2).ordinal),
+                    ..row
+                },
+            )
+        }),
+        live: vec![
+            (id(1), instance(3, State::Draining)),
+            (id(2), instance(1, State::Starting)),
+        ],
         ..serving(1)
     };
     let at = |ms| Observed {

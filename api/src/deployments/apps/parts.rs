@@ -1,0 +1,135 @@
+//! The processes of an app, and the backups of its data, as they are declared.
+
+use super::spec::Resources;
+use crate::wire::Invalid;
+use ipnet::IpNet;
+use onward_statemachine::deployments::apps;
+use serde::{Deserialize, Serialize};
+use std::net::IpAddr;
+use utoipa::ToSchema;
+
+/// A worker: a process of an app that opens no port, and is well while it runs. What it leaves out is as the app has it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+#[schema(as = AppProcess)]
+pub struct Process {
+    /// Shell text that runs it. Without it, that of the Procfile; or the command of the image, which then is not `web`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run: Option<String>,
+    /// How many copies of it run: 0 to 100, 1 if not said. A change takes effect at once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replicas: Option<u32>,
+    /// Whether each node that the app may run on has one copy. A change takes effect at once.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub every_node: bool,
+    /// Whether two instances of it never run at once, as a scheduler needs it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub single: Option<bool>,
+    /// The resource limits of each copy.
+    #[serde(skip_serializing_if = "Resources::is_empty")]
+    pub resources: Resources,
+}
+
+impl From<Process> for apps::Process {
+    fn from(process: Process) -> Self {
+        apps::Process {
+            run: process.run.unwrap_or_default(),
+            replicas: process.replicas.unwrap_or(1),
+            every_node: process.every_node,
+            single: process.single,
+            memory_mib: process.resources.memory_mib,
+            cpu_milli: process.resources.cpu_milli,
+        }
+    }
+}
+
+impl From<apps::Process> for Process {
+    fn from(process: apps::Process) -> Self {
+        Process {
+            run: Some(process.run).filter(|run| !run.is_empty()),
+            replicas: Some(process.replicas).filter(|replicas| *replicas != 1),
+            every_node: process.every_node,
+            single: process.single,
+            resources: Resources {
+                memory_mib: process.memory_mib,
+                cpu_milli: process.cpu_milli,
+            },
+        }
+    }
+}
+
+/// How the data of an app are backed up.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+#[schema(as = AppBackupSpec)]
+pub struct Backup {
+    /// Whether the site's scheduled backups take the data along; they do if not said.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scheduled: Option<bool>,
+    /// The time between two backups of the app's own, in seconds: at least 10.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub every_s: Option<u32>,
+    /// Shell text that writes what is to be kept into `$DATA_DIR/backup`, beside a copy that serves. Without it, all of
+    /// `$DATA_DIR` is copied as it is at one moment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run: Option<String>,
+    /// Shell text that reads `$DATA_DIR/backup` again, beside a new copy that is healthy and does not serve yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore: Option<String>,
+    /// How many backups the cluster keeps: 1 to 100, 3 if not said.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep: Option<u32>,
+    /// Whether the app starts on another node from its last backup when its own is lost, without what it wrote since.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub failover: bool,
+}
+
+impl Backup {
+    /// Whether nothing is said.
+    pub fn is_default(&self) -> bool {
+        *self == Backup::default()
+    }
+}
+
+impl From<Backup> for apps::Backup {
+    fn from(backup: Backup) -> Self {
+        apps::Backup {
+            scheduled: backup.scheduled.unwrap_or(true),
+            every_s: backup.every_s,
+            run: backup.run,
+            restore: backup.restore,
+            keep: backup.keep.unwrap_or(apps::BACKUPS_KEPT_DEFAULT),
+            failover: backup.failover,
+        }
+    }
+}
+
+impl From<apps::Backup> for Backup {
+    fn from(backup: apps::Backup) -> Self {
+        Backup {
+            scheduled: (!backup.scheduled).then_some(false),
+            every_s: backup.every_s,
+            run: backup.run,
+            restore: backup.restore,
+            keep: Some(backup.keep).filter(|keep| *keep != apps::BACKUPS_KEPT_DEFAULT),
+            failover: backup.failover,
+        }
+    }
+}
+
+/// A network, or one address.
+pub(super) fn network(text: &str) -> Result<IpNet, Invalid> {
+    let network = text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
+    match network {
+        Ok(network) if network.addr().is_unspecified() && network.prefix_len() > 0 => {
+            Err(Invalid::new("publish_at", "all addresses are `0.0.0.0/0`"))
+        }
+        Ok(network) => Ok(network.trunc()),
+        Err(_) => Err(Invalid::new(
+            "publish_at",
+            "it is a network, as 10.0.0.0/8, or an address",
+        )),
+    }
+}

@@ -1,0 +1,52 @@
+//! Has the data of apps put among the files of the cluster, where a backup finds them.
+
+use onward_node::applier::Pass;
+use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::data::{self, BackupCommand};
+use onward_statemachine::{Command, Fault, Millis, View, deployments};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The longest that a backup waits for them, if half the time between two backups is not shorter. What comes later is in the
+/// next one.
+const PATIENCE: Duration = Duration::from_secs(600);
+const LOOK: Duration = Duration::from_millis(200);
+
+/// Asks for backups of all apps that need one, and waits for them. An app whose backup fails has an alarm of its own.
+pub(crate) async fn back_up(pass: &Pass, interval: Duration) {
+    // A backup that fails is tried again soon, and needs no new ones.
+    let fresh = Millis(pass.now().0.saturating_sub(interval.as_millis() as u64 / 2));
+    let apps = pass.read(|view| due(view, fresh));
+    for app in apps.iter().cloned() {
+        let ask = data::Command::Backups {
+            app,
+            command: BackupCommand::Ask,
+        };
+        if let Err(error) = pass.propose(Command::AppData(ask)).await {
+            return pass.failed(format_args!("asking for the data of apps: {error}"));
+        }
+    }
+    let give_up = Instant::now() + PATIENCE.min(interval / 2);
+    let is_asked = |app| pass.read(|view| data::backups(view, app)).asked.is_some();
+    while apps.iter().any(is_asked) && Instant::now() < give_up {
+        tokio::time::sleep(LOOK).await;
+    }
+}
+
+/// The apps with data whose last backup, or try at one, is from before `fresh`.
+fn due(view: &dyn View, fresh: Millis) -> Result<Vec<Name>, Fault> {
+    let mut due = Vec::new();
+    for (app, _) in data::list(view)? {
+        let (backups, declared) = (data::backups(view, &app)?, apps::get(view, &app)?);
+        let last = backups
+            .kept
+            .last()
+            .map(|backup| backup.at)
+            .max(backups.failure.map(|(at, _)| at));
+        let is_wanted = declared.is_some_and(|row| row.spec.backup.scheduled && !row.deleting);
+        if is_wanted && last < Some(fresh) && deployments::knows_processes(view)? {
+            due.push(app);
+        }
+    }
+    Ok(due)
+}

@@ -1,0 +1,137 @@
+//! Private names: apps find each other as `NAME.internal`, and by `NAME_HOST` and `NAME_PORT` in their environment.
+//!
+//! Plain processes see a `hosts` file of the node's in the place of the machine's, in a namespace of mounts of their own. Where
+//! the system allows none, the variables have the address. Containers get the names from their engine.
+
+use crate::driver::Program;
+use crate::rollout::{Failure, Worker};
+use crate::user::User;
+use onward_statemachine::deployments::apps::{Name, Spec};
+use onward_statemachine::deployments::instances;
+use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
+use std::fs::{self, File, Permissions};
+use std::io::{self, Write};
+use std::net::Ipv4Addr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use tokio::sync::Mutex;
+
+/// The private names of this node.
+pub(crate) struct Names {
+    /// Of loopback, and another for each node: several may share a machine.
+    pub(crate) address: Ipv4Addr,
+    hosts: PathBuf,
+    /// The zone of the site, whose names are not an app's.
+    zone: String,
+    /// Whether the system lets a user see `hosts`, by the user's name.
+    allowed: Mutex<BTreeMap<String, bool>>,
+}
+
+impl Names {
+    /// `scope` tells the node from all others.
+    pub(crate) fn new(instances: &Path, scope: &str, zone: &str) -> Self {
+        let digest = Sha256::digest(scope);
+        Names {
+            address: Ipv4Addr::new(127, digest[0] | 128, digest[1], digest[2].clamp(1, 254)),
+            hosts: instances.join(".hosts"),
+            zone: zone.trim_end_matches('.').to_owned(),
+            allowed: Mutex::default(),
+        }
+    }
+
+    /// Writes the names of the machine and these. The file stays the same one, since processes have it mounted.
+    fn write(&self, names: &[String]) -> io::Result<()> {
+        let own = fs::read_to_string("/etc/hosts").unwrap_or_default();
+        let lines = names.iter().map(|name| format!("{} {name}\n", self.address));
+        let text = format!("{own}\n{}", lines.collect::<String>());
+        if fs::read_to_string(&self.hosts).is_ok_and(|written| written == text) {
+            return Ok(());
+        }
+        self.hosts.parent().map_or(Ok(()), fs::create_dir_all)?;
+        let mut file = File::options()
+            .create(true)
+            .write(true)
+            .truncate(false)
+            .open(&self.hosts)?;
+        file.set_permissions(Permissions::from_mode(0o644))?;
+        file.write_all(text.as_bytes())?;
+        file.set_len(text.len() as u64)
+    }
+}
+
+fn name_of(app: &Name) -> String {
+    format!("{app}.internal")
+}
+
+impl Worker {
+    /// The private ports of all apps.
+    fn private_ports(&self) -> Vec<(Name, u16)> {
+        let all = self.reader.read(instances::private_ports).into_iter();
+        let all = all.filter(|(app, _)| name_of(app) != self.names.zone);
+        all.map(|(app, ports)| (app, ports.port)).collect()
+    }
+
+    pub(crate) fn private_names(&self) -> Vec<String> {
+        self.private_ports().iter().map(|(app, _)| name_of(app)).collect()
+    }
+
+    /// Tells the processes that run of apps that have come since, and of changes to the machine's names.
+    pub(crate) fn renew_names(&self) -> io::Result<()> {
+        match self.names.hosts.exists() {
+            true => self.names.write(&self.private_names()),
+            false => Ok(()),
+        }
+    }
+
+    /// The user that apps run as, who sees the private names if the system allows that.
+    pub(crate) async fn user_of_apps(&self) -> Result<User, Failure> {
+        let (user, names) = (self.user().await?, self.private_names());
+        if names.is_empty() || self.names.write(&names).is_err() {
+            return Ok(user);
+        }
+        let seeing = user.seeing(self.names.hosts.clone());
+        let mut allowed = self.names.allowed.lock().await;
+        if !allowed.contains_key(user.name()) {
+            let tried = seeing.try_out().await;
+            if let Err(why) = &tried {
+                tracing::info!(
+                    why,
+                    "plain processes find other apps by NAME_HOST alone, and not as NAME.internal"
+                );
+            }
+            allowed.insert(user.name().to_owned(), tried.is_ok());
+        }
+        Ok(if allowed[user.name()] { seeing } else { user })
+    }
+
+    /// The environment and the user of a program of an app. `reader` is who the log says got the secrets. No variables name
+    /// `unnamed`: a server takes `REDIS_PORT` for the port that it is to listen on.
+    pub(crate) async fn surroundings(
+        &self,
+        (spec, program): (&Spec, &Program),
+        reader: String,
+        unnamed: Option<&Name>,
+    ) -> Result<(BTreeMap<String, String>, User), Failure> {
+        let user = self.user_of_apps().await?;
+        let sees_names = user.sees_names() || matches!(program, Program::Image { .. });
+        let mut env = BTreeMap::new();
+        for (app, port) in self.private_ports() {
+            if Some(&app) == unnamed || app.0.starts_with(|first: char| first.is_ascii_digit()) {
+                continue;
+            }
+            let stem = app.0.to_ascii_uppercase().replace('-', "_");
+            let host = if sees_names {
+                name_of(&app)
+            } else {
+                self.names.address.to_string()
+            };
+            env.extend([
+                (format!("{stem}_HOST"), host),
+                (format!("{stem}_PORT"), port.to_string()),
+            ]);
+        }
+        env.extend(self.unsealed(&spec.env, reader).await?);
+        Ok((env, user))
+    }
+}

@@ -1,0 +1,272 @@
+//! Making backups of the data of apps, and putting them back.
+
+use super::act::{ActError, Failure, Worker};
+use crate::driver::usage::{Machine, Usage};
+use crate::driver::{ExecTarget, InstanceId};
+use crate::{snapshot, vitals};
+use nix::sys::signal::Signal;
+use onward_node::Freshness;
+use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::data::{self, BackupCommand, Backups};
+use onward_statemachine::deployments::instances::{self, Process};
+use onward_statemachine::{Command, Revision, files};
+use std::collections::BTreeSet;
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// The folder in `$DATA_DIR` that the commands of an app write its backup to, and read it from.
+const DUMP: &str = "backup";
+/// How long such a command may take.
+const COMMAND_TIME: Duration = Duration::from_secs(12 * 3600);
+
+/// The apps that stand still for a backup.
+#[derive(Clone, Default)]
+pub(crate) struct Frozen(Arc<Mutex<BTreeSet<Name>>>);
+
+/// Lets an app go on when it is dropped.
+struct Thaw(Frozen, Name, Vec<Usage>);
+
+impl Frozen {
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<Name>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn get(&self) -> BTreeSet<Name> {
+        self.lock().clone()
+    }
+
+    fn freeze(&self, app: &Name, instances: &[Process]) -> io::Result<Thaw> {
+        self.lock().insert(app.clone());
+        let mut thaw = Thaw(self.clone(), app.clone(), Vec::new());
+        // The second round finds what was started during the first.
+        for _ in 0..2 {
+            let machine = Machine::read();
+            for usage in instances.iter().map(|process| machine.usage(process)) {
+                thaw.2.push(usage.clone());
+                let stopped = usage.signal(Signal::SIGSTOP);
+                stopped
+                    .map_err(|error| io::Error::other(format!("its processes cannot be stopped: {error}")))?;
+            }
+            // A write that is under way ends first.
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        Ok(thaw)
+    }
+}
+
+impl Drop for Thaw {
+    fn drop(&mut self) {
+        for usage in &self.2 {
+            let _ = usage.signal(Signal::SIGCONT);
+        }
+        self.0.lock().remove(&self.1);
+    }
+}
+
+/// A file that is removed when it is dropped.
+struct Passing(PathBuf);
+
+impl Drop for Passing {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_file(&self.0);
+    }
+}
+
+fn report(app: &Name, command: BackupCommand) -> Command {
+    Command::AppData(data::Command::Backups {
+        app: app.clone(),
+        command,
+    })
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Result<T, String> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or_else(|error| Err(io::Error::other(error)))
+        .map_err(|error| error.to_string())
+}
+
+impl Worker {
+    /// The backups of an app by the latest state: this node may not have seen yet what it reported itself.
+    async fn backups(&self, app: &Name) -> Result<Backups, ActError> {
+        self.reader.barrier(Freshness::Linearizable).await?;
+        Ok(self.reader.read(|view| data::backups(view, app)))
+    }
+
+    /// Makes the backup that was asked for at this revision, and reports it.
+    pub(super) async fn take_backup(&self, app: &Name, asked: Revision) -> Result<(), ActError> {
+        if self.backups(app).await?.asked != Some(asked) {
+            return Ok(());
+        }
+        let made = match self.backed_up(app, asked).await {
+            Ok(made) => self.refusal_of(made).await?.map_or(Ok(()), Err),
+            Err(why) => Err(why),
+        };
+        if let Err(why) = made {
+            let reason = format!("making a backup: {why}");
+            self.propose(report(app, BackupCommand::Fail { asked, reason }))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Puts a backup among the files of the cluster, and returns the command that keeps it there.
+    async fn backed_up(&self, app: &Name, asked: Revision) -> Result<Command, String> {
+        if let Some(reason) = self.missing_data(app) {
+            return Err(reason);
+        }
+        let (declared, serving, mut here) = self.reader.read(|view| {
+            Ok((
+                apps::get(view, app)?,
+                instances::serving(view, app)?,
+                vitals::watched(view, self.node, Some(app))?,
+            ))
+        });
+        let serving = serving.unwrap_or_default();
+        let beside = serving
+            .web()
+            .chain(&serving.active)
+            .find_map(|active| here.iter().find(|it| it.id.ordinal == active.ordinal));
+        let command = declared
+            .and_then(|row| row.spec.backup.run)
+            .zip(beside.map(|it| it.id.clone()));
+        if let Some((command, id)) = &command {
+            let text = format!("mkdir -p \"$DATA_DIR/{DUMP}\" || exit\n{command}");
+            let ran = self.run_beside(id, &text).await;
+            ran.map_err(|failure| format!("`backup.run` failed: {}", failure.reason))?;
+            let written = std::fs::read_dir(self.data.of(app).join(DUMP));
+            if !written.is_ok_and(|mut entries| entries.next().is_some()) {
+                return Err(format!("`backup.run` wrote nothing into $DATA_DIR/{DUMP}"));
+            }
+            here.clear();
+        }
+        let is_dump = command.is_some() || self.data.has_dump(app);
+        let (name, folder, frozen) = (app.clone(), self.data.of(app), self.frozen.clone());
+        let running: Vec<Process> = here.into_iter().map(|it| it.process).collect();
+        let archive = Passing(self.passing_archive());
+        let archive = blocking(move || {
+            snapshot::pack(&folder, is_dump.then_some(DUMP), &archive.0, || {
+                frozen.freeze(&name, &running)
+            })?;
+            Ok(archive)
+        });
+        let archive = archive.await?;
+        let (digest, size) = self
+            .files
+            .add(&archive.0)
+            .await
+            .map_err(|error| error.to_string())?;
+        let hold = files::Command::Hold {
+            holder: data::holder(app, digest),
+            digest,
+            size,
+            quota: None,
+        };
+        let made = BackupCommand::Made {
+            asked,
+            digest,
+            size,
+            is_dump,
+        };
+        Ok(Command::Batch(vec![Command::Files(hold), report(app, made)]))
+    }
+
+    /// Puts a backup in the place of an app's data on this node, and reports that.
+    pub(super) async fn load_backup(&self, app: &Name, since: Revision) -> Result<(), ActError> {
+        let backups = self.backups(app).await?;
+        let restoring = backups
+            .restoring
+            .as_ref()
+            .filter(|it| it.since == since && !it.is_loaded);
+        let Some(backup) = restoring.and_then(|it| backups.get(it.backup?)) else {
+            return Ok(());
+        };
+        let loaded = async {
+            if !self.data.is_restored(app, since) {
+                self.put_back(app, backup, since).await?;
+            }
+            self.data.id().map_err(|error| error.to_string())
+        };
+        let command = match loaded.await {
+            Ok(store) => {
+                let path = self.data.of(app).to_string_lossy().into_owned();
+                BackupCommand::Loaded {
+                    since,
+                    store,
+                    node: self.node,
+                    path,
+                }
+            }
+            Err(why) => {
+                let reason = format!("restoring backup {} on node {}: {why}", backup.number, self.node);
+                BackupCommand::Fail { asked: since, reason }
+            }
+        };
+        self.propose(report(app, command)).await.map(|_| ())
+    }
+
+    async fn put_back(&self, app: &Name, backup: &data::Backup, since: Revision) -> Result<(), String> {
+        let archive = self
+            .files
+            .path(backup.digest)
+            .await
+            .map_err(|error| error.to_string())?;
+        let new = self.data.scratch(app, &format!("restore.{since}"));
+        let declared = self.reader.read(|view| apps::get(view, app));
+        let put = async {
+            let folder = new.clone();
+            blocking(move || snapshot::unpack(&archive, &folder)).await?;
+            // The user of apps may have another number here; those of an image have the same.
+            if !declared.is_some_and(|row| row.spec.is_contained()) {
+                let user = self.user().await.map_err(|failure| failure.reason)?;
+                user.hand_over(&new).await.map_err(|error| error.to_string())?;
+            }
+            self.data
+                .replace(app, &new, since, backup.is_dump)
+                .map_err(|error| error.to_string())
+        };
+        let put = put.await;
+        if put.is_err() {
+            let _ = tokio::fs::remove_dir_all(&new).await;
+        }
+        put
+    }
+
+    /// Has an instance read the backup that its own command once wrote, before anybody reaches it.
+    pub(super) async fn restore_dump(&self, id: &InstanceId) -> Result<(), Failure> {
+        if !self.data.has_dump(&id.app) {
+            return Ok(());
+        }
+        let failure = |reason| Failure {
+            reason,
+            permanent: false,
+        };
+        let declared = self.reader.read(|view| apps::get(view, &id.app));
+        if let Some(command) = declared.and_then(|row| row.spec.backup.restore) {
+            let ran = self.run_beside(id, &command).await;
+            ran.map_err(|failed| failure(format!("`backup.restore` failed: {}", failed.reason)))?;
+        }
+        self.data
+            .forget_dump(&id.app)
+            .map_err(|error| failure(format!("noting that its data are restored: {error}")))
+    }
+
+    async fn run_beside(&self, id: &InstanceId, text: &str) -> Result<(), Failure> {
+        let output = Passing(self.passing_archive());
+        let ran = self.run_text(
+            ExecTarget::Beside(id.clone()),
+            self.user_of_apps().await?,
+            text,
+            &output.0,
+        );
+        tokio::time::timeout(COMMAND_TIME, ran).await.unwrap_or_else(|_| {
+            Err(Failure {
+                reason: "it ran for 12 hours, and was ended".to_owned(),
+                permanent: true,
+            })
+        })
+    }
+}

@@ -1,0 +1,193 @@
+//! `onward app backup`, `backups`, `restore` and `move`: the data of an app.
+
+use crate::shell::{Cell, Failure, Result, Session, Table, exact, printable, size};
+use clap::Args;
+use onward_api::client::Consistency;
+use onward_api::wire::Stamped;
+use onward_api::wire::app_data::{self, Backups};
+use std::time::Duration;
+
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// The app whose data are meant.
+#[derive(Debug, Args)]
+pub struct Which {
+    /// The name of the app
+    app: String,
+}
+
+/// Arguments of `app restore`.
+#[derive(Debug, Args)]
+pub struct Restore {
+    /// The name of the app
+    app: String,
+    /// The number of the backup, by default the newest
+    backup: Option<u64>,
+    /// The node that gets the data; by default the one that has them, or any if that is lost
+    #[arg(long, value_name = "ID")]
+    node: Option<u64>,
+    /// Skip the confirmation
+    #[arg(short, long)]
+    yes: bool,
+}
+
+/// Arguments of `app move`.
+#[derive(Debug, Args)]
+pub struct Move {
+    /// The name of the app
+    app: String,
+    /// The id of the node that it goes to
+    node: u64,
+}
+
+pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Result {
+    let found = session.client.app_backups(&app).await?;
+    if let Some(step) = step(&found.value) {
+        session.output.message(&format!("{app}: {step}"));
+    }
+    if let Some(failure) = &found.value.failure {
+        session
+            .output
+            .message(&format!("{app}: the last try failed at {}", printable(failure)));
+    }
+    session.output.show(&found, |found| {
+        let mut table = Table::new(&["BACKUP", "MADE", "SIZE", "OF", "NODE"], &[]);
+        for backup in &found.value.backups {
+            table.push(vec![
+                Cell::from(backup.backup),
+                Cell::from(exact(backup.made_at)),
+                Cell::from(size(backup.size)),
+                Cell::from(if backup.by_command {
+                    "its command"
+                } else {
+                    "all files"
+                }),
+                Cell::from(backup.node),
+            ]);
+        }
+        table
+    })
+}
+
+pub(super) async fn back_up(session: &mut Session<'_>, Which { app }: Which) -> Result {
+    let asked = session.client.app_back_up(&app).await?;
+    let done = follow(session, &app, asked.revision).await?;
+    session
+        .output
+        .done(&done, |done| match done.value.backups.first() {
+            Some(made) => format!(
+                "{app}: backup {} is in the cluster, {}",
+                made.backup,
+                size(made.size)
+            ),
+            None => format!("{app}: no backup is kept"),
+        })
+}
+
+pub(super) async fn restore(
+    session: &mut Session<'_>,
+    Restore {
+        app,
+        backup,
+        node,
+        yes,
+    }: Restore,
+) -> Result {
+    let kept = session.client.app_backups(&app).await?.value.backups;
+    let chosen = kept
+        .iter()
+        .find(|it| backup.is_none_or(|number| it.backup == number));
+    if let Some(it) = chosen {
+        let what = format!(
+            "stop app {app}, and take its data back to backup {} of {}",
+            it.backup,
+            exact(it.made_at)
+        );
+        session.output.confirm(&what, yes)?;
+    }
+    let backup = chosen.map(|it| it.backup).or(backup);
+    let before = session.client.app_get(&app).await?.value.data;
+    let asked = session
+        .client
+        .app_data_restore(&app, &app_data::Restore { backup, node })
+        .await?;
+    arrive(session, &app, asked.revision, before).await
+}
+
+pub(super) async fn move_to(session: &mut Session<'_>, Move { app, node }: Move) -> Result {
+    let before = session.client.app_get(&app).await?.value.data;
+    let asked = session.client.app_data_move(&app, node).await?;
+    arrive(session, &app, asked.revision, before).await
+}
+
+/// Follows a restore or a move, and says where the data are, and where those of before.
+async fn arrive(session: &mut Session<'_>, app: &str, asked: u64, before: Option<app_data::Data>) -> Result {
+    follow(session, app, asked).await?;
+    let found = session.client.app_get(app).await?;
+    session.output.done(&found, |found| {
+        let Some(data) = &found.value.data else {
+            return format!("{app}: it has no data");
+        };
+        let left = before.map_or(String::new(), |before| match before.node == data.node {
+            true => format!(
+                "; what they replaced stays beside them, as {}.before-*",
+                before.path
+            ),
+            false => format!(
+                "; {} stays on node {}, until you remove it",
+                before.path, before.node
+            ),
+        });
+        format!("{app}: its data are in {} on node {}{left}", data.path, data.node)
+    })
+}
+
+/// What is under way.
+fn step(backups: &Backups) -> Option<String> {
+    let Some(restoring) = &backups.restoring else {
+        return backups.backing_up.then(|| "a backup is being made".to_owned());
+    };
+    Some(match (restoring.backup, restoring.node) {
+        (None, _) => "it stops, and its data are copied".to_owned(),
+        (_, None) => "it stops, and a node is chosen".to_owned(),
+        (_, Some(node)) if restoring.loaded => format!("it starts on node {node}"),
+        (Some(backup), Some(node)) => {
+            format!("backup {backup} is put in place on node {node}, once the app has stopped")
+        }
+    })
+}
+
+/// Says each step until nothing is under way; that goes on without this command.
+async fn follow(session: &mut Session<'_>, app: &str, asked: u64) -> Result<Stamped<Backups>> {
+    let client = session
+        .client
+        .clone()
+        .with_consistency(Consistency::AtLeast(asked));
+    let mut said = None;
+    loop {
+        let found = client.app_backups(app).await?;
+        let Some(step) = step(&found.value) else {
+            return match &found.value.failure {
+                Some(failure) => Err(Failure::Refused(format!(
+                    "app `{app}` failed at {}",
+                    printable(failure)
+                ))),
+                None => Ok(found),
+            };
+        };
+        if said.as_ref() != Some(&step) {
+            session.output.message(&format!("{app}: {step}"));
+            said = Some(step);
+        }
+        if found.value.restoring.is_some_and(|restoring| restoring.loaded)
+            && let Some(number) = client.app_get(app).await?.value.serving.rollout
+            && let Some(reason) = client.rollout_get(app, number).await?.value.reason
+        {
+            return Err(Failure::Unknown(format!(
+                "the data of app `{app}` are in place, and it does not start: {}; it is tried again",
+                printable(&reason)
+            )));
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}

@@ -1,0 +1,183 @@
+//! `onward logs`: the output of apps and their builds, from whichever node they are on.
+
+mod printer;
+
+use crate::shell::{Failure, Result, Session, moment};
+use chrono::{DateTime, Local};
+use clap::Args;
+use onward_api::client::{LogFilter, Logs as Parts, WhichLogs};
+use onward_api::wire::Time;
+use printer::{Printer, Style};
+use regex::bytes::Regex;
+use std::pin::pin;
+
+/// Arguments of `logs`.
+#[derive(Debug, Args)]
+pub struct Logs {
+    /// The name of the app
+    app: String,
+    /// Follow the output, also across restarts and releases, until Ctrl-C
+    #[arg(short, long)]
+    follow: bool,
+    /// The number of lines before the end to start with; `all` prints all that is kept [default: 100, or all with `--grep`]
+    #[arg(short = 'n', long, value_name = "COUNT", value_parser = lines)]
+    lines: Option<String>,
+    /// Start at this time, as 2h, 14:30 or yesterday, and with the instances that have ended since
+    #[arg(long, value_name = "WHEN", value_parser = moment, conflicts_with_all = ["lines", "build", "run"])]
+    since: Option<DateTime<Local>>,
+    /// Only the lines that match this regular expression
+    #[arg(long, value_name = "PATTERN")]
+    grep: Option<Regex>,
+    /// Only the output of this process
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["build", "run", "requests"])]
+    process: Option<String>,
+    /// Print the requests that the ingress served, of an app with `log_requests`
+    #[arg(long, conflicts_with_all = ["build", "run", "instance", "previous"])]
+    requests: bool,
+    /// Begin each line with its time and its copy, as on a terminal and where several copies run
+    #[arg(short, long)]
+    timestamps: bool,
+    /// Print the lines as they were written
+    #[arg(long, conflicts_with = "timestamps")]
+    raw: bool,
+    /// Print the output of this build
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["instance", "previous"])]
+    build: Option<u64>,
+    /// Print the output of this run of a job
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["build", "instance", "previous"])]
+    run: Option<u64>,
+    /// Print the output of this instance
+    #[arg(long, value_name = "NUMBER", conflicts_with = "previous")]
+    instance: Option<u64>,
+    /// Print the output of the instance that ended last, as after a crash
+    #[arg(short, long)]
+    previous: bool,
+}
+
+fn lines(text: &str) -> std::result::Result<String, String> {
+    if text == "all" || text.parse::<u64>().is_ok() {
+        return Ok(text.to_owned());
+    }
+    Err("it is a whole number, or `all`".to_owned())
+}
+
+/// Prints the output of an app.
+pub(crate) async fn run(session: &mut Session<'_>, arguments: Logs) -> Result {
+    let Logs {
+        app,
+        follow,
+        grep,
+        process,
+        ..
+    } = arguments;
+    let lines = if grep.is_some() && !follow { "all" } else { "100" };
+    let which = WhichLogs {
+        follow,
+        lines: arguments.lines.or(Some(lines.to_owned())),
+        instance: arguments.instance,
+        build: arguments.build,
+        previous: arguments.previous,
+        run: arguments.run,
+    };
+    let mut filter = LogFilter::default();
+    (filter.since, filter.requests) = (
+        arguments.since.map(|since| Time(since.to_utc())),
+        arguments.requests,
+    );
+    let is_one = which.instance.is_some() || which.previous;
+    let is_marked = match arguments.raw || session.output.structured() || which.build.or(which.run).is_some()
+    {
+        true => false,
+        false if arguments.timestamps || session.output.terminal() || filter != LogFilter::default() => true,
+        false => !is_one && has_several(session, &app).await,
+    };
+    let logs = session.client.app_logs_filtered(&app, which, filter).await?;
+    show(
+        session,
+        logs,
+        Printer::new(
+            &app,
+            Style {
+                is_marked,
+                grep,
+                process,
+                follow,
+            },
+        ),
+        follow,
+    )
+    .await
+}
+
+/// Whether several copies of an app run, as far as any replica knows.
+async fn has_several(session: &Session<'_>, app: &str) -> bool {
+    let client = session
+        .client
+        .clone()
+        .with_consistency(onward_api::client::Consistency::Local);
+    client
+        .app_get(app)
+        .await
+        .is_ok_and(|app| !app.value.serving.others.is_empty())
+}
+
+/// Prints the selected output of an app as it was written.
+pub(super) async fn watch(session: &mut Session<'_>, app: &str, which: WhichLogs) -> Result {
+    let follow = which.follow;
+    let logs = session.client.app_logs(app, which).await?;
+    show(
+        session,
+        logs,
+        Printer::new(
+            app,
+            Style {
+                follow,
+                ..Style::default()
+            },
+        ),
+        follow,
+    )
+    .await
+}
+
+/// Prints an output, until it ends or the reader is gone.
+async fn show(session: &mut Session<'_>, mut logs: Parts, mut printer: Printer<'_>, follow: bool) -> Result {
+    let printed = print(session, &mut logs, &mut printer, follow).await;
+    printer.end(session)?;
+    match printed?.as_slice() {
+        [] => Ok(()),
+        missing => Err(Failure::Unreachable(format!(
+            "some of the log is missing: {}",
+            missing.join("; ")
+        ))),
+    }
+}
+
+/// Prints a log until it ends, the user presses Ctrl-C, or the reader of the output is gone. Answers with why parts are
+/// missing.
+async fn print(
+    session: &mut Session<'_>,
+    logs: &mut Parts,
+    printer: &mut Printer<'_>,
+    follow: bool,
+) -> Result<Vec<String>> {
+    let mut missing = Vec::new();
+    // One listener for the whole loop, so that a signal during printing is not lost.
+    let mut interrupted = pin!(tokio::signal::ctrl_c());
+    let mut closed = pin!(session.output.closed());
+    loop {
+        let part = tokio::select! {
+            part = logs.next() => part?,
+            _ = &mut interrupted, if follow => None,
+            () = &mut closed => None,
+        };
+        let Some(part) = part else {
+            return Ok(missing);
+        };
+        match &part.problem {
+            Some(problem) if follow => session.output.message(&format!("{problem}; still trying")),
+            Some(problem) => missing.push(problem.clone()),
+            None => printer.print(session, &part)?,
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! What a node knows of apps beyond the log: their traffic, what they use, and where they are reached.
+
+use crate::{BoxFuture, RunningCommand, Times};
+use onward_statemachine::deployments::apps::Name;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+/// An app on one node. What is counted is counted since the node started.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AppFigures {
+    /// How long the answers took to begin that this node's ingress passed on.
+    pub requests: Times,
+    /// Those of them with a status from 500 on.
+    pub errors: u64,
+    pub memory_bytes: u64,
+    pub cpu_ms: u64,
+    /// Where its published ports listen.
+    pub published: Vec<SocketAddr>,
+}
+
+/// The apps of this node.
+pub trait Apps: Send + Sync + 'static {
+    fn figures(&self) -> BTreeMap<Name, AppFigures>;
+    /// Where the ingress listens, and the domain below which every app has a name.
+    fn ingress(&self) -> (Option<SocketAddr>, Option<String>);
+    /// Connects to a copy of an app, on whichever node: at this port of its container, or at the one that it serves on. The
+    /// connection is the input and the output of the command.
+    fn connect(&self, app: Name, port: Option<u16>) -> BoxFuture<'_, Result<RunningCommand, String>>;
+}

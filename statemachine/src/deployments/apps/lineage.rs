@@ -1,0 +1,63 @@
+//! Where the code of a release comes from, if not simply from the declared source.
+
+use super::{Name, Procfile, Source, SourceId, Spec};
+use crate::core::Revision;
+use crate::deployments::builds::Inputs;
+use crate::deployments::releases;
+use serde::{Deserialize, Serialize};
+
+/// The variable among the inputs of a build by which it differs from an earlier one of the same source.
+pub const REBUILT: &str = "ONWARD_REBUILT";
+
+/// What a release knows besides the declaration that it was made of. A declaration has none of it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lineage {
+    /// The release that it follows, where a rollback left out those between.
+    pub replaces: Option<releases::Number>,
+    /// Code that was rolled back, oldest first.
+    pub rolled_back: Vec<SourceId>,
+    /// Whether its deploy named no ref, and so takes none of `rolled_back`.
+    pub avoids: bool,
+    /// When it was last asked that the source be built anew.
+    pub rebuilt: Option<Revision>,
+    /// The build that it runs, if the declaration does not describe that.
+    pub taken: Option<Box<ForeignBuild>>,
+    pub procfile: Procfile,
+}
+
+/// The build of another release.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForeignBuild {
+    /// The app that it was made for.
+    pub app: Name,
+    pub source: Source,
+    pub inputs: Inputs,
+}
+
+impl Spec {
+    /// The source that its code is of.
+    pub fn origin(&self) -> &Source {
+        self.lineage
+            .taken
+            .as_ref()
+            .map_or(&self.source, |taken| &taken.source)
+    }
+
+    /// Whether a build of one can run by the other.
+    pub fn runs_builds_of(&self, other: &Spec) -> bool {
+        self.is_contained() == other.is_contained()
+    }
+}
+
+impl Source {
+    /// Whether the commits of one are those of the other, whichever ref they name.
+    pub fn has_commits_of(&self, other: &Source) -> bool {
+        match (self, other) {
+            (Source::Repository { url, .. }, Source::Repository { url: other, .. }) => url == other,
+            (Source::Image { name, .. }, Source::Image { name: other, .. }) => name == other,
+            // Releases keep their archives, whichever file they came in.
+            (Source::Archive { .. }, Source::Archive { .. }) => true,
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,233 @@
+//! The processes of an app: `web`, which listens and has the routes, and workers, which are well while they run. All run
+//! the same release.
+
+use super::container::{check_limits, refuse};
+use super::validate::check_command;
+use super::{REPLICAS_MAX, Refusal, Spec};
+use crate::core::check_label;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+const WEB: &str = "web";
+/// The entry of a Procfile that is no process: it runs once before a release.
+const RELEASE: &str = "release";
+const WORKERS_MAX: usize = 16;
+
+/// The commands of a Procfile, by name.
+pub type Procfile = BTreeMap<ProcessName, String>;
+
+/// The name of a process; `web` by default.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct ProcessName(pub String);
+
+impl ProcessName {
+    pub fn is_web(&self) -> bool {
+        self.0 == WEB
+    }
+}
+
+impl Default for ProcessName {
+    fn default() -> Self {
+        ProcessName(WEB.to_owned())
+    }
+}
+
+impl fmt::Display for ProcessName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// How a process runs. What a worker leaves out is as the app has it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Process {
+    /// Shell text; where it is empty, that of the Procfile, or the command of the image.
+    pub run: String,
+    pub replicas: u32,
+    /// Whether each node that the app may run on has one copy, whatever `replicas` says.
+    pub every_node: bool,
+    pub single: Option<bool>,
+    pub memory_mib: Option<u32>,
+    pub cpu_milli: Option<u32>,
+}
+
+impl Default for Process {
+    fn default() -> Self {
+        Process {
+            run: String::new(),
+            replicas: 1,
+            every_node: false,
+            single: None,
+            memory_mib: None,
+            cpu_milli: None,
+        }
+    }
+}
+
+impl Process {
+    /// Whether two instances of it never run at once.
+    pub fn is_single(&self) -> bool {
+        self.single == Some(true)
+    }
+}
+
+impl Spec {
+    /// Whether it runs an image that has a command of its own.
+    fn has_command(&self) -> bool {
+        self.source.image().is_some() || self.container.dockerfile.is_some()
+    }
+
+    /// Whether the Procfile of its source counts.
+    pub fn reads_procfile(&self) -> bool {
+        self.run.is_empty() && self.site.is_none() && !self.has_command()
+    }
+
+    /// The names of its processes, `web` first.
+    pub fn process_names(&self) -> Vec<ProcessName> {
+        let mut names: BTreeSet<&ProcessName> =
+            self.workers.keys().chain(self.lineage.procfile.keys()).collect();
+        names.retain(|name| name.0 != RELEASE);
+        let is_unclaimed = self.has_command() && self.workers.values().all(|worker| !worker.run.is_empty());
+        let is_declared = !self.run.is_empty() || self.site.is_some() || is_unclaimed;
+        let web = ProcessName::default();
+        let has_web = names.remove(&web) || is_declared || names.is_empty();
+        has_web
+            .then_some(web)
+            .into_iter()
+            .chain(names.into_iter().cloned())
+            .collect()
+    }
+
+    /// A process, with all that it leaves to the app and to the Procfile.
+    pub fn process(&self, name: &ProcessName) -> Process {
+        let mut process = match name.is_web() {
+            true => Process {
+                run: self.run.clone(),
+                replicas: self.replicas,
+                every_node: self.every_node,
+                ..Process::default()
+            },
+            false => self.workers.get(name).cloned().unwrap_or_default(),
+        };
+        if process.run.is_empty() {
+            process.run = self.lineage.procfile.get(name).cloned().unwrap_or_default();
+        }
+        Process {
+            single: process.single.or(Some(self.is_single())),
+            memory_mib: process.memory_mib.or(self.container.memory_mib),
+            cpu_milli: process.cpu_milli.or(self.container.cpu_milli),
+            ..process
+        }
+    }
+
+    /// The shell text that runs once before the first instance of a release.
+    pub fn before(&self) -> Option<&str> {
+        let of_procfile = self.lineage.procfile.get(&ProcessName(RELEASE.to_owned()));
+        self.before.as_ref().or(of_procfile).map(String::as_str)
+    }
+
+    /// That of a release, with all that takes no deploy as it is declared now.
+    pub fn as_declared(&self, declared: &Spec) -> Spec {
+        let mut spec = Spec {
+            replicas: declared.replicas,
+            every_node: declared.every_node,
+            placement: declared.placement.clone(),
+            ports: declared.ports.clone(),
+            publish_at: declared.publish_at,
+            single: declared.single,
+            paused: declared.paused,
+            backup: declared.backup.clone(),
+            hung_after_s: declared.hung_after_s,
+            log_requests: declared.log_requests,
+            ..self.clone()
+        };
+        for name in self.process_names().into_iter().filter(|name| !name.is_web()) {
+            let unnamed = self.lineage.procfile.get(&name).map(|_| Process::default());
+            if let Some(now) = declared.workers.get(&name).or(unnamed.as_ref()) {
+                let worker = spec.workers.entry(name).or_default();
+                (worker.replicas, worker.every_node, worker.single) =
+                    (now.replicas, now.every_node, now.single);
+            }
+        }
+        spec
+    }
+
+    /// Whether a release differs from a declaration in nothing that takes a deploy.
+    pub fn runs_as(&self, declared: &Spec) -> bool {
+        let plain = |mut spec: Spec| {
+            let says_nothing = |name: &ProcessName, worker: &Process| {
+                self.lineage.procfile.contains_key(name) && *worker == Process::default()
+            };
+            spec.workers.retain(|name, worker| !says_nothing(name, worker));
+            spec.lineage = super::Lineage::default();
+            spec
+        };
+        plain(self.as_declared(declared)) == plain(declared.clone())
+    }
+}
+
+pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
+    if spec.workers.len() > WORKERS_MAX {
+        return refuse("processes", "an app has at most 16 besides `web`");
+    }
+    if spec.site.is_some() && !spec.workers.is_empty() {
+        return refuse(
+            "processes",
+            "a static site runs nothing: leave it out, or `static`",
+        );
+    }
+    if spec.every_node && spec.is_single() {
+        return refuse(
+            "every_node",
+            "the app never runs twice: say `single: false` if it can",
+        );
+    }
+    for (name, worker) in &spec.workers {
+        check_label("name of a process", &name.0)?;
+        let field = |field: &str| format!("processes.{name}{field}");
+        let process = spec.process(name);
+        if name.is_web() || name.0 == RELEASE {
+            return refuse(
+                &field(""),
+                "the app's own `run` and `before` stand for `web` and `release`",
+            );
+        }
+        if !worker.run.is_empty() || !(spec.reads_procfile() || spec.has_command()) {
+            check_command(&field(".run"), &worker.run)?;
+        }
+        if worker.replicas > REPLICAS_MAX {
+            return refuse(&field(".replicas"), "it takes 0 to 100");
+        }
+        if process.is_single() && (worker.replicas > 1 || worker.every_node) {
+            return refuse(
+                &field(".single"),
+                "one copy runs and never two: say `false` if several can",
+            );
+        }
+        check_limits(&field(".resources"), spec, worker.memory_mib, worker.cpu_milli)?;
+    }
+    Ok(())
+}
+
+/// Checks a declaration that has the Procfile of its source: each process has a command.
+pub fn check_procfile(spec: &Spec) -> Result<(), Refusal> {
+    let procfile = &spec.lineage.procfile;
+    if procfile.len() > WORKERS_MAX + 2 {
+        return refuse("Procfile", "an app has at most 16 processes besides `web`");
+    }
+    for (name, command) in procfile {
+        check_label("name of a process in the Procfile", &name.0)?;
+        check_command(&format!("`{name}` in the Procfile"), command)?;
+    }
+    let mut names = spec.process_names().into_iter();
+    match names.find(|name| spec.process(name).run.is_empty()) {
+        Some(name) => refuse(
+            "run",
+            &format!(
+                "nothing says what runs as `{name}`: declare a command, or put a Procfile with the line `{name}: COMMAND` into the source"
+            ),
+        ),
+        None => Ok(()),
+    }
+}
