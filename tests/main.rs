@@ -45,6 +45,7 @@ mod resolving;
 mod restart;
 mod revocation;
 mod room;
+mod running;
 mod schedule;
 mod secrets;
 mod secure;

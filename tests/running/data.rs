@@ -1,0 +1,75 @@
+//! The data of apps: backed up, brought back, moved, and started from when their node is lost.
+
+use super::{RUN, Source, alarms, answers, ask, ask_through, declare, home, json, told};
+use crate::support::{Cluster, eventually};
+
+fn backups(cluster: &Cluster, app: &str) -> Vec<u64> {
+    let all = json(cluster, &format!("app backups {app}"));
+    let all = all["backups"].as_array().into_iter().flatten();
+    all.filter_map(|backup| backup["backup"].as_u64()).collect()
+}
+
+#[test]
+fn data_come_back_move_and_outlive_their_node() {
+    let cluster = Cluster::start(3).restart_with(|text| format!("{text}\n[apps]\nlost_after_s = 4\n"));
+    let source = Source::new();
+    declare(&cluster, "web", &[RUN, "backup: {keep: 2, failover: true}"]);
+    source.deploy(&cluster, "web");
+    assert!(
+        cluster
+            .refusal(&["app", "restore", "web", "--yes"])
+            .contains("backup")
+    );
+    for word in ["first", "second", "third"] {
+        ask(&cluster, &format!("web/keep/{word}"));
+        home(&cluster, "web");
+        told(&cluster, "app backup web");
+    }
+    assert_eq!(backups(&cluster, "web"), [3, 2]);
+    told(&cluster, "app restore web 2 --yes");
+    answers(&cluster, "web/kept", "second");
+
+    ask(&cluster, "web/keep/moved");
+    let next = cluster.others(home(&cluster, "web"))[0].id;
+    told(&cluster, &format!("app move web {next}"));
+    answers(&cluster, "web/kept", "moved");
+    assert_eq!(home(&cluster, "web"), next);
+
+    ask(&cluster, "web/keep/lost");
+    cluster.kill(next);
+    let through = cluster.others(next)[0];
+    eventually("it serves from its last backup", || {
+        ask_through(&cluster, through, "web/kept") == "moved"
+    });
+    // What the node has when it is back is of the past.
+    let _back = cluster.revive(next);
+    told(&cluster, "app restart web");
+    assert_eq!(ask_through(&cluster, through, "web/kept"), "moved");
+    assert_ne!(home(&cluster, "web"), next);
+}
+
+#[test]
+fn scheduled_backups_take_what_a_command_of_the_app_writes() {
+    let place = tempfile::tempdir().expect("a directory");
+    let section = format!(
+        "\n[backup]\ninterval_s = 2\ndirectory = '{}'\n",
+        place.path().display()
+    );
+    let (cluster, source) = (crate::schedule::start(1, &section), Source::new());
+    let run = r#"  run: grep -v bad "$DATA_DIR/kept" >"$DATA_DIR/backup/dump""#;
+    let restore = r#"  restore: printf 'read %s' $(cat "$DATA_DIR/backup/dump") >"$DATA_DIR/kept""#;
+    declare(&cluster, "web", &[RUN, "backup:", run, restore]);
+    source.deploy(&cluster, "web");
+    ask(&cluster, "web/keep/good");
+    eventually("a backup is made unasked", || {
+        !backups(&cluster, "web").is_empty()
+    });
+
+    ask(&cluster, "web/keep/bad");
+    eventually("one that fails is an alarm", || {
+        alarms(&cluster).contains("`backup.run` failed")
+    });
+    told(&cluster, "app restore web --yes");
+    answers(&cluster, "web/kept", "read good");
+    eventually("the alarm ends", || !alarms(&cluster).contains("`web`"));
+}
