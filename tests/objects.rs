@@ -123,6 +123,19 @@ fn a_data_fs_comes_whole_though_the_leader_is_killed_and_leaves_as_it_was() {
         "blobs differ"
     );
 
+    // Nobody is left to believe that blobs have come along.
+    let [bare, none] = ["bare.fs", "none"].map(path);
+    fs::create_dir(&none).expect("a folder");
+    let forgotten = cluster.refusal(&["object", "export", &bare, "--storage", "main"]);
+    let mistaken = cluster.refusal(&["object", "import", &file, "--storage", "bare", "--blobs", &none]);
+    assert!(
+        [&forgotten, &mistaken]
+            .iter()
+            .all(|said| said.contains("it lacks")),
+        "{forgotten}{mistaken}"
+    );
+    cluster.ok(&["object", "import", &file, "--storage", "bare", "--blobs", &blobs]);
+
     // The sound part of a damaged file is imported, and the message says where it ends.
     let whole = read(&file);
     fs::write(&copy, &whole[..whole.len() / 4]).expect("writable");

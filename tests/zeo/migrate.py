@@ -15,7 +15,7 @@ import remote
 from compare import answers, differences, questions
 
 
-def fill(path: str) -> None:
+def fill(path: str, with_blobs: bool = True) -> None:
     """Write a database with all that a Data.fs can hold: undo, deletions, extensions, blobs, empty transactions."""
     storage = FileStorage(path, blob_dir=f"{path}.blobs")
     database = ZODB.DB(storage)
@@ -35,10 +35,13 @@ def fill(path: str) -> None:
     for number in range(5):
         root[number] = PersistentMapping(value=number)
         commit(f"create {number}")
-    root["blob"] = Blob(b"first")
+    root["blob"] = Blob(b"first") if with_blobs else PersistentMapping()
     commit("add a blob", "jürgen", request_type="POST", numbers={"one": 1, "half": 0.5}, nothing=None)
-    with root["blob"].open("w") as file:
-        file.write(b"second")
+    if with_blobs:
+        with root["blob"].open("w") as file:
+            file.write(b"second")
+    else:
+        root["blob"]["content"] = b"second"
     commit("ändern", "/ jane")
     root[0]["value"] = 100
     root[1]["value"] = 101
@@ -74,11 +77,11 @@ def fill(path: str) -> None:
 
 
 class Migration(StorageTestBase):
-    """A copy by copyTransactionsFrom. It has the records of blobs: ZEO's client copies none of their files."""
+    """A copy by copyTransactionsFrom."""
 
     def setUp(self) -> None:
         super().setUp()
-        fill("Data.fs")
+        fill("Data.fs", with_blobs=False)
         self._source = FileStorage("Data.fs", read_only=True)
         self._storage = remote.connect(remote.fresh_name())
         self._storage.copyTransactionsFrom(self._source)
@@ -93,6 +96,22 @@ class Migration(StorageTestBase):
         copy.copyTransactionsFrom(self._storage)
         copy.close()
         self.assertEqual(Path("Data.fs").read_bytes(), Path("Copy.fs").read_bytes())
+
+    def testBlobsAreNotLeftBehind(self) -> None:
+        """ZEO's client copies none of their files."""
+        fill("Blobs.fs")
+        source, copy = FileStorage("Blobs.fs", read_only=True), remote.connect(remote.fresh_name())
+        self.addCleanup(source.close)
+        self.addCleanup(copy.close)
+        self.assertRaisesRegex(Exception, "onward object import", copy.copyTransactionsFrom, source)
+
+    def testNoFolderIsShared(self) -> None:
+        database = ZODB.DB(remote.connect(remote.fresh_name(), blob_dir="shared", shared_blob_dir=True))
+        self.addCleanup(database.close)
+        manager = transaction.TransactionManager()
+        database.open(manager).root()["picture"] = Blob(b"a cat")
+        self.assertRaisesRegex(Exception, "shared-blob-dir off", manager.commit)
+        manager.abort()
 
     def testAnswers(self) -> None:
         """The server answers as FileStorage does, at each transaction."""

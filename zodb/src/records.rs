@@ -190,6 +190,9 @@ fn pair(first: Token) -> Token {
     }
 }
 
+/// The class of objects whose content is a file beside the storage.
+pub const BLOB: &str = "ZODB.blob.Blob";
+
 /// The dotted name of the class, for messages.
 pub fn class_name(record: &[u8]) -> Result<String, DecodeError> {
     let record = plain(record)?;

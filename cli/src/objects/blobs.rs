@@ -81,6 +81,19 @@ async fn known(session: &mut Session<'_>, storage: &str) -> Result<HashMap<(u64,
     Ok(blobs.items.into_iter().map(by_revision).collect())
 }
 
+/// How many of these revisions have no blob in the cluster.
+pub(super) async fn missing(
+    session: &mut Session<'_>,
+    storage: &str,
+    revisions: &[(u64, u64)],
+) -> Result<u64> {
+    let known = known(session, storage).await?;
+    Ok(revisions
+        .iter()
+        .filter(|revision| !known.contains_key(revision))
+        .count() as u64)
+}
+
 /// Sends the blobs that a storage lacks; says how many were sent, and how many belong to no revision of it.
 pub(super) async fn import(session: &mut Session<'_>, storage: &str, folder: &Path) -> Result<(u64, u64)> {
     let files = files(folder).map_err(|error| failed(folder, error))?;

@@ -29,6 +29,9 @@ pub struct Import {
     /// The folder with the blobs, where there is one
     #[arg(long, value_name = "DIR")]
     blobs: Option<PathBuf>,
+    /// End with 0 even if objects are left without their blobs
+    #[arg(long)]
+    without_blobs: bool,
 }
 
 /// Arguments of `object export`.
@@ -43,6 +46,9 @@ pub struct Export {
     /// The folder to write blobs into
     #[arg(long, value_name = "DIR")]
     blobs: Option<PathBuf>,
+    /// End with 0 even if objects are left without their blobs
+    #[arg(long)]
+    without_blobs: bool,
     /// Overwrite an existing file
     #[arg(long)]
     force: bool,
@@ -68,7 +74,15 @@ fn failed(path: &Path, error: impl std::fmt::Display) -> Failure {
     Failure::Refused(format!("{}: {error}", path.display()))
 }
 
-pub(super) async fn import(session: &mut Session<'_>, Import { file, storage, blobs }: Import) -> Result {
+pub(super) async fn import(
+    session: &mut Session<'_>,
+    Import {
+        file,
+        storage,
+        blobs,
+        without_blobs,
+    }: Import,
+) -> Result {
     let progress = Arc::new(Progress::default());
     let client = session.client.clone();
     let importing = client.storage_import(&storage, &file, &progress);
@@ -98,12 +112,32 @@ pub(super) async fn import(session: &mut Session<'_>, Import { file, storage, bl
             count(imported.records, "record"),
         )
     })?;
-    match damage {
-        Some(damage) => Err(failed(
+    if let Some(damage) = damage {
+        return Err(failed(
             &file,
             format!("what is before the damage was imported: {damage}"),
+        ));
+    }
+    // A pipe cannot be read again.
+    if without_blobs || !file.is_file() {
+        return Ok(());
+    }
+    let wanted = look_at(&file).await?.blobs;
+    let remedy = "run the import again with `--blobs` and the folder that has them, which is `blob-dir` of the storage";
+    check_blobs(&file, blobs::missing(session, &storage, &wanted).await?, remedy)
+}
+
+/// Fails where revisions are left without their blobs.
+fn check_blobs(file: &Path, missing: u64, remedy: &str) -> Result {
+    match missing {
+        0 => Ok(()),
+        _ => Err(failed(
+            file,
+            format!(
+                "it lacks {}: {remedy}; or say `--without-blobs`",
+                count(missing, "blob")
+            ),
         )),
-        None => Ok(()),
     }
 }
 
@@ -120,6 +154,7 @@ pub(super) async fn export(
         file,
         storage,
         blobs,
+        without_blobs,
         force,
     }: Export,
 ) -> Result {
@@ -156,7 +191,23 @@ pub(super) async fn export(
             size(exported.size),
             blobs.unwrap_or_default()
         )
-    })
+    })?;
+    if without_blobs {
+        return Ok(());
+    }
+    let wanted = look_at(&file).await?.blobs;
+    match exported.blobs {
+        None => check_blobs(
+            &file,
+            wanted.len() as u64,
+            "export again with `--blobs FOLDER --force`",
+        ),
+        Some(_) => {
+            let remedy =
+                "the storage itself does not have them, until `onward object import --blobs` brings them";
+            check_blobs(&file, blobs::missing(session, &storage, &wanted).await?, remedy)
+        }
+    }
 }
 
 /// The result of verifying a file.

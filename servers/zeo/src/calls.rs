@@ -10,13 +10,17 @@ use crate::transaction::Transaction;
 use crate::{history, log, packing};
 use onward_node::Freshness;
 use onward_statemachine::objects::{self, Load, Metadata, Oid, Op, Payload, Restored, Tid};
-use onward_zodb::{Value, pickle};
+use onward_zodb::{Value, pickle, records};
 use std::sync::Arc;
 
 /// The most oids that a client gets at a time, as ZEO has it.
 const OIDS_MAX: i64 = 100;
 /// The most objects that a client is told to drop from its cache; it drops all of it where there are more.
 const STALE_MAX: usize = 1_000_000;
+const NOT_SHARED: &str = "the servers keep blobs themselves, and no folder is shared with them: set `shared-blob-dir off` \
+    (`shared-blob = off` in a buildout), and an empty `blob-dir` for the client's cache";
+const NOT_COPIED: &str = "the client of ZEO copies no files of blobs, and they would be lost: copy into a FileStorage with a \
+    `blob_dir`, and bring that by `onward object import Data.fs --blobs FOLDER`";
 
 impl Session {
     pub fn answer(&mut self, call: Call) -> Answer {
@@ -28,15 +32,9 @@ impl Session {
         } = call;
         let mut arguments = Arguments::new(&method, &mut arguments);
         let Some(storage) = self.storage.clone() else {
-            return match method.as_str() {
-                "register" => {
-                    let (name, read_only) = (arguments.text()?, arguments.flag());
-                    self.register(id, name, read_only)
-                }
-                _ => Err(PythonException::value_error(format!(
-                    "`{method}` is called before `register`"
-                ))),
-            };
+            // No other call gets here.
+            let (name, read_only) = (arguments.text()?, arguments.flag());
+            return self.register(id, name, read_only);
         };
         let done = match method.as_str() {
             "loadBefore" => {
@@ -75,6 +73,13 @@ impl Session {
                 self.end_blob(BlobOf { oid, read, data })?;
                 Value::None
             }
+            "storeBlobShared" => {
+                // Oid, serial, data and the name of the file.
+                (0..4).for_each(|_| drop(arguments.next()));
+                self.open(&arguments.next())?
+                    .fail(PythonException::storage_error(NOT_SHARED));
+                Value::None
+            }
             "sendBlob" => {
                 let (oid, tid) = (arguments.oid()?, arguments.tid()?);
                 let number = storage.feed.storage;
@@ -99,6 +104,12 @@ impl Session {
                 let (data, same) = (arguments.optional_bytes()?, arguments.optional_tid()?);
                 let same = same.filter(|same| self.is_same(&storage, oid, *same, data.as_deref()));
                 let open = self.open(&arguments.next())?;
+                if data
+                    .as_deref()
+                    .is_some_and(|data| records::class_name(data).is_ok_and(|class| class == records::BLOB))
+                {
+                    open.fail(PythonException::storage_error(NOT_COPIED));
+                }
                 let content = match (same, data) {
                     (Some(same), _) => Restored::Same(same),
                     (None, Some(data)) => Restored::Data(open.take(&data)),

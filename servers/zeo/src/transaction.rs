@@ -129,8 +129,8 @@ impl Transaction {
         number
     }
 
-    pub fn fail(&mut self, refusal: &Refusal) {
-        self.failed.get_or_insert_with(|| refusal.into());
+    pub fn fail(&mut self, why: impl Into<PythonException>) {
+        self.failed.get_or_insert_with(|| why.into());
         self.pieces.clear();
         self.bytes = 0;
         self.ballot.ops.clear();

@@ -1,7 +1,7 @@
 //! A summary of the contents and soundness of a `Data.fs`.
 
 use super::{Data, ReadError, Reader, Sound};
-use crate::records::class_name;
+use crate::records::{BLOB, class_name};
 use std::collections::HashMap;
 use std::io::Read;
 
@@ -14,6 +14,8 @@ pub struct Summary {
     pub objects: usize,
     /// The space used by each class, largest first.
     pub classes: Vec<Class>,
+    /// The revisions that have a file beside the storage: oid and tid.
+    pub blobs: Vec<(u64, u64)>,
     pub first_tid: Option<u64>,
     /// The last whole transaction.
     pub last: Sound,
@@ -33,9 +35,9 @@ pub struct Class {
 /// Reads a whole file, and checks all but the pickles in it.
 pub fn summarize(source: impl Read) -> Result<Summary, ReadError> {
     let mut reader = Reader::new(source)?;
-    let mut taken = HashMap::new();
+    let (mut taken, mut blobs) = (HashMap::new(), Vec::new());
     let damage = loop {
-        match transaction(&mut reader, &mut taken) {
+        match transaction(&mut reader, &mut taken, &mut blobs) {
             Ok(true) => {}
             Ok(false) => break None,
             Err(error @ ReadError::Io { .. }) => return Err(error),
@@ -55,6 +57,7 @@ pub fn summarize(source: impl Read) -> Result<Summary, ReadError> {
         records: index.records(),
         objects: index.objects(),
         classes,
+        blobs,
         first_tid: index.first_tid(),
         last: reader.sound(),
         damage,
@@ -65,13 +68,18 @@ pub fn summarize(source: impl Read) -> Result<Summary, ReadError> {
 fn transaction(
     reader: &mut Reader<impl Read>,
     taken: &mut HashMap<String, (usize, u64)>,
+    blobs: &mut Vec<(u64, u64)>,
 ) -> Result<bool, ReadError> {
-    if reader.transaction()?.is_none() {
+    let Some(transaction) = reader.transaction()? else {
         return Ok(false);
-    }
+    };
     while let Some(record) = reader.record()? {
         if let Data::Bytes(data) = record.data {
-            let (revisions, bytes) = taken.entry(class_name(&data).unwrap_or_default()).or_default();
+            let class = class_name(&data).unwrap_or_default();
+            if class == BLOB {
+                blobs.push((record.oid, transaction.tid));
+            }
+            let (revisions, bytes) = taken.entry(class).or_default();
             *revisions += 1;
             *bytes += data.len() as u64;
         }

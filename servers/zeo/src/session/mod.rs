@@ -277,6 +277,9 @@ impl Session {
             return Ok(());
         }
         let (id, is_one_way, method) = (call.id.clone(), call.is_one_way, call.method.clone());
+        if self.storage.is_none() && method != "register" {
+            return Err(End::Broken(format!("`{method}` is called before `register`")));
+        }
         if !matches!(method.as_str(), "loadBefore" | "loadSerial" | "storea") {
             self.tell();
         }
