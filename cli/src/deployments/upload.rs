@@ -1,15 +1,19 @@
 //! The files of a folder as the source of an app: packed, uploaded, and deployed by their digest.
 
 use crate::files::put::put;
-use crate::shell::{Failure, Result, Session, size};
+use crate::shell::{Failure, Result, Session, printable, size};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use ignore::{DirEntry, WalkBuilder};
+use std::collections::BTreeSet;
 use std::fs::{File, FileType};
 use std::io::{self, BufWriter, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use tar::{EntryType, Header};
+
+/// The most paths that are named of those that are left out.
+const NAMED_MAX: usize = 8;
 
 /// Whether the app argument is a folder path: app names cannot contain these characters.
 pub(super) fn is_folder(text: &str) -> bool {
@@ -38,12 +42,24 @@ pub(super) async fn upload(session: &mut Session<'_>, app: &str, folder: &Path) 
     }
     let archive = tempfile::NamedTempFile::new();
     let archive = archive.map_err(|error| Failure::usage(format!("no room for an archive: {error}")))?;
-    let count = pack(folder, archive.as_file()).map_err(|error| unreadable(folder, &error))?;
+    let (count, left_out) = pack(folder, archive.as_file()).map_err(|error| unreadable(folder, &error))?;
     if count == 0 {
         let folder = folder.display();
         return Err(Failure::usage(format!(
             "{folder} has no files, or `.gitignore` leaves out all of them"
         )));
+    }
+    if !left_out.is_empty() {
+        let more = left_out.len().saturating_sub(NAMED_MAX);
+        let more = if more > 0 {
+            format!(", and {more} more")
+        } else {
+            String::new()
+        };
+        let names = printable(&left_out[..left_out.len().min(NAMED_MAX)].join(", "));
+        session.output.message(&format!(
+            "left out, by `.gitignore` or as no plain file: {names}{more}"
+        ));
     }
     let content = put(session, &name, archive.path(), None).await?.value;
     let packed = size(content.size);
@@ -57,37 +73,47 @@ fn unreadable(folder: &Path, error: &io::Error) -> Failure {
     Failure::usage(format!("{} cannot be deployed: {error}", folder.display()))
 }
 
-/// Packs the files of a folder that git would not ignore, and returns their number. The archive is reproducible, so the
-/// same files are built only once.
-fn pack(folder: &Path, archive: &File) -> io::Result<usize> {
+/// Packs a folder without what the `.gitignore` files in it leave out; returns the number of files, and what was left out. The
+/// archive is reproducible, so the same files are built only once.
+fn pack(folder: &Path, archive: &File) -> io::Result<(usize, Vec<String>)> {
     let mut builder = tar::Builder::new(GzEncoder::new(BufWriter::new(archive), Compression::default()));
     let mut files = WalkBuilder::new(folder);
     files
-        .hidden(false)
-        .ignore(false)
+        .standard_filters(false)
+        .git_ignore(true)
         .require_git(false)
         .filter_entry(|entry| entry.file_name() != ".git")
         .sort_by_file_name(Ord::cmp);
-    let mut count = 0;
+    let (mut count, mut left_out) = (0, BTreeSet::new());
     for entry in files.build() {
         let entry = entry.map_err(io::Error::other)?;
-        if entry
-            .file_type()
-            .is_some_and(|kind| is_packed(entry.depth(), kind))
-        {
-            let path = entry.path().strip_prefix(folder).map_err(io::Error::other)?;
+        let path = entry.path().strip_prefix(folder).map_err(io::Error::other)?;
+        let Some(kind) = entry.file_type().filter(|kind| is_packed(*kind)) else {
+            continue;
+        };
+        if kind.is_dir() || entry.depth() == 0 {
+            for within in entry.path().read_dir()? {
+                left_out.insert(path.join(within?.file_name()));
+            }
+        }
+        if entry.depth() > 0 {
             add(&mut builder, &entry, path)
                 .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
-            count += 1;
+            left_out.remove(path);
+            count += usize::from(!kind.is_dir());
         }
     }
     builder.into_inner()?.finish()?.flush()?;
-    Ok(count)
+    left_out.retain(|path| !path.ends_with(".git"));
+    Ok((
+        count,
+        left_out.iter().map(|path| path.display().to_string()).collect(),
+    ))
 }
 
-/// Sockets and other special files are skipped, as is the folder itself if it is a link.
-fn is_packed(depth: usize, kind: FileType) -> bool {
-    depth > 0 && (kind.is_file() || kind.is_symlink())
+/// Sockets and other special files are skipped.
+fn is_packed(kind: FileType) -> bool {
+    kind.is_file() || kind.is_dir() || kind.is_symlink()
 }
 
 fn add(builder: &mut tar::Builder<impl Write>, entry: &DirEntry, path: &Path) -> io::Result<()> {
@@ -99,8 +125,15 @@ fn add(builder: &mut tar::Builder<impl Write>, entry: &DirEntry, path: &Path) ->
         header.set_size(0);
         return builder.append_link(&mut header, path, entry.path().read_link()?);
     }
-    let is_program = about.permissions().mode() & 0o111 != 0;
-    header.set_mode(if is_program { 0o755 } else { 0o644 });
+    let mode = about.permissions().mode() & 0o777;
+    if about.is_dir() {
+        header.set_entry_type(EntryType::Directory);
+        // Builds write there, and the node removes it in the end.
+        header.set_mode(mode | 0o700);
+        header.set_size(0);
+        return builder.append_data(&mut header, path, io::empty());
+    }
+    header.set_mode(mode);
     header.set_size(about.len());
     let mut file = File::open(entry.path())?.take(about.len());
     builder.append_data(&mut header, path, &mut file)?;
@@ -118,7 +151,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_folder_is_packed_as_git_takes_it() {
+    fn a_folder_is_packed_as_it_is_and_nothing_above_it_counts() {
         let scratch = tempfile::tempdir().expect("a folder");
         let folder = scratch.path().join("site");
         let write = |path: &str, text: &str| {
@@ -134,6 +167,9 @@ mod tests {
         write(".env.example", "A=1");
         write("src/Grüße an alle.txt", "hello");
         std::os::unix::fs::symlink("src", folder.join("link")).expect("a link");
+        fs::create_dir(folder.join("empty")).expect("a folder");
+        fs::set_permissions(folder.join("public.key"), fs::Permissions::from_mode(0o600)).expect("a mode");
+        write("made/inner.key", "x");
         let packed = |folder: &Path| {
             let archive = scratch.path().join("archive");
             let count = pack(folder, &File::create(&archive).expect("a file")).expect("packed");
@@ -141,31 +177,38 @@ mod tests {
         };
         let (count, bytes) = packed(&folder);
         let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(&*bytes));
-        let paths: Vec<String> = archive
+        let entries = archive
             .entries()
             .expect("entries")
-            .map(|entry| {
-                entry
-                    .expect("an entry")
-                    .path()
-                    .expect("a path")
-                    .display()
-                    .to_string()
+            .map(|entry| entry.expect("an entry"));
+        let entries: Vec<_> = entries
+            .map(|it| {
+                (
+                    String::from_utf8_lossy(&it.path_bytes()).into_owned(),
+                    it.header().mode().ok(),
+                )
             })
             .collect();
-        let expected = [
-            ".env.example",
-            ".gitignore",
-            "link",
-            "public.key",
-            "src/Grüße an alle.txt",
-        ];
-        assert_eq!((count, paths), (5, expected.map(str::to_owned).to_vec()));
+        let paths = Vec::from_iter(entries.iter().map(|(path, _)| path.as_str()));
+        assert_eq!(
+            paths,
+            [
+                ".env.example",
+                ".gitignore",
+                "empty",
+                "link",
+                "public.key",
+                "src",
+                "src/Grüße an alle.txt"
+            ]
+        );
+        assert_eq!(entries[4].1, Some(0o600));
+        assert_eq!(count, (5, ["made", "private.key"].map(str::to_owned).to_vec()));
         write("public.key", "x");
         assert_eq!(packed(&folder).1, bytes, "it depends on nothing but the files");
         assert_eq!(
             packed(&folder.join("made")).0,
-            1,
+            (2, Vec::new()),
             "what is named itself is not left out"
         );
     }
