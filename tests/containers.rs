@@ -260,8 +260,8 @@ fn apps_run_in_containers() {
     assert_eq!(others, "somebody-s");
 }
 
-/// A registry that lets `me` in with `to@ken`.
-fn registry(folder: &std::path::Path) -> (Process, String) {
+/// A registry that lets `me` in with `to@ken`, or everybody.
+pub fn registry(folder: &std::path::Path, is_open: bool) -> (Process, String) {
     let [address] = free_ports();
     let file = |name: &str, text: &str| {
         let path = folder.join(name);
@@ -278,6 +278,11 @@ fn registry(folder: &std::path::Path) -> (Process, String) {
         folder.join("registry").display(),
         logins.display()
     );
+    let config = config
+        .lines()
+        .filter(|line| !(is_open && line.starts_with("auth")))
+        .collect::<Vec<_>>()
+        .join("\n");
     let child = Command::new("docker-registry")
         .arg("serve")
         .arg(file("registry.yml", &config))
@@ -285,30 +290,55 @@ fn registry(folder: &std::path::Path) -> (Process, String) {
         .stderr(Stdio::null())
         .spawn()
         .expect("docker-registry is installed: scripts/install-deps");
-    (Process::of(child), address.to_string())
+    let registry = Process::of(child);
+    eventually("the registry answers", || {
+        std::net::TcpStream::connect(address).is_ok()
+    });
+    (registry, format!("localhost:{}", address.port()))
 }
 
 #[test]
 fn a_private_image_is_fetched_with_the_login_in_a_secret() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let engine = Engine::start();
-    let (_registry, address) = registry(folder.path());
+    let (_registry, address) = registry(folder.path(), false);
     let image = format!("{address}/team/shop");
     engine.make_image(&image, "private");
-    eventually("the registry answers", || {
-        std::net::TcpStream::connect(&address).is_ok()
-    });
     engine.push(&image, "me", "to@ken");
 
     let cluster = Cluster::start_with(1, &[("DOCKER_HOST", &engine.host())]);
     let keys = Keys::create(folder.path()).expect("is new");
     keys.save(&cluster.nodes[0].dir.join("data")).expect("has none");
     let cluster = cluster.restart_with(str::to_owned);
+    cluster.ok(&[
+        "app",
+        "set",
+        "blog",
+        "--archive",
+        "blog.tar.gz",
+        "--dockerfile",
+        "Dockerfile",
+        "--route",
+        "blog.test",
+    ]);
+    let source = tempfile::tempdir().expect("a directory");
+    let mount = "RUN --mount=type=secret,id=DOOR busybox head -c 5 /run/secrets/DOOR >/www/index.html";
+    fs::write(
+        source.path().join("Dockerfile"),
+        format!("FROM {image}\n{mount}\n"),
+    )
+    .expect("writable");
+    let deploy = ["deploy", "blog", "--from", source.path().to_str().expect("UTF-8")];
+    let refusal = cluster.refusal(&deploy);
+    assert!(refusal.contains("apps.registries_secret"), "{refusal}");
     cluster.ok(&["settings", "set", "apps.registries_secret=registries"]);
     cluster.ok(&["secret", "rotate-key"]);
     let mut put = Command::new(ONWARD);
     put.args(["secret", "put", "registries", "--server", &cluster.servers()]);
     said(&run(&mut put, &format!("https://me:to%40ken@{address}\n")));
+    cluster.ok(&["app", "set", "blog", "--build-secret", "DOOR=registries"]);
+    cluster.ok(&deploy);
+    is_served(&cluster, "blog", "https");
     cluster.ok(&[
         "app",
         "set",

@@ -3,11 +3,13 @@
 mod data;
 mod figures;
 mod health;
+mod images;
 mod ordinary;
 mod private_names;
 mod processes;
 mod releases;
 mod shop;
+mod sites;
 
 use crate::support::command::words;
 use crate::support::{Cluster, Node, eventually};

@@ -13,17 +13,54 @@ pub const DOCKERFILE: &str = "FROM scratch\nCOPY busybox /bin/busybox\nCOPY busy
 pub struct Engine {
     process: Option<Process>,
     dir: tempfile::TempDir,
+    is_podman: bool,
 }
 
 impl Engine {
     /// Starts `dockerd`, which leaves the network of the machine alone but for the bridges of apps.
     pub fn start() -> Engine {
+        Engine::start_one(false)
+    }
+
+    /// Starts the API of Podman.
+    pub fn start_podman() -> Engine {
+        Engine::start_one(true)
+    }
+
+    fn start_one(is_podman: bool) -> Engine {
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let mut engine = Engine {
             process: None,
-            dir: tempfile::tempdir().expect("a temporary directory"),
+            dir,
+            is_podman,
         };
         engine.run();
         engine
+    }
+
+    /// Podman with all of its files here. Its own limits for containers are above what many machines allow.
+    fn podman(&self) -> Command {
+        let path = |name: &str| self.dir.path().join(name);
+        let networks = path("networks").display().to_string();
+        let limits = "[containers]\ndefault_ulimits = ['nofile=1024:1024', 'nproc=1024:1024']\n[engine]\nruntime = 'runc'";
+        fs::write(
+            path("containers.conf"),
+            format!("{limits}\n[network]\nnetwork_config_dir = '{networks}'\n"),
+        )
+        .expect("writable");
+        fs::write(
+            path("registries.conf"),
+            "[[registry]]\nlocation = 'localhost'\ninsecure = true\n",
+        )
+        .expect("writable");
+        let mut podman = Command::new("podman");
+        podman
+            .env("CONTAINERS_CONF", path("containers.conf"))
+            .env("CONTAINERS_REGISTRIES_CONF", path("registries.conf"));
+        for folder in ["root", "runroot", "tmpdir"] {
+            podman.arg(format!("--{folder}")).arg(path(folder));
+        }
+        podman
     }
 
     /// Starts it until it answers: one that was killed may leave parts that still end, and the next one fails on them.
@@ -41,6 +78,13 @@ impl Engine {
     fn spawn(&self) -> Process {
         let path = |name: &str| self.dir.path().join(name);
         let log = File::options().create(true).append(true).open(path("log"));
+        if self.is_podman {
+            let service = self
+                .podman()
+                .args(["system", "service", "--time=0", &self.host()])
+                .spawn();
+            return Process::of(service.expect("podman is installed: scripts/install-deps"));
+        }
         let child = Command::new("dockerd")
             .arg("--data-root")
             .arg(path("data"))
@@ -62,6 +106,11 @@ impl Engine {
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
+        if self.is_podman && self.dir.path().join("sock").exists() {
+            let mut podman = self.podman();
+            podman.args(arguments);
+            return podman;
+        }
         let mut docker = Command::new("docker");
         docker
             .args(arguments)
@@ -135,6 +184,15 @@ impl Drop for Engine {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("the engine has left: {}", self.docker(&["ps", "--all"]));
+        }
+        if self.is_podman {
+            // Its containers and mounts outlive it.
+            for line in [
+                &["rm", "--all", "--force", "--time=0"][..],
+                &["network", "prune", "--force"],
+            ] {
+                let _ = self.podman().args(line).output();
+            }
         }
         // The engine stops its containers only on a graceful shutdown.
         if let Some(process) = &self.process {

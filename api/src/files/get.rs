@@ -93,6 +93,8 @@ impl ContentRequest {
         let tag = format!("\"{digest}\"");
         let part = match is_known(&self.headers, &tag) {
             true => Part::Known,
+            // Only GET has ranges (RFC 9110 section 14.2).
+            false if self.method == Method::HEAD => Part::Whole,
             false => part(&self.headers, &tag, size),
         };
         let (status, range, sent) = match part {

@@ -73,6 +73,15 @@ pub enum BuildError {
     /// The Dockerfile is missing.
     #[error("the source has no file `{0}`, which `dockerfile` names")]
     Dockerfile(String),
+    /// The source asks for what cannot be done.
+    #[error("{0}")]
+    Source(String),
+    /// The disk of the container engine is full.
+    #[error(
+        "the container engine has no space left on its disk, though the images of old releases are removed from it: \
+         `docker system df` shows what takes the room, and `docker system prune` frees some"
+    )]
+    EngineFull,
     /// The build command failed.
     #[error("the build command {how}")]
     Command {
@@ -89,9 +98,11 @@ impl BuildError {
             BuildError::Io { .. }
             | BuildError::Engine(_)
             | BuildError::Image { .. }
+            | BuildError::EngineFull
             | BuildError::Files(_) => false,
             BuildError::Command { .. }
             | BuildError::Dockerfile(_)
+            | BuildError::Source(_)
             | BuildError::Archive(_)
             | BuildError::NoArchive { .. } => true,
         }

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 /// The most connections that clients of the ingress may have.
 const CONNECTIONS_MAX: usize = 65_536;
+/// The default of [`Apps::builds_kept`].
+const BUILDS_KEPT: u32 = 5;
 /// The default of [`Apps::lost_after_s`].
 const LOST_AFTER_S: u64 = 15;
 /// The allowed range of that setting: below it, a machine that is busy for a moment would count as lost.
@@ -78,6 +80,9 @@ pub struct Apps {
     /// The time that a node may be out of contact before other nodes run its apps, in seconds; the same on each node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost_after_s: Option<u64>,
+    /// How many builds of each app a node keeps, beside those that run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub builds_kept: Option<u32>,
 }
 
 /// The drivers that run apps on a node.
@@ -186,6 +191,10 @@ impl Config {
                 port_ranges(text).unwrap_or_default()
             }),
         }
+    }
+
+    pub(crate) fn builds_kept(&self) -> usize {
+        self.apps.builds_kept.unwrap_or(BUILDS_KEPT) as usize
     }
 
     /// How long a node may be silent until it is given up.

@@ -18,6 +18,8 @@ use uuid::Uuid;
 const ID: &str = ".id";
 /// The name prefix of scratch folders for an app; not a valid app name either.
 const SCRATCH: &str = ".new-";
+/// The file in the folder of an app which says that its containers do not have the folder at the usual path. It is no data.
+const APART: &str = ".onward-apart";
 
 /// This node's report about an app's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -85,6 +87,8 @@ impl Store {
                 true => fs::remove_dir_all(&folder)?,
                 false => fs::rename(&folder, aside)?,
             }
+        } else if folder.exists() {
+            fs::remove_dir_all(&folder)?;
         }
         match is_dump {
             true => write_durably(&self.note(app, "dump"), b"")?,
@@ -130,10 +134,24 @@ impl Store {
         }
     }
 
+    /// Whether the folder of an app may be at another path than the usual one: it has no data that were written there.
+    pub(crate) fn keep_apart(&self, app: &Name) -> io::Result<bool> {
+        let mark = self.of(app).join(APART);
+        if mark.symlink_metadata().is_err() && (!self.holds(app)? || self.has_dump(app)) {
+            File::create_new(&mark)
+                .map(drop)
+                .or_else(|error| mark.symlink_metadata().map(drop).map_err(|_| error))?;
+        }
+        Ok(mark.symlink_metadata().is_ok())
+    }
+
     /// Whether an app has written something.
     pub(crate) fn holds(&self, app: &Name) -> io::Result<bool> {
         match fs::read_dir(self.of(app)) {
-            Ok(mut entries) => Ok(entries.next().transpose()?.is_some()),
+            Ok(mut entries) => Ok(entries
+                .find(|it| !it.as_ref().is_ok_and(|it| it.file_name() == APART))
+                .transpose()?
+                .is_some()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
         }

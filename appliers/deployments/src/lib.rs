@@ -122,6 +122,7 @@ impl Deployments {
         };
         self.worker.git.log_in_with(logins, ssh);
         self.worker.images.logins.set(registries);
+        self.worker.builds_kept.set(config.builds_kept());
         self.worker.leases.set_lost_after(config.lost_after());
         self.worker.ingress.configure(config.ingress_settings());
         self.permitted.set(config.published_ports());
@@ -259,6 +260,7 @@ fn worker(
             &config.zone,
         ),
         frozen: Default::default(),
+        builds_kept: Live::new(config.builds_kept()),
         folder,
         ingress: router,
         proposer: context.proposer.clone(),

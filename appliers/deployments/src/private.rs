@@ -114,7 +114,7 @@ impl Worker {
         unnamed: Option<&Name>,
     ) -> Result<(BTreeMap<String, String>, User), Failure> {
         let user = self.user_of_apps().await?;
-        let sees_names = user.sees_names() || matches!(program, Program::Image { .. });
+        let sees_names = user.sees_names() || matches!(program, Program::Image(_));
         let mut env = BTreeMap::new();
         for (app, port) in self.private_ports() {
             if Some(&app) == unnamed || app.0.starts_with(|first: char| first.is_ascii_digit()) {

@@ -283,7 +283,7 @@ async fn instances_outlive_the_node_and_are_found_again() {
     let trees = || std::fs::read_dir(bed.path("node/apps/builds")).unwrap().count();
     let tidy = async || {
         let builds = Builds::new(bed.path("node/apps/builds"), "test".to_owned());
-        builds.keep_only(|| bed.read(needed)).await;
+        builds.keep_only(|| bed.read(|view| needed(view, 5))).await;
     };
     tidy().await;
     assert_eq!(trees(), 1);

@@ -159,6 +159,14 @@ impl Watched {
         })
     }
 
+    /// What the HEALTHCHECK of its image says, which has its own patience.
+    fn by_image(&self, worker: &Worker) -> Option<Ailment> {
+        let counts = self.row.process_name.is_web() && self.spec.health.probe == Probe::Tcp && !self.is_busy;
+        self.patience()
+            .filter(|_| counts && worker.driver.is_unhealthy(&self.id))?;
+        Some(("fails the HEALTHCHECK of its image".to_owned(), Duration::ZERO))
+    }
+
     fn patience(&self) -> Option<Duration> {
         Some(Duration::from_secs(self.spec.hung_after_s.into())).filter(|patience| !patience.is_zero())
     }
@@ -209,7 +217,10 @@ impl Applier for Vitals {
             let is_judged =
                 judges && it.row.state == State::Active && !usage.is_empty() && !frozen.contains(&it.id.app);
             let shown = is_judged
-                .then(|| it.ailment(usage, has_moved, &mut machine))
+                .then(|| {
+                    it.ailment(usage, has_moved, &mut machine)
+                        .or_else(|| it.by_image(&worker))
+                })
                 .flatten();
             let Chart {
                 well_at, asked_at, ..

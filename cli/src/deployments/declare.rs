@@ -21,7 +21,7 @@ const OF_CODE: [&str; 7] = [
     "static",
 ];
 /// The fields that take effect without a release.
-const WITHOUT_RELEASE: [&str; 10] = [
+const WITHOUT_RELEASE: [&str; 11] = [
     "replicas",
     "single",
     "paused",
@@ -32,6 +32,7 @@ const WITHOUT_RELEASE: [&str; 10] = [
     "hung_after_s",
     "log_requests",
     "backup",
+    "route_options",
 ];
 
 /// Arguments of `app set`.
@@ -96,6 +97,24 @@ pub struct Set {
     /// An environment variable that gets the value of a secret; `NAME-` removes it; may be repeated
     #[arg(long, value_name = "NAME=SECRET", value_parser = change)]
     secret: Vec<LabelChange>,
+    /// A secret for the build: a variable, or in a Dockerfile `RUN --mount=type=secret,id=NAME`; may be repeated
+    #[arg(long, value_name = "NAME=SECRET", value_parser = change)]
+    build_secret: Vec<LabelChange>,
+    /// Leave out the ENTRYPOINT of the image, which otherwise gets the app's own commands, or its HEALTHCHECK
+    #[arg(long, value_name = "WHAT", value_delimiter = ',', value_parser = ["entrypoint", "healthcheck"])]
+    ignore: Option<Vec<String>>,
+    /// Lead each client to the copy that it had before, by a cookie
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    sticky: Option<bool>,
+    /// Ask copies by HTTP/2; calls of gRPC are passed on so by themselves
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    http2: Option<bool>,
+    /// Refuse requests with a larger body; `route_options` of a manifest has limits by path
+    #[arg(long, value_name = "MIB")]
+    max_body: Option<u32>,
+    /// Refuse the requests of a client beyond so many a second
+    #[arg(long, value_name = "COUNT")]
+    max_rate: Option<u32>,
     /// Route requests for this host, and for paths below this one, to the app; with `-` at its end, no longer; may be repeated
     #[arg(long, value_name = "HOST[/PATH]")]
     route: Vec<String>,
@@ -403,7 +422,7 @@ fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
     if set.repository.is_some() && spec["source"].is_null() {
         spec["source"] = json!({"ref": "main"});
     }
-    let named: [(&str, Value, &[&str]); 22] = [
+    let named: [(&str, Value, &[&str]); 27] = [
         (
             "image",
             json!(set.image),
@@ -421,7 +440,7 @@ fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
         (
             "protocol",
             json!(set.tcp.then_some("tcp")),
-            &["routes", "health.http_path"],
+            &["routes", "route_options", "health.http_path"],
         ),
         ("port", json!(set.port), &[]),
         ("before", json!(set.before), &[]),
@@ -436,6 +455,11 @@ fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
         ("single", json!(set.single), &[]),
         ("publish_at", json!(set.publish_at), &[]),
         ("log_requests", json!(set.log_requests), &[]),
+        ("ignore", json!(set.ignore), &[]),
+        ("route_options./.sticky", json!(set.sticky), &[]),
+        ("route_options./.http2", json!(set.http2), &[]),
+        ("route_options./.body_mib", json!(set.max_body), &[]),
+        ("route_options./.requests_per_s", json!(set.max_rate), &[]),
         ("placement.selector", json!(set.on), &[]),
         ("placement.spread", json!(set.spread), &[]),
     ];
@@ -485,6 +509,7 @@ fn change_lists(spec: &mut Spec, set: Set) -> Result {
         (&mut spec.env, env),
         (&mut spec.secrets, secrets),
         (&mut spec.build_env, by_name(variable, set.build_env)?),
+        (&mut spec.build_secrets, by_name(variable, set.build_secret)?),
         (&mut spec.volumes, by_name("volume", set.volume)?),
     ];
     for (map, changes) in maps {

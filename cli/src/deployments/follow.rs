@@ -322,6 +322,10 @@ async fn ended(session: &mut Session<'_>, rollout: &Stamped<Rollout>, elapsed: D
             ));
         }
         if matches!(rollout.value.what, Kind::Deploy { .. }) {
+            let notes = session.client.app_get(app).await.map(|found| found.value.notes);
+            for note in notes.unwrap_or_default() {
+                session.output.message(&format!("{app}: {}", printable(&note)));
+            }
             tell_address(session, app).await;
         }
     }

@@ -132,6 +132,7 @@ pub(super) fn details(app: &App, addresses: Option<&Addresses>, figures: Option<
                 .flat_map(|it| [("address", it.urls.join(" ")), ("private", it.private.join(" "))]),
         )
         .chain(figures.into_iter().flat_map(measured))
+        .chain(app.notes.iter().map(|note| ("note", note.clone())))
         .filter(|(_, value)| !value.is_empty())
         .fold(details, |details, (name, value)| details.field(name, value));
     details

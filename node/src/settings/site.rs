@@ -112,6 +112,8 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// The seconds that a server may be out of contact before others run what it ran: 3 at least. A shorter time holds
     /// once the longer one has passed, so that no app runs twice.
     "apps.lost_after_s": Number = "15";
+    /// How many images or built trees of each app a server keeps for quick rollbacks: [what is kept](sources.md#what-is-kept).
+    "apps.builds_kept": Number = "5";
     /// The [secret](access.md#secrets) that has logins for private repositories over https:
     /// [where source comes from](sources.md).
     "git.credentials_secret": Text;

@@ -4,7 +4,8 @@
 //! then is lost. Therefore a draining ingress first answers with `Connection: close` for a while, and then closes only the
 //! connections that are still idle. New clients are served meanwhile.
 
-use crate::{HEADER_BYTES_MAX, Ingress};
+use crate::hints::{Hinting, Hints};
+use crate::{HEADER_BYTES_MAX, HEADERS_MAX, Ingress};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
@@ -125,6 +126,7 @@ impl Ingress {
             .http1()
             .timer(TokioTimer::new())
             .header_read_timeout(IDLE)
+            .max_headers(HEADERS_MAX)
             .max_buf_size(HEADER_BYTES_MAX);
         builder
             .http2()
@@ -187,9 +189,11 @@ impl Ingress {
         if !sends {
             return;
         }
+        let hints = Hints::default();
+        let stream = Hinting(stream, hints.clone());
         let service = service_fn(move |request| {
-            let ingress = self.clone();
-            async move { Ok::<_, std::convert::Infallible>(ingress.handle(peer, request).await) }
+            let (ingress, hints) = (self.clone(), hints.clone());
+            async move { Ok::<_, std::convert::Infallible>(ingress.handle(peer, &hints, request).await) }
         });
         let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
         if let Err(error) = watcher.watch(connection.into_owned()).await {

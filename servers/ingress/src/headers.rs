@@ -6,6 +6,8 @@
 use http::header::{self, HeaderName};
 use http::uri::{Authority, PathAndQuery};
 use http::{HeaderMap, HeaderValue, Method, Request, Uri, Version};
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::instances::Ordinal;
 use std::net::IpAddr;
 
 /// The name of an ingress in `Via`.
@@ -154,16 +156,71 @@ pub(crate) fn prepare(
         headers.insert(header::MAX_FORWARDS, left.saturating_sub(1).into());
     }
     let via = match came_by {
-        Version::HTTP_10 => "1.0",
-        Version::HTTP_2 => "2.0",
-        _ => "1.1",
+        Version::HTTP_10 => "1.0 onward",
+        Version::HTTP_2 => "2.0 onward",
+        _ => "1.1 onward",
     };
-    if let Ok(via) = HeaderValue::from_str(&format!("{via} {PSEUDONYM}")) {
-        headers.append(header::VIA, via);
-    }
+    headers.append(header::VIA, HeaderValue::from_static(via));
     if let Ok(host) = HeaderValue::from_str(authority.as_str()) {
         set_forwarded(headers, sender, &host);
         headers.insert(header::HOST, host);
+    }
+}
+
+/// Turns a prepared request into one for HTTP/2 (RFC 9113 section 8.3.1).
+pub(crate) fn for_http2<B>(request: &mut Request<B>) {
+    let headers = request.headers_mut();
+    headers.remove(header::TRANSFER_ENCODING);
+    // Servers of gRPC insist on it.
+    headers.insert(header::TE, HeaderValue::from_static("trailers"));
+    let Some(host) = headers.remove(header::HOST) else {
+        return;
+    };
+    let mut parts = request.uri().clone().into_parts();
+    (parts.scheme, parts.authority) = (Some(http::uri::Scheme::HTTP), host.as_bytes().try_into().ok());
+    if let Ok(uri) = Uri::from_parts(parts) {
+        *request.uri_mut() = uri;
+    }
+}
+
+/// Whether a request is a call of gRPC, and not of gRPC-Web, which HTTP/1.1 carries.
+pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
+    let kind = headers.get(header::CONTENT_TYPE).map(HeaderValue::as_bytes);
+    let rest = kind.and_then(|kind| kind.strip_prefix(b"application/grpc"));
+    rest.is_some_and(|rest| !rest.starts_with(b"-"))
+}
+
+/// Whether a request has come through a proxy.
+pub(crate) fn is_forwarded(headers: &HeaderMap) -> bool {
+    headers.contains_key(FORWARDED_FOR) || headers.contains_key(header::FORWARDED)
+}
+
+/// The client of a prepared request: the one that a trusted proxy has seen, or the one that this ingress sees.
+pub(crate) fn client(headers: &HeaderMap) -> Option<IpAddr> {
+    let hops: Vec<&str> = list(headers, &FORWARDED_FOR).collect();
+    hops[hops.len().saturating_sub(2)..]
+        .iter()
+        .find_map(|hop| hop.parse().ok())
+}
+
+/// The copy of an app that a client's cookie names.
+pub(crate) fn earlier_copy(headers: &HeaderMap, app: &Name) -> Option<Ordinal> {
+    let lines = headers.get_all(header::COOKIE).iter();
+    let mut cookies = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    cookies.find_map(|cookie| {
+        let rest = str::from_utf8(cookie).ok()?.trim().strip_prefix("onward-")?;
+        rest.strip_prefix(app.0.as_str())?
+            .strip_prefix('=')?
+            .parse()
+            .ok()
+            .map(Ordinal)
+    })
+}
+
+/// Has a client name this copy from now on.
+pub(crate) fn stick(headers: &mut HeaderMap, app: &Name, copy: Ordinal) {
+    if let Ok(cookie) = format!("onward-{app}={copy}; Path=/; HttpOnly; SameSite=Lax").try_into() {
+        headers.append(header::SET_COOKIE, cookie);
     }
 }
 
@@ -221,10 +278,15 @@ enum Spelling {
 
 /// Whether apps read a client's address or protocol in this header.
 fn about_client(name: &str) -> Option<Spelling> {
-    let usual = name.replace('_', "-");
+    let has_underscores = name.contains('_');
+    let usual = if has_underscores {
+        &name.replace('_', "-")
+    } else {
+        name
+    };
     let known = usual.starts_with("x-forwarded-")
         || matches!(
-            usual.as_str(),
+            usual,
             "forwarded"
                 | "x-real-ip"
                 | "x-client-ip"
@@ -233,9 +295,9 @@ fn about_client(name: &str) -> Option<Spelling> {
                 | "x-url-scheme"
                 | "front-end-https"
         );
-    known.then_some(match usual == name {
-        true => Spelling::Usual,
-        false => Spelling::Underscores,
+    known.then_some(match has_underscores {
+        false => Spelling::Usual,
+        true => Spelling::Underscores,
     })
 }
 

@@ -14,10 +14,15 @@
 //!
 //! Limits: [`REQUESTS_MAX`] under way, [`HEADER_BYTES_MAX`], and the times in [`clients`] and [`proxy`].
 
+mod answer;
+mod attempt;
 mod clients;
 mod headers;
+mod hints;
+mod link;
 mod proxy;
 pub mod published;
+mod rates;
 pub mod reach;
 mod respond;
 mod table;
@@ -53,6 +58,8 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(25);
 pub const REQUESTS_MAX: usize = 16_384;
 /// The most bytes of a request's head.
 pub const HEADER_BYTES_MAX: usize = 64 * 1024;
+/// The most header lines of a request, and of an answer.
+pub const HEADERS_MAX: usize = 1000;
 
 /// The ingress of this node.
 #[derive(Clone)]
@@ -69,6 +76,7 @@ struct Shared {
     slots: Arc<Semaphore>,
     settings: Live<Settings>,
     traffic: Traffic,
+    rates: rates::Rates,
     /// Cancelled when the node is about to stop: from then on each answer closes its connection.
     draining: CancellationToken,
 }
@@ -114,6 +122,7 @@ impl Ingress {
             slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
             settings: Live::new(settings),
             traffic: Traffic::default(),
+            rates: rates::Rates::default(),
             draining: CancellationToken::new(),
         };
         Ingress {

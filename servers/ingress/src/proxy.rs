@@ -1,27 +1,22 @@
-//! Proxying of one request: find its instance, send it there, return the answer, and count it until its last byte.
+//! Proxying of one request: find its instance, send it there, and return the answer.
 
+use crate::answer::{Body, Exchange, relay};
+use crate::attempt::{Answer, Attempt, Failed, too_large};
 use crate::headers::{self, Sender};
-use crate::reach::Reach;
-use crate::respond::{allowed, problem};
-use crate::table::{RouteMatch, Table};
+use crate::hints::Hints;
+use crate::respond::{Refusal, allowed, problem};
+use crate::table::{Options, RouteMatch};
 use crate::traffic::Visit;
-use crate::upload::{Progress, Upload};
-use crate::upstream::{Body, InFlight, Link, Upstream};
+use crate::upload::Upload;
+use crate::upstream::InFlight;
 use crate::{Ingress, REQUESTS_MAX};
-use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
-use http_body_util::{BodyExt, Empty};
-use hyper::body::{Body as _, Frame, Incoming, SizeHint};
+use hyper::body::{Body as _, Incoming};
 use hyper::upgrade::OnUpgrade;
-use hyper_util::rt::TokioIo;
 use onward_statemachine::deployments::apps::Name;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, watch};
-use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 /// How long an unreachable instance is retried, with a new table lookup each time.
@@ -31,34 +26,33 @@ const HOLD: Duration = Duration::from_secs(30);
 /// The time between two such tries, unless the table changes earlier.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Why the ingress answers by itself.
-type Refusal = (StatusCode, String);
-
-/// How an attempt to send a request ended.
-enum AttemptResult {
-    Answered(Response<Incoming>, AbortHandle),
-    /// No byte was sent; the request is handed back.
-    Unsent(Request<Body>),
-    Broken(hyper::Error),
-    TimedOut,
-}
-
 impl Ingress {
     /// Answers one request.
-    pub(crate) async fn handle(&self, peer: SocketAddr, mut request: Request<Incoming>) -> Response<Body> {
-        let accepts = request.headers().clone();
+    pub(crate) async fn handle(
+        &self,
+        peer: SocketAddr,
+        hints: &Hints,
+        mut request: Request<Incoming>,
+    ) -> Response<Body> {
+        let [accepts, host] = [header::ACCEPT, header::HOST].map(|name| request.headers().get(name).cloned());
         let client_upgrade = headers::wants_upgrade(&request).then(|| hyper::upgrade::on(&mut request));
-        let asks_first = accepts.contains_key(header::EXPECT);
+        let asks_first = request.headers().contains_key(header::EXPECT);
+        // Many proxies take a hint for the answer.
+        let hints = Some(hints)
+            .filter(|_| request.version() == Version::HTTP_11 && !headers::is_forwarded(request.headers()));
         // An upload reads its body to the end, whether an instance or the ingress answers.
         let request = request.map(|body| Upload::new(body, asks_first));
         let (version, method, target) = (request.version(), request.method().clone(), request.uri().clone());
         let (began, mut app) = (Instant::now(), None);
-        let mut response = match self.pass_on(peer, request, client_upgrade, &mut app).await {
+        let mut response = match self
+            .pass_on((peer, hints), request, client_upgrade, &mut app)
+            .await
+        {
             Ok(response) => response,
-            Err((status, detail)) => problem(status, &accepts, &detail),
+            Err((status, detail)) => problem(status, accepts.as_ref(), &detail),
         };
         if let Some(app) = app {
-            let host = accepts.get(header::HOST).and_then(|host| host.to_str().ok());
+            let host = host.as_ref().and_then(|host| host.to_str().ok());
             let served = Visit {
                 client: peer.ip().to_canonical(),
                 method: &method,
@@ -81,7 +75,7 @@ impl Ingress {
     /// Sends a request on, and brings back the answer. `app` becomes the one that it was for.
     async fn pass_on(
         &self,
-        peer: SocketAddr,
+        (peer, hints): (SocketAddr, Option<&Hints>),
         request: Request<Upload>,
         client_upgrade: Option<OnUpgrade>,
         app: &mut Option<Name>,
@@ -125,15 +119,14 @@ impl Ingress {
             let chunked = HeaderValue::from_static("chunked");
             parts.headers.insert(header::TRANSFER_ENCODING, chunked);
         }
-        let progress = body.progress();
-        let request = Request::from_parts(parts, body.boxed());
-        let (response, connection, counted) = self.send(&host, request, &progress, app).await?;
-        answer(
+        let ((response, link), counted) = self
+            .send(&host, Request::from_parts(parts, body), hints, app)
+            .await?;
+        relay(
             response,
             client_upgrade,
             Exchange {
-                progress,
-                connection,
+                link,
                 counted,
                 _slot: slot,
             },
@@ -151,37 +144,63 @@ impl Ingress {
     }
 
     /// The route of a request from the table; if that has no instance, from the replica, which may be a moment ahead.
-    fn find(&self, table: &mut watch::Receiver<Arc<Table>>, host: &str, path: &str) -> RouteMatch {
-        let found = table.borrow_and_update().find(host, path);
-        if let RouteMatch::Upstream(_) = found {
-            return found;
+    fn find(&self, host: &str, request: &Request<Upload>) -> RouteMatch {
+        // `OPTIONS *` is about the server as a whole: that of the host's root.
+        let path = Some(request.uri().path())
+            .filter(|path| *path != "*")
+            .unwrap_or("/");
+        let find = || self.shared.table.borrow().find(host, path, request.headers());
+        match find() {
+            found @ RouteMatch::Upstream(..) => found,
+            _ => {
+                self.refresh();
+                find()
+            }
         }
-        self.refresh();
-        table.borrow_and_update().find(host, path)
+    }
+
+    /// Holds a request to the limits of its route.
+    fn admit(&self, app: &Name, options: Options, request: &mut Request<Upload>) -> Result<(), Refusal> {
+        if let Some(rate) = options.rate
+            && let Some(client) = headers::client(request.headers())
+            && !self.shared.rates.admit(app, rate, client)
+        {
+            let detail = format!(
+                "app `{app}` takes {} requests a second of each client here",
+                rate.per_s
+            );
+            return Err((StatusCode::TOO_MANY_REQUESTS, detail));
+        }
+        match options
+            .body_mib
+            .is_none_or(|mib| request.body_mut().limit(u64::from(mib) << 20))
+        {
+            true => Ok(()),
+            false => Err(too_large(app)),
+        }
+    }
+
+    /// Waits a moment, or until the table changes.
+    async fn pause(&self) {
+        let _ = tokio::time::timeout(CONNECT_PAUSE, self.shared.table.subscribe().changed()).await;
     }
 
     /// Sends a request to the instance that the table has for it.
     async fn send(
         &self,
         host: &str,
-        mut request: Request<Body>,
-        upload: &Progress,
+        mut request: Request<Upload>,
+        hints: Option<&Hints>,
         app: &mut Option<Name>,
-    ) -> Result<(Response<Incoming>, AbortHandle, InFlight), Refusal> {
-        // `OPTIONS *` is about the server as a whole: that of the host's root.
-        let path = match request.uri().path() {
-            "*" => "/".to_owned(),
-            path => path.to_owned(),
-        };
-        let mut table = self.shared.table.subscribe();
-        let (give_up, give_up_waiting) = (Instant::now() + CONNECT_RETRY, Instant::now() + HOLD);
+    ) -> Result<(Answer, InFlight), Refusal> {
+        let (began, upload, mut is_admitted) = (Instant::now(), request.body().progress(), false);
         loop {
-            let found = self.find(&mut table, host, &path);
+            let found = self.find(host, &request);
             *app = found.app().cloned();
-            let upstream = match found {
-                RouteMatch::Upstream(upstream) => upstream,
-                RouteMatch::Awaited(_) if Instant::now() < give_up_waiting => {
-                    let _ = tokio::time::timeout_at(give_up_waiting, table.changed()).await;
+            let (upstream, options) = match found {
+                RouteMatch::Upstream(upstream, options) => (upstream, options),
+                RouteMatch::Awaited(_) if began.elapsed() < HOLD => {
+                    self.pause().await;
                     continue;
                 }
                 RouteMatch::Awaited(app) => {
@@ -193,22 +212,42 @@ impl Ingress {
                     return Err((StatusCode::SERVICE_UNAVAILABLE, format!("app `{app}`: {why}")));
                 }
                 RouteMatch::Nothing => {
+                    let path = request.uri().path();
                     let detail = format!("no app has a route for host `{host}` and path `{path}`");
                     return Err((StatusCode::NOT_FOUND, detail));
                 }
             };
-            let counted = upstream.enter();
+            if !std::mem::replace(&mut is_admitted, true) {
+                self.admit(upstream.app(), options, &mut request)?;
+            }
+            let (counted, (name, copy, _)) = (upstream.enter(), upstream.key());
+            let is_new = options.is_sticky && headers::earlier_copy(request.headers(), name) != Some(*copy);
             let attempt = Attempt {
                 upstream: &upstream,
                 reach: &self.shared.reach,
-                upload,
+                upload: &upload,
+                hints,
                 timeout: self.shared.settings.get().timeout,
             };
-            match attempt.run(request).await {
-                Ok((response, connection)) => return Ok((response, connection, counted)),
+            let is_http2 = options
+                .http2
+                .unwrap_or_else(|| headers::is_grpc(request.headers()));
+            let answer = match is_http2 && !request.headers().contains_key(header::UPGRADE) {
+                true => Box::pin(attempt.by_http2(request)).await,
+                false => attempt.by_http1(request).await,
+            };
+            match answer {
+                Ok(mut answer) => {
+                    let headers = answer.0.headers_mut();
+                    // Simple clients keep only the cookies of the last answer that had some.
+                    if is_new || (options.is_sticky && headers.contains_key(header::SET_COOKIE)) {
+                        headers::stick(headers, name, *copy);
+                    }
+                    return Ok((answer, counted));
+                }
                 Err(Failed::Answered(refusal)) => return Err(refusal),
                 Err(Failed::NotConnected(unsent, error)) => {
-                    if Instant::now() >= give_up && !upstream.is_retired() {
+                    if began.elapsed() >= CONNECT_RETRY && !upstream.is_retired() {
                         let detail = format!(
                             "app `{}`: its instance cannot be reached: {error}",
                             upstream.app()
@@ -219,223 +258,7 @@ impl Ingress {
                 }
             }
             drop(counted);
-            let _ = tokio::time::timeout(CONNECT_PAUSE, table.changed()).await;
+            self.pause().await;
         }
-    }
-}
-
-/// Why there is no answer of an instance.
-enum Failed {
-    NotConnected(Box<Request<Body>>, std::io::Error),
-    Answered(Refusal),
-}
-
-/// One try to get an answer from one instance.
-struct Attempt<'a> {
-    upstream: &'a Arc<Upstream>,
-    reach: &'a Reach,
-    upload: &'a Progress,
-    /// How long the connection may carry no byte before the answer begins.
-    timeout: Duration,
-}
-
-impl Attempt<'_> {
-    /// Tries idle connections for as long as they turn out closed, and then a new one.
-    async fn run(&self, mut request: Request<Body>) -> Result<(Response<Incoming>, AbortHandle), Failed> {
-        while let Some(link) = self.upstream.reuse() {
-            let spare = repeatable(&request);
-            match self.over(link, request).await {
-                AttemptResult::Answered(response, connection) => return Ok((response, connection)),
-                AttemptResult::Unsent(unsent) => request = unsent,
-                // The instance closed the connection just as the request went out.
-                AttemptResult::Broken(error) if spare.is_some() && lost_race(&error) => {
-                    request = spare.expect("it was just found to be there");
-                }
-                AttemptResult::Broken(error) => return Err(self.broken(&error)),
-                AttemptResult::TimedOut => return Err(self.timed_out()),
-            }
-        }
-        let link = match self.upstream.connect(self.reach).await {
-            Ok(link) => link,
-            Err(error) => return Err(Failed::NotConnected(Box::new(request), error)),
-        };
-        let spare = repeatable(&request);
-        let unsent = match self.over(link, request).await {
-            AttemptResult::Answered(response, connection) => return Ok((response, connection)),
-            AttemptResult::Unsent(unsent) => unsent,
-            // An instance that hung is ended with the requests that it had.
-            AttemptResult::Broken(error) => spare
-                .filter(|_| self.upstream.is_retired())
-                .ok_or_else(|| self.broken(&error))?,
-            AttemptResult::TimedOut => return Err(self.timed_out()),
-        };
-        Err(Failed::NotConnected(
-            Box::new(unsent),
-            std::io::ErrorKind::ConnectionReset.into(),
-        ))
-    }
-
-    async fn over(&self, mut link: Link, request: Request<Body>) -> AttemptResult {
-        let last_byte = Arc::clone(&link.last_byte);
-        let sending = link.sender.try_send_request(request);
-        match last_byte.within(self.timeout, sending).await {
-            None => {
-                link.connection.abort();
-                AttemptResult::TimedOut
-            }
-            Some(Ok(response)) => {
-                let connection = link.connection.clone();
-                self.upstream.keep(link);
-                AttemptResult::Answered(response, connection)
-            }
-            Some(Err(mut error)) => match error.take_message() {
-                Some(request) => AttemptResult::Unsent(request),
-                None => AttemptResult::Broken(error.into_error()),
-            },
-        }
-    }
-
-    fn app(&self) -> &Name {
-        self.upstream.app()
-    }
-
-    fn broken(&self, error: &hyper::Error) -> Failed {
-        let detail = format!("app `{}`: its instance broke off: {error}", self.app());
-        Failed::Answered((StatusCode::BAD_GATEWAY, detail))
-    }
-
-    /// The status says whether the client or the instance timed out (RFC 9110 sections 15.5.9, 15.6.5).
-    fn timed_out(&self) -> Failed {
-        let seconds = self.timeout.as_secs_f64();
-        Failed::Answered(if self.upload.waits_for_client() {
-            let detail = format!("no more of the request's body came for {seconds} s");
-            (StatusCode::REQUEST_TIMEOUT, detail)
-        } else {
-            let detail = format!(
-                "app `{}`: its instance neither took nor sent anything for {seconds} s; `ingress.timeout_s` sets how long \
-                 that may be",
-                self.app()
-            );
-            (StatusCode::GATEWAY_TIMEOUT, detail)
-        })
-    }
-}
-
-/// A copy of a request that may be sent twice: one without effect and without a body.
-fn repeatable(request: &Request<Body>) -> Option<Request<Body>> {
-    let safe = matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS);
-    let bare = request.body().is_end_stream() && !request.headers().contains_key(header::UPGRADE);
-    if !safe || !bare {
-        return None;
-    }
-    let mut copy = Request::new(Empty::<Bytes>::new().map_err(|never| match never {}).boxed());
-    *copy.method_mut() = request.method().clone();
-    *copy.uri_mut() = request.uri().clone();
-    *copy.version_mut() = request.version();
-    *copy.headers_mut() = request.headers().clone();
-    Some(copy)
-}
-
-/// Whether the instance closed the connection before it answered.
-fn lost_race(error: &hyper::Error) -> bool {
-    use std::error::Error;
-    let reset = |cause: &(dyn Error + 'static)| {
-        cause.downcast_ref::<std::io::Error>().is_some_and(|error| {
-            matches!(
-                error.kind(),
-                std::io::ErrorKind::ConnectionReset | std::io::ErrorKind::BrokenPipe
-            )
-        })
-    };
-    error.is_incomplete_message()
-        || error.is_canceled()
-        || error.is_closed()
-        || error.source().is_some_and(reset)
-}
-
-/// The resources that a request holds until the last byte of its answer.
-struct Exchange {
-    progress: Arc<Progress>,
-    /// The connection to the instance.
-    connection: AbortHandle,
-    counted: InFlight,
-    _slot: OwnedSemaphorePermit,
-}
-
-impl Drop for Exchange {
-    fn drop(&mut self) {
-        // The instance has answered without reading the whole request. It may never do so, and the client would wait.
-        if !self.progress.ended() {
-            self.connection.abort();
-        }
-    }
-}
-
-/// Returns the instance's answer to the client.
-fn answer(
-    mut response: Response<Incoming>,
-    client_upgrade: Option<OnUpgrade>,
-    exchange: Exchange,
-) -> Result<Response<Body>, Refusal> {
-    if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-        let Some(client) = client_upgrade else {
-            let detail = "the instance changes to another protocol, which the request did not ask for";
-            return Err((StatusCode::BAD_GATEWAY, detail.to_owned()));
-        };
-        let instance = hyper::upgrade::on(&mut response);
-        headers::strip_hop_by_hop(response.headers_mut(), true);
-        tokio::spawn(tunnel(client, instance, exchange));
-        return Ok(response.map(|body| body.boxed()));
-    }
-    headers::strip_hop_by_hop(response.headers_mut(), false);
-    *response.version_mut() = Version::HTTP_11;
-    Ok(response.map(|body| {
-        let exchange = Some(exchange);
-        BodyExt::boxed(InFlightBody { body, exchange })
-    }))
-}
-
-/// Copies both ways until one side ends.
-async fn tunnel(client: OnUpgrade, instance: OnUpgrade, exchange: Exchange) {
-    match tokio::try_join!(client, instance) {
-        Ok((client, instance)) => {
-            let (mut client, mut instance) = (TokioIo::new(client), TokioIo::new(instance));
-            let both = tokio::io::copy_bidirectional(&mut client, &mut instance);
-            if let Some(Err(error)) = exchange.counted.0.tunnels.run_until_cancelled(both).await {
-                tracing::debug!(%error, "tunnel ended");
-            }
-        }
-        Err(error) => tracing::debug!(%error, "upgrade failed"),
-    }
-    drop(exchange);
-}
-
-/// A body that counts as a request under way until its end.
-struct InFlightBody {
-    body: Incoming,
-    exchange: Option<Exchange>,
-}
-
-impl hyper::body::Body for InFlightBody {
-    type Data = Bytes;
-    type Error = hyper::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
-        let polled = Pin::new(&mut self.body).poll_frame(cx);
-        if let Poll::Ready(None | Some(Err(_))) = polled {
-            self.exchange = None;
-        }
-        polled
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
     }
 }

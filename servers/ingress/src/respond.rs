@@ -1,17 +1,18 @@
 //! The ingress's own answers: short, and stating the problem.
 
-use crate::upstream::Body;
+use crate::answer::Body;
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
-use http_body_util::{BodyExt, Empty, Full};
+use http::{HeaderValue, Response, StatusCode, header};
+use http_body_util::Full;
+
+/// Why the ingress answers by itself.
+pub(crate) type Refusal = (StatusCode, String);
 
 /// An error of the ingress: a problem document for clients that accept JSON, a line of text for others.
-pub(crate) fn problem(status: StatusCode, accepts: &HeaderMap, detail: &str) -> Response<Body> {
+pub(crate) fn problem(status: StatusCode, accepts: Option<&HeaderValue>, detail: &str) -> Response<Body> {
     let json = accepts
-        .get_all(header::ACCEPT)
-        .iter()
-        .filter_map(|value| value.to_str().ok())
-        .any(|value| value.contains("json"));
+        .and_then(|value| value.to_str().ok())
+        .is_some_and(|value| value.contains("json"));
     let title = status.canonical_reason().unwrap_or("Error");
     let (kind, text) = if json {
         let document = serde_json::json!({"title": title, "status": status.as_u16(), "detail": detail});
@@ -22,16 +23,16 @@ pub(crate) fn problem(status: StatusCode, accepts: &HeaderMap, detail: &str) -> 
             format!("{} {title}: {detail}\n", status.as_u16()),
         )
     };
-    let body = Full::new(Bytes::from(text))
-        .map_err(|never| match never {})
-        .boxed();
-    let mut response = Response::new(body);
+    let mut response = Response::new(Body::Left(Full::new(Bytes::from(text))));
     *response.status_mut() = status;
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
     headers.insert(header::SERVER, HeaderValue::from_static("onward-ingress"));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    if status == StatusCode::SERVICE_UNAVAILABLE {
+    if matches!(
+        status,
+        StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS
+    ) {
         headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
     }
     response
@@ -39,7 +40,7 @@ pub(crate) fn problem(status: StatusCode, accepts: &HeaderMap, detail: &str) -> 
 
 /// The ingress's own answer to `OPTIONS`: it has no methods of its own, and forwards all but `CONNECT`.
 pub(crate) fn allowed() -> Response<Body> {
-    let mut response = Response::new(Empty::new().map_err(|never| match never {}).boxed());
+    let mut response = Response::new(Body::Left(Full::default()));
     let methods = HeaderValue::from_static("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS, TRACE");
     response.headers_mut().insert(header::ALLOW, methods);
     response

@@ -1,18 +1,25 @@
 //! The routing table of one node: a snapshot of what the log says, never changed once it is made.
 
+use crate::headers;
+use crate::rates::Rate;
 use crate::upstream::Upstream;
+use http::HeaderMap;
 use onward_statemachine::Revision;
-use onward_statemachine::deployments::apps::{Name, Protocol};
+use onward_statemachine::deployments::apps::{Name, Protocol, Route, RouteOptions};
 use onward_statemachine::deployments::instances::{Active, Ordinal, Routing};
 use std::collections::{BTreeSet, HashMap};
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// The paths of protocols that work only where each client stays with one copy.
+const STICKY: [&str; 2] = ["/socket.io", "/engine.io"];
 
 /// The identity of an instance in the ingress.
 pub(crate) type Key = (Name, Ordinal, Revision);
 
 /// Where requests go, as of one revision.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Table {
     /// The last change to deployments that it shows.
     pub(crate) revision: Revision,
@@ -22,6 +29,8 @@ pub(crate) struct Table {
     upstreams: HashMap<Name, Vec<Arc<Upstream>>>,
     /// Apps without an upstream whose next instance is about to start.
     replaced: BTreeSet<Name>,
+    /// By app, the narrowest first.
+    options: HashMap<Name, Vec<(Route, RouteOptions)>>,
     /// The domain below which every app has a name.
     domain: Option<String>,
 }
@@ -32,10 +41,18 @@ struct Target {
     released: bool,
 }
 
-#[derive(Debug)]
+/// How a request is treated.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Options {
+    pub(crate) is_sticky: bool,
+    pub(crate) http2: Option<bool>,
+    pub(crate) body_mib: Option<u32>,
+    pub(crate) rate: Option<Rate>,
+}
+
 pub(crate) enum RouteMatch {
     /// The instance to send it to.
-    Upstream(Arc<Upstream>),
+    Upstream(Arc<Upstream>, Options),
     /// A route of an app that does not serve it now, and why.
     Unavailable { app: Name, why: &'static str },
     /// The next instance of this app is on its way.
@@ -47,7 +64,7 @@ pub(crate) enum RouteMatch {
 impl RouteMatch {
     pub(crate) fn app(&self) -> Option<&Name> {
         match self {
-            RouteMatch::Upstream(upstream) => Some(upstream.app()),
+            RouteMatch::Upstream(upstream, _) => Some(upstream.app()),
             RouteMatch::Unavailable { app, .. } | RouteMatch::Awaited(app) => Some(app),
             RouteMatch::Nothing => None,
         }
@@ -62,7 +79,13 @@ impl Table {
             routes,
             active,
             replaced,
+            options,
         } = routing;
+        let options = options.into_iter().map(|(app, all)| {
+            let mut all = Vec::from_iter(all);
+            all.sort_by_key(|(route, _)| std::cmp::Reverse((route.path.len(), route.host.len())));
+            (app, all)
+        });
         let upstreams = active
             .into_iter()
             .filter_map(|(app, copies)| {
@@ -91,6 +114,7 @@ impl Table {
             hosts,
             upstreams,
             replaced,
+            options: options.collect(),
             domain,
         }
     }
@@ -106,7 +130,7 @@ impl Table {
     }
 
     /// Where a request for `path` on `host` (lower case, no port) goes.
-    pub(crate) fn find(&self, host: &str, path: &str) -> RouteMatch {
+    pub(crate) fn find(&self, host: &str, path: &str, headers: &HeaderMap) -> RouteMatch {
         let routed = self
             .hosts
             .get(host)
@@ -118,7 +142,7 @@ impl Table {
                     why: "the route was declared after the release that serves; deploy the app to serve it",
                 };
             }
-            return self.of_app(&target.app);
+            return self.of_app(&target.app, (host, path), headers);
         }
         let name = self
             .domain
@@ -126,14 +150,49 @@ impl Table {
             .and_then(|domain| host.strip_suffix(domain)?.strip_suffix('.'));
         let name = name.map(|name| Name(name.to_owned()));
         match name.filter(|name| self.upstreams.contains_key(name) || self.replaced.contains(name)) {
-            Some(name) => self.of_app(&name),
+            Some(name) => self.of_app(&name, (host, path), headers),
             None => RouteMatch::Nothing,
         }
     }
 
-    fn of_app(&self, app: &Name) -> RouteMatch {
-        match self.upstreams.get(app).and_then(|copies| least_busy(copies)) {
-            Some(upstream) => RouteMatch::Upstream(Arc::clone(upstream)),
+    fn options(&self, app: &Name, (host, path): (&str, &str), copies: usize) -> Options {
+        let all = self.options.get(app).into_iter().flatten().enumerate();
+        let all = all.filter(|(_, (route, _))| {
+            (route.host.is_empty() || route.host == host) && covers(&route.path, path)
+        });
+        let all = all.map(|(place, (_, options))| (place, options));
+        let rate = all
+            .clone()
+            .find_map(|(option, it)| Some((option, it.requests_per_s?)));
+        let needs_one_copy = || copies > 1 && STICKY.iter().any(|prefix| covers(prefix, path));
+        Options {
+            is_sticky: all
+                .clone()
+                .find_map(|(_, it)| it.sticky)
+                .unwrap_or_else(needs_one_copy),
+            http2: all.clone().find_map(|(_, it)| it.http2),
+            body_mib: all.clone().find_map(|(_, it)| it.body_mib).filter(|mib| *mib > 0),
+            rate: rate.and_then(|(option, count)| {
+                Some(Rate {
+                    option,
+                    per_s: NonZeroU32::new(count)?,
+                })
+            }),
+        }
+    }
+
+    fn of_app(&self, app: &Name, place: (&str, &str), headers: &HeaderMap) -> RouteMatch {
+        let copies = self.upstreams.get(app).map_or(&[][..], Vec::as_slice);
+        let options = self.options(app, place, copies.len());
+        let earlier = options
+            .is_sticky
+            .then(|| headers::earlier_copy(headers, app))
+            .flatten();
+        let earlier = copies
+            .iter()
+            .find(|copy| Some(copy.key().1) == earlier && !copy.is_out_of_reach());
+        match earlier.or_else(|| least_busy(copies)) {
+            Some(upstream) => RouteMatch::Upstream(Arc::clone(upstream), options),
             None if self.replaced.contains(app) => RouteMatch::Awaited(app.clone()),
             None => RouteMatch::Unavailable {
                 app: app.clone(),
@@ -173,7 +232,6 @@ fn covers(prefix: &str, path: &str) -> bool {
 mod tests {
     use super::*;
     use onward_statemachine::NodeId;
-    use onward_statemachine::deployments::apps::Route;
     use onward_statemachine::deployments::{instances, releases};
 
     fn active(port: u16) -> Active {
@@ -207,8 +265,8 @@ mod tests {
         routing.active.insert(Name("a".into()), vec![active(1)]);
         routing.active.insert(Name("b".into()), vec![active(2)]);
         let table = Table::new(routing, Some("apps.test".into()), &HashMap::new());
-        let port = |host: &str, path: &str| match table.find(host, path) {
-            RouteMatch::Upstream(upstream) => Some(upstream.port()),
+        let port = |host: &str, path: &str| match table.find(host, path, &HeaderMap::new()) {
+            RouteMatch::Upstream(upstream, _) => Some(upstream.port()),
             _ => None,
         };
         assert_eq!(port("h", "/"), Some(1));
@@ -218,7 +276,13 @@ mod tests {
         assert_eq!(port("b.apps.test", "/"), Some(2));
         assert_eq!(port("bapps.test", "/"), None);
         assert_eq!(port("c.apps.test", "/"), None);
-        assert!(matches!(table.find("h", "/new"), RouteMatch::Unavailable { .. }));
-        assert!(matches!(table.find("x", "/"), RouteMatch::Nothing));
+        assert!(matches!(
+            table.find("h", "/new", &HeaderMap::new()),
+            RouteMatch::Unavailable { .. }
+        ));
+        assert!(matches!(
+            table.find("x", "/", &HeaderMap::new()),
+            RouteMatch::Nothing
+        ));
     }
 }

@@ -1,4 +1,5 @@
 mod framing;
+mod options;
 
 use super::*;
 use bytes::Bytes;
@@ -115,7 +116,7 @@ fn routing(revision: u64, port: u16) -> Routing {
         revision: Revision(revision),
         routes: [(route, target)].into(),
         active: [(app, vec![active])].into(),
-        replaced: [].into(),
+        ..Routing::default()
     }
 }
 

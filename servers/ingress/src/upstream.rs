@@ -1,22 +1,18 @@
 //! One instance as the ingress sees it: its idle connections, and the number of requests under way, which a drain waits for.
 
+use crate::link::Link;
 use crate::reach::Reach;
 use crate::table::{Key, key};
+use crate::upload::Upload;
 use crate::wire::{LastByte, Wire};
-use bytes::Bytes;
-use http_body_util::combinators::BoxBody;
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper_util::rt::TokioIo;
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Active;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
-
-/// The body of a request to an instance, or of its answer.
-pub(crate) type Body = BoxBody<Bytes, hyper::Error>;
 
 /// How long a connection may be idle. Servers close idle connections themselves, gunicorn after two seconds, and a request
 /// that is sent into a connection that is being closed may be lost.
@@ -27,7 +23,6 @@ const AVOIDED: Duration = Duration::from_secs(2);
 const IDLE_MAX: usize = 256;
 
 /// An instance to send requests to.
-#[derive(Debug)]
 pub(crate) struct Upstream {
     key: Key,
     active: Active,
@@ -35,6 +30,7 @@ pub(crate) struct Upstream {
     /// Whether requests go to another instance now, so that no connection is kept.
     retired: AtomicBool,
     idle: Mutex<Vec<(Instant, Link)>>,
+    shared: Mutex<Option<SharedLink>>,
     /// Whether a task is running that closes expired connections in `idle`.
     watched: AtomicBool,
     /// When a connection attempt last failed.
@@ -43,14 +39,8 @@ pub(crate) struct Upstream {
     pub(crate) tunnels: CancellationToken,
 }
 
-/// A connection to an instance.
-#[derive(Debug)]
-pub(crate) struct Link {
-    pub(crate) sender: SendRequest<Body>,
-    pub(crate) last_byte: Arc<LastByte>,
-    /// The task that reads and writes it.
-    pub(crate) connection: AbortHandle,
-}
+/// A connection by HTTP/2, which all requests share.
+pub(crate) type SharedLink = (http2::SendRequest<Upload>, Arc<LastByte>);
 
 impl Upstream {
     pub(crate) fn new(app: &Name, active: &Active) -> Self {
@@ -60,6 +50,7 @@ impl Upstream {
             in_flight: AtomicUsize::new(0),
             retired: AtomicBool::new(false),
             idle: Mutex::default(),
+            shared: Mutex::default(),
             watched: AtomicBool::new(false),
             missed: Mutex::default(),
             tunnels: CancellationToken::new(),
@@ -94,6 +85,7 @@ impl Upstream {
     pub(crate) fn retire(&self) {
         self.retired.store(true, Ordering::SeqCst);
         self.idle().clear();
+        self.shared().take();
     }
 
     pub(crate) fn is_retired(&self) -> bool {
@@ -113,61 +105,62 @@ impl Upstream {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn shared(&self) -> std::sync::MutexGuard<'_, Option<SharedLink>> {
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// An idle connection, if there is one.
     pub(crate) fn reuse(&self) -> Option<Link> {
-        let mut idle = self.idle();
-        while let Some((since, link)) = idle.pop() {
-            if since.elapsed() > IDLE {
-                // The others have been idle for even longer.
-                idle.clear();
-            } else if link.sender.is_ready() && !link.sender.is_closed() {
+        loop {
+            let (since, mut link) = self.idle().pop()?;
+            if since.elapsed() <= IDLE && link.is_still_free() {
                 return Some(link);
             }
         }
-        None
     }
 
     /// A new connection.
     pub(crate) async fn connect(&self, reach: &Reach) -> std::io::Result<Link> {
-        let connected = reach.connect(self.app(), &self.active).await;
-        *self.missed() = connected.is_err().then(Instant::now);
-        let stream = connected?;
-        let last_byte = LastByte::now();
-        let wire = Wire::new(stream, Arc::clone(&last_byte));
-        let (sender, connection) = http1::handshake(TokioIo::new(wire))
-            .await
-            .map_err(std::io::Error::other)?;
-        let task = tokio::spawn(async move {
-            if let Err(error) = connection.with_upgrades().await {
-                tracing::debug!(%error, "upstream connection ended");
-            }
-        });
-        Ok(Link {
-            sender,
-            last_byte,
-            connection: task.abort_handle(),
-        })
+        Link::over(self.noted(reach.connect(self.app(), &self.active).await)?).await
     }
 
-    /// Keeps a connection for the next request, once the present one is through.
-    pub(crate) fn keep(self: &Arc<Self>, mut link: Link) {
-        let upstream = Arc::clone(self);
-        tokio::spawn(async move {
-            if link.sender.ready().await.is_err() {
-                return;
-            }
-            {
-                let mut idle = upstream.idle();
-                if upstream.is_retired() || idle.len() >= IDLE_MAX {
-                    return;
-                }
-                idle.push((Instant::now(), link));
-                if upstream.watched.swap(true, Ordering::SeqCst) {
-                    return;
-                }
-            }
-            upstream.close_idle().await;
-        });
+    /// The connection by HTTP/2, which is made if there is none.
+    pub(crate) async fn connect_shared(&self, reach: &Reach) -> std::io::Result<SharedLink> {
+        if let Some(link) = self.shared().clone().filter(|(sender, _)| !sender.is_closed()) {
+            return Ok(link);
+        }
+        let (stream, last_byte) = (
+            self.noted(reach.connect(self.app(), &self.active).await)?,
+            LastByte::now(),
+        );
+        let made = http2::handshake(
+            TokioExecutor::new(),
+            TokioIo::new(Wire::new(stream, Arc::clone(&last_byte))),
+        );
+        let (sender, connection) = made.await.map_err(std::io::Error::other)?;
+        tokio::spawn(connection);
+        let link = (sender, last_byte);
+        let mut shared = self.shared();
+        *shared = (!self.is_retired()).then(|| link.clone());
+        Ok(link)
+    }
+
+    fn noted<T>(&self, connected: std::io::Result<T>) -> std::io::Result<T> {
+        *self.missed() = connected.is_err().then(Instant::now);
+        connected
+    }
+
+    /// Keeps a connection that is free for the next request.
+    pub(crate) fn keep(self: &Arc<Self>, link: Link) {
+        let mut idle = self.idle();
+        if self.is_retired() || idle.len() >= IDLE_MAX {
+            return;
+        }
+        idle.push((Instant::now(), link));
+        if !self.watched.swap(true, Ordering::SeqCst) {
+            let upstream = Arc::clone(self);
+            tokio::spawn(async move { upstream.close_idle().await });
+        }
     }
 
     /// Closes connections that have been idle for too long, until none is left: an instance may take one connection at a time.
@@ -185,7 +178,6 @@ impl Upstream {
 }
 
 /// A request under way.
-#[derive(Debug)]
 pub(crate) struct InFlight(pub(crate) Arc<Upstream>);
 
 impl Drop for InFlight {

@@ -10,7 +10,7 @@ use crate::deployments::jobs::Job;
 use crate::{deployments, secrets, system};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Spec {
@@ -56,6 +56,9 @@ enum Field {
     LogRequests,
     Backup(Backup),
     Lineage(Lineage),
+    /// No map, whose keys would have to be text where rows are described.
+    RouteOptions(Vec<(Route, apps::RouteOptions)>),
+    Ignored(BTreeSet<apps::Instruction>),
 }
 
 /// The fields of [`deployments::PROCESSES_FEATURE_LEVEL`] that are set.
@@ -68,6 +71,9 @@ fn later_fields(spec: &apps::Spec) -> Vec<Field> {
         spec.log_requests.then_some(Field::LogRequests),
         (spec.backup != Backup::default()).then(|| Field::Backup(spec.backup.clone())),
         (spec.lineage != Lineage::default()).then(|| Field::Lineage(spec.lineage.clone())),
+        (!spec.route_options.is_empty())
+            .then(|| Field::RouteOptions(spec.route_options.clone().into_iter().collect())),
+        (!spec.container.ignored.is_empty()).then(|| Field::Ignored(spec.container.ignored.clone())),
     ];
     fields.into_iter().flatten().collect()
 }
@@ -96,6 +102,7 @@ impl From<apps::Spec> for Spec {
             memory_mib,
             cpu_milli,
             volumes,
+            ignored: _,
         } = spec.container;
         let fields = [
             dockerfile.map(Field::Dockerfile),
@@ -175,6 +182,8 @@ impl From<Spec> for apps::Spec {
                 Field::LogRequests => spec.log_requests = true,
                 Field::Backup(backup) => spec.backup = backup,
                 Field::Lineage(lineage) => spec.lineage = lineage,
+                Field::RouteOptions(options) => spec.route_options = options.into_iter().collect(),
+                Field::Ignored(ignored) => spec.container.ignored = ignored,
             }
         }
         spec

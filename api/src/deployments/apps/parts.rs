@@ -1,4 +1,4 @@
-//! The processes of an app, and the backups of its data, as they are declared.
+//! Parts of the declaration of an app: processes, backups, options of routes.
 
 use super::spec::Resources;
 use crate::wire::Invalid;
@@ -131,5 +131,90 @@ pub(super) fn network(text: &str) -> Result<IpNet, Invalid> {
             "publish_at",
             "it is a network, as 10.0.0.0/8, or an address",
         )),
+    }
+}
+
+/// How the ingress treats requests. What is left out is as the next wider host and path have it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct RouteOptions {
+    /// Whether a cookie leads each client to the copy that it had before; by default below `/socket.io` and `/engine.io`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sticky: Option<bool>,
+    /// Whether copies are asked by HTTP/2 without TLS; by default for gRPC.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http2: Option<bool>,
+    /// The largest body of a request, in MiB; 0 for any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub body_mib: Option<u32>,
+    /// The most requests a second of one client through one node; 0 for any number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requests_per_s: Option<u32>,
+}
+
+/// The options of `HOST`, `HOST/PATH` or `/PATH`, as the log has them.
+pub(super) fn options_to_log((place, it): (String, RouteOptions)) -> (apps::Route, apps::RouteOptions) {
+    let (host, path) = place
+        .find('/')
+        .map_or((&*place, "/"), |slash| place.split_at(slash));
+    let route = apps::Route {
+        host: host.to_owned(),
+        path: path.to_owned(),
+    };
+    let RouteOptions {
+        sticky,
+        http2,
+        body_mib,
+        requests_per_s,
+    } = it;
+    (
+        route,
+        apps::RouteOptions {
+            sticky,
+            http2,
+            body_mib,
+            requests_per_s,
+        },
+    )
+}
+
+pub(super) fn options_from_log((route, it): (apps::Route, apps::RouteOptions)) -> (String, RouteOptions) {
+    let options = RouteOptions {
+        sticky: it.sticky,
+        http2: it.http2,
+        body_mib: it.body_mib,
+        requests_per_s: it.requests_per_s,
+    };
+    (route.host + &route.path, options)
+}
+
+/// Something that an image declares.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+#[schema(as = ImageInstruction)]
+pub enum Instruction {
+    /// The program that the app's own commands are given to.
+    Entrypoint,
+    /// The command that says whether a copy is healthy.
+    Healthcheck,
+}
+
+impl From<Instruction> for apps::Instruction {
+    fn from(instruction: Instruction) -> Self {
+        match instruction {
+            Instruction::Entrypoint => apps::Instruction::Entrypoint,
+            Instruction::Healthcheck => apps::Instruction::Healthcheck,
+        }
+    }
+}
+
+impl From<apps::Instruction> for Instruction {
+    fn from(instruction: apps::Instruction) -> Self {
+        match instruction {
+            apps::Instruction::Entrypoint => Instruction::Entrypoint,
+            apps::Instruction::Healthcheck => Instruction::Healthcheck,
+        }
     }
 }

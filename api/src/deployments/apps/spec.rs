@@ -1,6 +1,6 @@
 //! The full declaration of an app.
 
-use super::parts::{self, Backup, Process};
+use super::parts::{self, Backup, Instruction, Process, RouteOptions};
 use crate::deployments::jobs::wire as jobs;
 use crate::wire::Invalid;
 use onward_statemachine::compat;
@@ -114,7 +114,7 @@ pub struct Spec {
     /// Variables of `env` that get the value of a secret, with its name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
-    /// Variables of `build_env` that get the value of a secret, with its name.
+    /// Variables of `build_env` that get the value of a secret, with its name. A Dockerfile has them by `RUN --mount=type=secret,id=NAME`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub build_secrets: BTreeMap<String, String>,
     /// The app's processes besides `web`, which `run`, `replicas` and `resources` describe: workers, which open no port. Without
@@ -137,6 +137,12 @@ pub struct Spec {
     /// How the app's data are backed up. A change takes effect at once.
     #[serde(default, skip_serializing_if = "Backup::is_default")]
     pub backup: Backup,
+    /// How the ingress treats requests, by `HOST/PATH`, or by `/PATH` for all hosts. A change takes effect at once.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub route_options: BTreeMap<String, RouteOptions>,
+    /// What does not count of the app's image.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ignore: Vec<Instruction>,
 }
 
 impl Default for Spec {
@@ -176,6 +182,8 @@ impl Default for Spec {
             hung_after_s: None,
             log_requests: false,
             backup: Backup::default(),
+            route_options: BTreeMap::new(),
+            ignore: Vec::new(),
         }
     }
 }
@@ -464,6 +472,7 @@ impl TryFrom<Spec> for apps::Spec {
                 memory_mib: spec.resources.memory_mib,
                 cpu_milli: spec.resources.cpu_milli,
                 volumes: spec.volumes,
+                ignored: spec.ignore.into_iter().map(Into::into).collect(),
             },
             replicas: spec.replicas,
             single: spec.single,
@@ -486,6 +495,11 @@ impl TryFrom<Spec> for apps::Spec {
             hung_after_s: spec.hung_after_s.unwrap_or(apps::HUNG_AFTER_S_DEFAULT),
             log_requests: spec.log_requests,
             backup: spec.backup.into(),
+            route_options: spec
+                .route_options
+                .into_iter()
+                .map(parts::options_to_log)
+                .collect(),
             lineage: apps::Lineage::default(),
         })
     }
@@ -555,6 +569,12 @@ impl From<apps::Spec> for Spec {
             hung_after_s: Some(spec.hung_after_s).filter(|seconds| *seconds != apps::HUNG_AFTER_S_DEFAULT),
             log_requests: spec.log_requests,
             backup: spec.backup.into(),
+            route_options: spec
+                .route_options
+                .into_iter()
+                .map(parts::options_from_log)
+                .collect(),
+            ignore: spec.container.ignored.into_iter().map(Into::into).collect(),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Apps and their declarations.
 
-pub use super::parts::{Backup, Process};
+pub use super::parts::{Backup, Instruction, Process, RouteOptions};
 pub use super::spec::*;
 use crate::deployments::data::Data;
 use crate::deployments::instances::wire::Serving;
@@ -48,6 +48,9 @@ pub struct App {
     /// The commits or digests that were rolled back: a deploy takes them only where it names a ref.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rolled_back: Vec<String>,
+    /// What is worth knowing of the release that serves, such as a folder of its image that does not last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 impl App {
@@ -60,7 +63,15 @@ impl App {
             None => None,
         };
         let needs_deploy = instances::needs_deploy(view, &name, &row.spec)?;
+        let release = serving.as_ref().and_then(|serving| serving.release);
+        let release = release
+            .map(|number| onward_statemachine::deployments::releases::get(view, &name, number))
+            .transpose()?;
         Ok(App {
+            notes: release
+                .flatten()
+                .map(|it| it.spec.lineage.findings.notes)
+                .unwrap_or_default(),
             data: data.map(Data::from),
             trouble: trouble.map(|trouble| trouble.as_str().to_owned()),
             needs_deploy,
@@ -89,6 +100,7 @@ impl From<(apps::Name, apps::App, Option<instances::Serving>)> for App {
             trouble: None,
             needs_deploy: false,
             rolled_back: Vec::new(),
+            notes: Vec::new(),
         }
     }
 }

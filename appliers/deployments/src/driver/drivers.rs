@@ -1,6 +1,6 @@
 //! The drivers of a node as one: an instance belongs to the driver for its kind of program.
 
-use super::container::{Contained, ContainerDriver};
+use super::container::{ContainerDriver, HealthCheck};
 use super::process::{HALTED, ProcessDriver};
 use super::site::SiteDriver;
 use super::{
@@ -42,20 +42,11 @@ impl Driver for Drivers {
                 let started = self.sites.start(&order.id, site.clone(), *address);
                 Box::pin(async move { started })
             }
-            Program::Image {
-                id,
-                run,
-                container,
-                hosts,
-            } => {
-                let contained = Contained {
-                    image: id.clone(),
-                    run: run.clone(),
-                    container: container.clone(),
-                    hosts: hosts.clone(),
-                    env: order.env,
-                };
-                Box::pin(async move { Box::pin(self.containers.start(&order.id, contained)).await })
+            Program::Image(contained) => {
+                let contained = contained.clone();
+                Box::pin(
+                    async move { Box::pin(self.containers.start(&order.id, &contained, &order.env)).await },
+                )
             }
         }
     }
@@ -72,6 +63,14 @@ impl Driver for Drivers {
             },
             status => status,
         }
+    }
+
+    fn health_check(&self, id: &InstanceId) -> Option<HealthCheck> {
+        self.containers.health_check(id)
+    }
+
+    fn is_unhealthy(&self, id: &InstanceId) -> bool {
+        self.containers.is_unhealthy(id)
     }
 
     fn activity(&self, id: &InstanceId) -> procfs::Activity {
@@ -117,7 +116,7 @@ impl Driver for Drivers {
         let kind = match &exec.place {
             ExecTarget::Beside(id) => self.kind(id),
             ExecTarget::Alone {
-                program: Program::Image { .. },
+                program: Program::Image(_),
                 ..
             } => Kind::Container,
             ExecTarget::Alone { .. } => Kind::Process,

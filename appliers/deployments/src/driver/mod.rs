@@ -21,7 +21,7 @@ use crate::user::User;
 use nix::sys::signal::Signal;
 use onward_node::{BoxFuture, Terminal};
 use onward_statemachine::Revision;
-use onward_statemachine::deployments::apps::{self, Container, Name};
+use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances::{Ordinal, Process};
 use onward_statemachine::deployments::releases;
 use std::collections::BTreeMap;
@@ -104,23 +104,17 @@ pub enum Program {
         /// The address to listen on, as for `Tree`.
         address: Option<IpAddr>,
     },
-    /// An image that is here, with shell text in the place of its own command, unless that is empty.
-    Image {
-        id: String,
-        run: String,
-        container: Container,
-        /// The private names of apps.
-        hosts: Vec<String>,
-    },
+    /// An image that is here.
+    Image(container::Contained),
 }
 
 impl Program {
     /// The same, with the command and the limits of a process.
     pub(crate) fn of_process(mut self, process: apps::Process) -> Program {
-        if let Program::Image { container, .. } = &mut self {
+        if let Program::Image(container::Contained { container, .. }) = &mut self {
             (container.memory_mib, container.cpu_milli) = (process.memory_mib, process.cpu_milli);
         }
-        if let Program::Tree { run, .. } | Program::Image { run, .. } = &mut self {
+        if let Program::Tree { run, .. } | Program::Image(container::Contained { run, .. }) = &mut self {
             *run = process.run;
         }
         self
@@ -139,6 +133,7 @@ pub struct Exec {
 }
 
 /// Where a command runs.
+#[allow(clippy::large_enum_variant)] // one for each command
 pub(crate) enum ExecTarget {
     /// In the folder and environment of this instance.
     Beside(InstanceId),
@@ -218,6 +213,14 @@ pub trait Driver: Send + Sync + 'static {
     fn status(&self, id: &InstanceId) -> Status;
     /// The listening sockets and CPU time of an instance's processes.
     fn activity(&self, id: &InstanceId) -> procfs::Activity;
+    /// The command that tells whether an instance is healthy, if its image has one.
+    fn health_check(&self, _id: &InstanceId) -> Option<container::HealthCheck> {
+        None
+    }
+    /// Whether that command has come to fail.
+    fn is_unhealthy(&self, _id: &InstanceId) -> bool {
+        false
+    }
     /// Asks an instance to end, and ends it after `grace`. Returns once nothing of it is left.
     fn stop(&self, id: &InstanceId, grace: Duration) -> BoxFuture<'_, Result<(), DriverError>>;
     /// Removes the records of an instance that has ended.

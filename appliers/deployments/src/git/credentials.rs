@@ -54,7 +54,7 @@ impl Logins {
         Ok(logins.filter(covers).max_by_key(|login| login.path.len()))
     }
 
-    async fn load(&self) -> Result<Vec<Login>, GitError> {
+    pub(crate) async fn load(&self) -> Result<Vec<Login>, GitError> {
         match self {
             Logins::File(file) => {
                 let file = file.clone();
@@ -78,7 +78,7 @@ impl Logins {
 
 /// One line of the file.
 pub(crate) struct Login {
-    host: String,
+    pub(crate) host: String,
     path: String,
     pub(crate) user: String,
     pub(crate) password: String,

@@ -20,7 +20,7 @@ mod submodules;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use credentials::{Logins, check as check_credentials};
+pub(crate) use credentials::{Login, Logins, check as check_credentials};
 pub use error::GitError;
 pub(crate) use ssh::Ssh;
 

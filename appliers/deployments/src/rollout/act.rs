@@ -108,6 +108,8 @@ pub(crate) struct Worker {
     pub(crate) shown: bool,
     pub(crate) users: Users,
     pub(crate) names: Names,
+    /// How many builds of each app are kept.
+    pub(crate) builds_kept: onward_node::Live<usize>,
     /// The apps that are stopped for the moment that a backup takes.
     pub(crate) frozen: Frozen,
     /// The folder that has all of deployments.
@@ -128,7 +130,7 @@ impl Worker {
         let entries = std::fs::read_dir(&self.folder).into_iter().flatten().flatten();
         for entry in entries {
             if entry.file_name().to_string_lossy().starts_with("passing-") {
-                let _ = std::fs::remove_file(entry.path());
+                let _ = std::fs::remove_file(entry.path()).or_else(|_| std::fs::remove_dir_all(entry.path()));
             }
         }
         self.git.clean();

@@ -2,7 +2,7 @@
 
 use super::act::{Failure, Worker};
 use crate::build::{BuildError, Builds, Origin};
-use crate::driver::container::Dockerfile;
+use crate::driver::container::{Contained, Dockerfile, ImageOrder};
 use crate::driver::site::folder_in;
 use crate::driver::{self, Program};
 use crate::passage::CACHES;
@@ -66,6 +66,7 @@ impl Worker {
         if let Some(id) = self.images.of_build(&build).await.map_err(BuildError::from)? {
             return Ok(Artifact::Image(id));
         }
+        self.make_room().await;
         if let Some(id) = self.fetch_image(code, inputs, &build).await {
             return Ok(Artifact::Image(id));
         }
@@ -73,7 +74,7 @@ impl Worker {
         env.remove(apps::REBUILT);
         let dockerfile = match &inputs.recipe {
             Recipe::Dockerfile { path } => Dockerfile::At(path.clone()),
-            Recipe::Within { image, command } => Dockerfile::within(image, command.as_deref(), env.keys()),
+            Recipe::Within { image, command } => Dockerfile::within(image, command.as_deref(), &env),
             Recipe::Pull { image } => {
                 return Ok(Artifact::Image(
                     self.images.fetch(image, &inputs.commit, &build, &log).await?,
@@ -87,17 +88,28 @@ impl Worker {
             }
         };
         let tree = self.make_tree(code, &bare(inputs)).await?;
-        let env = self.unsealed(&env, format!("build of app/{}", code.of)).await?;
-        let made = self
-            .images
-            .make(&tree, &dockerfile, &env, (&build, code.anew), &log);
-        Ok(Artifact::Image(made.await?))
+        let values = self.unsealed(&env, format!("build of app/{}", code.of)).await?;
+        let (secrets, arguments) = values
+            .into_iter()
+            .partition(|(name, _)| env[name].secret().is_some());
+        let order = ImageOrder {
+            tree: &tree,
+            dockerfile: &dockerfile,
+            arguments,
+            secrets,
+            build: &build,
+            anew: code.anew,
+            log: &log,
+            scratch: &self.folder,
+        };
+        Ok(Artifact::Image(self.images.make(order).await?))
     }
 
     pub(super) async fn make_tree(&self, code: Code<'_>, inputs: &Inputs) -> Result<PathBuf, Failure> {
         if self.builds.has(inputs) {
             return Ok(self.builds.tree(inputs));
         }
+        self.make_room().await;
         if inputs.recipe != Recipe::Tree
             && let Some(tree) = self.fetch_tree(code, inputs).await
         {
@@ -240,24 +252,32 @@ impl Worker {
     ) -> Result<Program, Failure> {
         let (run, address) = (spec.run.clone(), self.local_address(spec.protocol));
         Ok(match (&spec.site, made) {
-            (Some(site), Artifact::Tree(tree)) => self.site(site, inputs, tree, &site.folder)?,
+            (Some(site), Artifact::Tree(tree)) => self.site((spec, site), inputs, tree, &site.folder)?,
             (Some(site), Artifact::Image(id)) => {
                 let inputs = site.inputs(inputs);
                 let (tree, folder) = self.make_site_tree(&id, site, &inputs).await?;
-                self.site(site, &inputs, tree, &folder)?
+                self.site((spec, site), &inputs, tree, &folder)?
             }
             (None, Artifact::Tree(tree)) => Program::Tree { run, tree, address },
-            (None, Artifact::Image(id)) => Program::Image {
-                id,
+            (None, Artifact::Image(id)) => Program::Image(Contained {
+                image: id,
                 run,
                 container: spec.container.clone(),
                 hosts: self.private_names(),
-            },
+                heeds_image: spec.lineage.heeds_source,
+                fills_data: spec.lineage.findings.fills_data,
+            }),
         })
     }
 
     /// The files of a static site, which lie in `folder` of a tree.
-    fn site(&self, site: &Site, inputs: &Inputs, tree: PathBuf, folder: &str) -> Result<Program, Failure> {
+    fn site(
+        &self,
+        (spec, site): (&Spec, &Site),
+        inputs: &Inputs,
+        tree: PathBuf,
+        folder: &str,
+    ) -> Result<Program, Failure> {
         let found = folder_in(&tree, folder).ok_or_else(|| Failure {
             reason: format!(
                 "what was built has no folder `{}`, which `static` names",
@@ -269,6 +289,7 @@ impl Worker {
             folder: found,
             build: Builds::name(inputs),
             spa: site.spa,
+            heeds_rules: spec.lineage.heeds_source,
         };
         let address = self.local_address(Protocol::Http);
         Ok(Program::Site { site, tree, address })
@@ -317,6 +338,7 @@ pub(super) fn built_on(view: &dyn View, app: &Name, inputs: &Inputs) -> Result<O
 }
 
 /// The result of a build.
+#[derive(Clone)]
 pub(super) enum Artifact {
     Tree(PathBuf),
     /// The id of an image.

@@ -66,7 +66,7 @@ impl Drop for Thaw {
 }
 
 /// A file that is removed when it is dropped.
-struct Passing(PathBuf);
+pub(super) struct Passing(pub(super) PathBuf);
 
 impl Drop for Passing {
     fn drop(&mut self) {

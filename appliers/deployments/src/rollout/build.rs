@@ -3,7 +3,7 @@
 use super::act::{ActError, Failure, PROPOSE_MS, StepEnd, Worker};
 use super::artifacts::{Artifact, Code, bare};
 use crate::procfile;
-use onward_statemachine::deployments::apps::{self, Name, Procfile, Source, SourceId, Spec};
+use onward_statemachine::deployments::apps::{self, Findings, Name, Source, SourceId, Spec};
 use onward_statemachine::deployments::builds::{self, Inputs};
 use onward_statemachine::deployments::instances::{self, Kind, Progress, Rollout, RolloutNumber};
 use onward_statemachine::deployments::releases;
@@ -120,11 +120,11 @@ impl Worker {
         }
         let (app, rollout) = (app.clone(), number);
         let create = match self.prepare(code, spec, &row.inputs).await {
-            Ok(procfile) if procfile.is_empty() => releases::Command::Create { app, rollout },
-            Ok(procfile) => releases::Command::CreateWith {
+            Ok(findings) if findings == Findings::default() => releases::Command::Create { app, rollout },
+            Ok(findings) => releases::Command::CreateWith {
                 app,
                 rollout,
-                procfile,
+                findings,
             },
             Err(failure) => return Ok(failure.into()),
         };
@@ -136,10 +136,25 @@ impl Worker {
         })
     }
 
-    /// Does what comes between a build and its release, and returns the Procfile that counts for it.
-    async fn prepare(&self, code: Code<'_>, spec: &Spec, inputs: &Inputs) -> Result<Procfile, Failure> {
+    /// Does what comes between a build and its release, and returns what the build declares.
+    async fn prepare(&self, code: Code<'_>, spec: &Spec, inputs: &Inputs) -> Result<Findings, Failure> {
         // It may have been made on another node; here it is found, or made again.
         let (made, mut spec) = (self.make(code, inputs).await?, spec.clone());
+        spec.lineage.findings = match (&made, &spec.site) {
+            _ if !spec.lineage.heeds_source => Findings::default(),
+            (Artifact::Image(id), None) => {
+                self.images
+                    .examine(id, (code.app, &spec.container), &self.passing_archive())
+                    .await?
+            }
+            _ => match self.program(&spec, inputs, made.clone()).await? {
+                crate::driver::Program::Site { site, .. } => Findings {
+                    notes: site.notes(),
+                    ..Findings::default()
+                },
+                _ => Findings::default(),
+            },
+        };
         if spec.reads_procfile() {
             let tree = match &made {
                 Artifact::Tree(tree) => tree.clone(),
@@ -149,7 +164,7 @@ impl Worker {
                 reason,
                 permanent: true,
             };
-            spec.lineage.procfile = procfile::read(&tree).map_err(lasting)?;
+            spec.lineage.findings.procfile = procfile::read(&tree).map_err(lasting)?;
             apps::check_procfile(&spec).map_err(|refusal| lasting(refusal.to_string()))?;
         }
         if spec.before().is_some() {
@@ -157,7 +172,7 @@ impl Worker {
             self.prepare_release(code.app, &spec, program, &self.builds.log_file(inputs))
                 .await?;
         }
-        Ok(spec.lineage.procfile)
+        Ok(spec.lineage.findings)
     }
 
     /// Makes a build that was not made before, and reports its beginning and end. `None` when it succeeded.

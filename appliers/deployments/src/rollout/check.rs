@@ -1,13 +1,16 @@
 //! Whether a new instance may serve: it answers its health check at its assigned address, and has not ended.
 
 use super::act::{ActError, Failure, LOOK, StepEnd, Worker, passing};
-use crate::driver::InstanceId;
+use super::backups::Passing;
+use crate::driver::{ExecTarget, InstanceId};
 use crate::health::Unhealthy;
 use crate::logs::{with_output, without_output};
+use crate::user::User;
 use crate::{elsewhere, health};
-use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::apps::{Health, Name, Probe};
 use onward_statemachine::deployments::instances::{Kind, Progress, Rollout};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// How long a worker has to run until it counts as well.
 const WORKER_RUNS: Duration = Duration::from_secs(2);
@@ -22,7 +25,10 @@ impl Worker {
             return StepEnd::Overtaken;
         };
         let target = health::Target::new(app, &process, &release.spec, self.ingress.domain().as_deref());
-        let healthy = health::until_healthy(&target, &release.spec.health);
+        let healthy = async {
+            self.until_image_is_healthy(&id, &release.spec.health).await?;
+            health::until_healthy(&target, &release.spec.health).await
+        };
         let gone = async {
             loop {
                 if let Some(reason) = self.gone(&id) {
@@ -68,6 +74,39 @@ impl Worker {
                 reason: format!("{}: {by_what}", found.reason),
                 permanent: found.right_port,
             }),
+        }
+    }
+
+    /// Runs the HEALTHCHECK of an image until it passes, unless the app has a check of its own. The engine would run it for the
+    /// first time after half a minute.
+    async fn until_image_is_healthy(&self, id: &InstanceId, health: &Health) -> Result<(), Unhealthy> {
+        let Some(check) = self
+            .driver
+            .health_check(id)
+            .filter(|_| health.probe == Probe::Tcp)
+        else {
+            return Ok(());
+        };
+        let time = check.start + Duration::from_millis(health.deadline_ms);
+        let give_up = Instant::now() + time;
+        loop {
+            let output = Passing(self.passing_archive());
+            let ran = self.run_words(
+                ExecTarget::Beside(id.clone()),
+                User::own(),
+                check.words.clone(),
+                &output.0,
+            );
+            let why = match tokio::time::timeout(check.timeout, ran).await {
+                Ok(Ok(())) => return Ok(()),
+                Ok(Err(failure)) => without_output(&failure.reason).to_owned(),
+                Err(_) => "it takes too long".to_owned(),
+            };
+            if Instant::now() > give_up {
+                let seconds = time.as_secs();
+                return Err(format!("the HEALTHCHECK of its image fails after {seconds} s: {why} (`--ignore healthcheck` leaves it out)").into());
+            }
+            tokio::time::sleep(Duration::from_millis(health.interval_ms)).await;
         }
     }
 

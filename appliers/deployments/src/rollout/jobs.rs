@@ -221,7 +221,22 @@ impl Worker {
         text: &str,
         output: &Path,
     ) -> Result<(), Failure> {
-        let words = ["/bin/sh", "-c", text].map(str::to_owned).to_vec();
+        self.run_words(
+            place,
+            user,
+            ["/bin/sh", "-c", text].map(str::to_owned).to_vec(),
+            output,
+        )
+        .await
+    }
+
+    pub(super) async fn run_words(
+        &self,
+        place: ExecTarget,
+        user: User,
+        words: Vec<String>,
+        output: &Path,
+    ) -> Result<(), Failure> {
         let exec = Exec {
             place,
             words,

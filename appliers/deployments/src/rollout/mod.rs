@@ -15,13 +15,14 @@ mod drain;
 mod jobs;
 mod observe;
 mod plan;
+mod room;
 mod tidy;
 
 pub(crate) use act::{Failure, Worker};
 pub(crate) use jobs::output_of;
-pub(crate) use tidy::Cleanup;
 #[cfg(test)]
-pub(crate) use tidy::needed;
+pub(crate) use room::needed;
+pub(crate) use tidy::Cleanup;
 
 use act::ActError;
 use observe::Observer;

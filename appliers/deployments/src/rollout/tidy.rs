@@ -2,13 +2,11 @@
 //! log needs are removed.
 
 use super::act::Worker;
-use crate::build::NeededBuilds;
 use crate::logs::REQUESTS;
 use crate::passage::CACHES;
 use onward_node::Freshness;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
-use onward_statemachine::deployments::{apps, builds, instances, releases};
-use onward_statemachine::{Fault, View};
+use onward_statemachine::deployments::apps;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
@@ -44,6 +42,7 @@ impl Applier for Cleanup {
         pass.set_state("rotates large logs");
         let driver = Arc::clone(&worker.driver);
         tokio::task::spawn_blocking(move || driver.maintain()).await?;
+        pass.set_alarms("disks", worker.watch_room().await.into_iter());
         if Instant::now() < self.remove_at {
             return Ok(Next::new("waits"));
         }
@@ -65,7 +64,6 @@ impl Applier for Cleanup {
                 _ => None,
             });
         worker.git.keep_only(&repositories.collect()).await;
-        worker.builds.keep_only(|| pass.read(needed)).await;
         worker.forget_runs().await;
         if pass.leads()
             && let Err(error) = worker.release_archives().await
@@ -74,10 +72,7 @@ impl Applier for Cleanup {
                 "archives that nothing needs stay until the next look: {error}"
             ));
         }
-        let needed = pass.read(needed);
-        if worker.images.are_here()
-            && let Err(error) = worker.images.keep_only(|build| needed.has(build)).await
-        {
+        if let Err(error) = worker.remove_builds(*worker.builds_kept.get()).await {
             pass.failed(format_args!(
                 "images that nothing needs stay until the next look: {error}"
             ));
@@ -101,32 +96,6 @@ async fn keep_those_of(folder: &Path, apps: &BTreeSet<String>) {
             };
         }
     }
-}
-
-/// The builds behind releases, which an app runs or may go back to, and behind rollouts that are not finished.
-pub(crate) fn needed(view: &dyn View) -> Result<NeededBuilds, Fault> {
-    let mut needed = NeededBuilds::default();
-    for (app, _) in apps::list(view, None, usize::MAX)?.items {
-        for (_, release) in releases::list(view, &app, None, usize::MAX)?.items {
-            let inputs = release.inputs();
-            needed.tree(&inputs);
-            if let Some(site) = &release.spec.site {
-                needed.tree(&site.inputs(&inputs));
-            }
-        }
-        let rollout = match instances::serving(view, &app)?.and_then(|serving| serving.rollout) {
-            Some(number) => instances::rollout(view, &app, number)?,
-            None => None,
-        };
-        let under_way = rollout.and_then(|rollout| rollout.build);
-        for (number, build) in builds::list(view, &app, None, usize::MAX)?.items {
-            needed.log(&build.inputs);
-            if under_way == Some(number) {
-                needed.tree(&build.inputs);
-            }
-        }
-    }
-    Ok(needed)
 }
 
 #[cfg(test)]

@@ -35,6 +35,15 @@ pub struct Container {
     pub cpu_milli: Option<u32>,
     /// Persistent folders of the container, by name.
     pub volumes: BTreeMap<String, String>,
+    /// What does not count of the image.
+    pub ignored: BTreeSet<Instruction>,
+}
+
+/// Something that an image declares.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Instruction {
+    Entrypoint,
+    Healthcheck,
 }
 
 /// Checks the tag or digest of an image.
@@ -139,7 +148,7 @@ pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
                 "it is a path within the source, such as `Dockerfile` or `deploy/Dockerfile`",
             );
         }
-        if spec.build_env.values().any(|value| value.secret().is_some()) {
+        if spec.build_env.values().any(|value| value.secret().is_some()) && level < PROCESSES_FEATURE_LEVEL {
             return refuse(
                 "build_secrets",
                 "a Dockerfile keeps what it is given in the history of its image: give the secret to the app that runs",
@@ -164,6 +173,12 @@ pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
             );
         }
         _ => {}
+    }
+    if !spec.container.ignored.is_empty() && !spec.is_contained() {
+        return refuse(
+            "ignore",
+            "it is about what an image declares, and the app has none",
+        );
     }
     check_volumes(spec)?;
     check_ports(spec)?;
@@ -218,8 +233,7 @@ fn check_base_image(spec: &Spec, image: &str, level: u32) -> Result<(), Refusal>
     if spec.reads_procfile() && level < PROCESSES_FEATURE_LEVEL {
         return refuse("run", "the base image does not know the app: say what runs it");
     }
-
-    match spec.build_env.values().any(|value| value.secret().is_some()) {
+    match spec.build_env.values().any(|value| value.secret().is_some()) && level < PROCESSES_FEATURE_LEVEL {
         true => refuse(
             "build_secrets",
             "an image keeps what it is built with in its history: give the secret to the app that runs",

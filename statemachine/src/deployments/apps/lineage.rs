@@ -22,7 +22,19 @@ pub struct Lineage {
     pub rebuilt: Option<Revision>,
     /// The build that it runs, if the declaration does not describe that.
     pub taken: Option<Box<ForeignBuild>>,
+    /// Whether what its image or its site declares holds. Earlier releases go on starting without.
+    pub heeds_source: bool,
+    pub findings: Findings,
+}
+
+/// What a node has found in a build.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Findings {
     pub procfile: Procfile,
+    /// Whether its image has files where `$DATA_DIR` usually is.
+    pub fills_data: bool,
+    /// What whoever deploys it should know.
+    pub notes: Vec<String>,
 }
 
 /// The build of another release.

@@ -85,8 +85,11 @@ impl Spec {
 
     /// The names of its processes, `web` first.
     pub fn process_names(&self) -> Vec<ProcessName> {
-        let mut names: BTreeSet<&ProcessName> =
-            self.workers.keys().chain(self.lineage.procfile.keys()).collect();
+        let mut names: BTreeSet<&ProcessName> = self
+            .workers
+            .keys()
+            .chain(self.lineage.findings.procfile.keys())
+            .collect();
         names.retain(|name| name.0 != RELEASE);
         let is_unclaimed = self.has_command() && self.workers.values().all(|worker| !worker.run.is_empty());
         let is_declared = !self.run.is_empty() || self.site.is_some() || is_unclaimed;
@@ -111,7 +114,13 @@ impl Spec {
             false => self.workers.get(name).cloned().unwrap_or_default(),
         };
         if process.run.is_empty() {
-            process.run = self.lineage.procfile.get(name).cloned().unwrap_or_default();
+            process.run = self
+                .lineage
+                .findings
+                .procfile
+                .get(name)
+                .cloned()
+                .unwrap_or_default();
         }
         Process {
             single: process.single.or(Some(self.is_single())),
@@ -123,7 +132,11 @@ impl Spec {
 
     /// The shell text that runs once before the first instance of a release.
     pub fn before(&self) -> Option<&str> {
-        let of_procfile = self.lineage.procfile.get(&ProcessName(RELEASE.to_owned()));
+        let of_procfile = self
+            .lineage
+            .findings
+            .procfile
+            .get(&ProcessName(RELEASE.to_owned()));
         self.before.as_ref().or(of_procfile).map(String::as_str)
     }
 
@@ -140,10 +153,16 @@ impl Spec {
             backup: declared.backup.clone(),
             hung_after_s: declared.hung_after_s,
             log_requests: declared.log_requests,
+            route_options: declared.route_options.clone(),
             ..self.clone()
         };
         for name in self.process_names().into_iter().filter(|name| !name.is_web()) {
-            let unnamed = self.lineage.procfile.get(&name).map(|_| Process::default());
+            let unnamed = self
+                .lineage
+                .findings
+                .procfile
+                .get(&name)
+                .map(|_| Process::default());
             if let Some(now) = declared.workers.get(&name).or(unnamed.as_ref()) {
                 let worker = spec.workers.entry(name).or_default();
                 (worker.replicas, worker.every_node, worker.single) =
@@ -157,7 +176,7 @@ impl Spec {
     pub fn runs_as(&self, declared: &Spec) -> bool {
         let plain = |mut spec: Spec| {
             let says_nothing = |name: &ProcessName, worker: &Process| {
-                self.lineage.procfile.contains_key(name) && *worker == Process::default()
+                self.lineage.findings.procfile.contains_key(name) && *worker == Process::default()
             };
             spec.workers.retain(|name, worker| !says_nothing(name, worker));
             spec.lineage = super::Lineage::default();
@@ -212,7 +231,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
 
 /// Checks a declaration that has the Procfile of its source: each process has a command.
 pub fn check_procfile(spec: &Spec) -> Result<(), Refusal> {
-    let procfile = &spec.lineage.procfile;
+    let procfile = &spec.lineage.findings.procfile;
     if procfile.len() > WORKERS_MAX + 2 {
         return refuse("Procfile", "an app has at most 16 processes besides `web`");
     }

@@ -1,7 +1,7 @@
 use super::container::Container;
 use super::site::Site;
 use super::source::Source;
-use super::{Backup, Lineage, Process, ProcessName};
+use super::{Backup, Lineage, Process, ProcessName, RouteOptions};
 use crate::compat::app_spec;
 use crate::core::{Fault, Generation, Key, Millis, Revision, Table, Tables};
 use crate::deployments::jobs::Job;
@@ -124,6 +124,8 @@ pub struct Spec {
     /// Whether the ingress keeps a log of its requests.
     pub log_requests: bool,
     pub backup: Backup,
+    /// By host, or by an empty one for all, and path. A change needs no deploy.
+    pub route_options: BTreeMap<Route, RouteOptions>,
     pub lineage: Lineage,
 }
 
@@ -156,6 +158,7 @@ impl Spec {
             hung_after_s: HUNG_AFTER_S_DEFAULT,
             log_requests: false,
             backup: Backup::default(),
+            route_options: BTreeMap::new(),
             lineage: Lineage::default(),
         }
     }

@@ -47,6 +47,7 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
         check_command("before", before)?;
     }
     processes::check(spec)?;
+    super::route_options::check(spec)?;
     backup::check(&spec.backup)?;
     check_jobs(&spec.jobs)?;
     check_env("build_env", &spec.build_env, with_secrets)?;
@@ -261,19 +262,26 @@ fn check_routes(app: &Name, spec: &Spec) -> Result<(), Refusal> {
     if spec.protocol == Protocol::Tcp && count > 0 {
         return Err(Refusal::RouteOfTcp { app: app.clone() });
     }
-    for route in &spec.routes {
+    spec.routes
+        .iter()
+        .try_for_each(|route| check_route(route, false))?;
+    if !spec.routes.is_sorted_by(|a, b| a < b) {
+        return Err(Refusal::RouteOrder { app: app.clone() });
+    }
+    Ok(())
+}
+
+pub(super) fn check_route(route: &super::Route, is_of_any_host: bool) -> Result<(), Refusal> {
+    if !is_of_any_host {
         check_length("host of a route", &route.host, 253)?;
         for label in route.host.split('.') {
             crate::core::check_label("label in the host of a route", label)?;
         }
-        check_path("path of a route", &route.path)?;
-        let canonical = route.path == "/" || !route.path.split('/').skip(1).any(str::is_empty);
-        if !canonical || route.path.contains(['?', '#']) {
-            return Err(Refusal::RoutePath { route: route.clone() });
-        }
     }
-    if !spec.routes.is_sorted_by(|a, b| a < b) {
-        return Err(Refusal::RouteOrder { app: app.clone() });
+    check_path("path of a route", &route.path)?;
+    let canonical = route.path == "/" || !route.path.split('/').skip(1).any(str::is_empty);
+    if !canonical || route.path.contains(['?', '#']) {
+        return Err(Refusal::RoutePath { route: route.clone() });
     }
     Ok(())
 }

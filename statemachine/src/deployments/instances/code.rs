@@ -153,6 +153,7 @@ pub(super) fn inherited(view: &dyn View, app: &Name) -> Result<Lineage, Fault> {
     if !knows_processes(view)? {
         return Ok(lineage);
     }
+    lineage.heeds_source = true;
     lineage.rebuilt = releases::newest(view, app)?.and_then(|(_, last)| last.spec.lineage.rebuilt);
     let serving = query::serving(view, app)?.unwrap_or_default();
     let Some(present) = serving.release else {

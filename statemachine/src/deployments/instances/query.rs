@@ -81,6 +81,8 @@ pub struct Routing {
     pub active: BTreeMap<Name, Vec<Active>>,
     /// Apps without an active instance that will have the next in a moment.
     pub replaced: BTreeSet<Name>,
+    /// Of the apps in `active` that have some.
+    pub options: BTreeMap<Name, BTreeMap<Route, apps::RouteOptions>>,
 }
 
 /// The target of a route.
@@ -116,6 +118,12 @@ pub fn routing(view: &dyn View) -> Result<Routing, Fault> {
             });
             target.released |= target.app == app;
         }
+        let options = apps::get(view, &app)?.map(|row| row.spec.route_options);
+        routing.options.extend(
+            options
+                .filter(|all| !all.is_empty())
+                .map(|all| (app.clone(), all)),
+        );
         routing.active.insert(app, web);
         Ok(ControlFlow::Continue(()))
     })?;

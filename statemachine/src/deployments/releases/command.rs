@@ -2,7 +2,7 @@ use super::types::*;
 use super::{Event, query};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Accepted, Context, Decision, DiskEffect, Properties, Stop, View};
-use crate::deployments::apps::{self, Name, Procfile};
+use crate::deployments::apps::{self, Findings, Name};
 use crate::deployments::{PROCESSES_FEATURE_LEVEL, builds, instances};
 use crate::log::system::FEATURE_LEVEL_OLDEST;
 use serde::{Deserialize, Serialize};
@@ -16,11 +16,11 @@ pub enum Command {
     },
     /// Forget all releases of an app that is being deleted.
     Forget { app: Name },
-    /// As [`Command::Create`], with the Procfile of its source. From feature level 9 on.
+    /// As [`Command::Create`], with what its build declares. From feature level 9 on.
     CreateWith {
         app: Name,
         rollout: instances::RolloutNumber,
-        procfile: Procfile,
+        findings: Findings,
     },
 }
 
@@ -71,12 +71,12 @@ fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
 
 pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
     match command {
-        Command::Create { app, rollout } => decide_create(view, app, *rollout, &Procfile::new()),
+        Command::Create { app, rollout } => decide_create(view, app, *rollout, &Findings::default()),
         Command::CreateWith {
             app,
             rollout,
-            procfile,
-        } => decide_create(view, app, *rollout, procfile),
+            findings,
+        } => decide_create(view, app, *rollout, findings),
         Command::Forget { app } => match apps::get(view, app)? {
             Some(row) if row.deleting && instances::serving(view, app)?.is_none() => {
                 Ok(Accepted::event(Event::Forgotten { app: app.clone() }))
@@ -90,7 +90,7 @@ fn decide_create(
     view: &dyn View,
     app: &Name,
     number: instances::RolloutNumber,
-    procfile: &Procfile,
+    findings: &Findings,
 ) -> Decision<Event, Refusal, Reply> {
     let newest = query::newest(view, app)?;
     if let Some((made, _)) = newest.as_ref().filter(|(_, release)| release.rollout == number) {
@@ -116,7 +116,7 @@ fn decide_create(
             rollout: number,
         });
     };
-    spec.lineage.procfile.clone_from(procfile);
+    spec.lineage.findings.clone_from(findings);
     let inputs = spec.inputs(commit.clone());
     let made = builds::get(view, app, build)?
         .filter(|row| row.inputs == inputs)

@@ -1,52 +1,15 @@
 //! The source tree as the engine takes it for a build: packed, without what `.dockerignore` leaves out.
 
-use glob::{MatchOptions, Pattern};
+use super::ignore::Ignored;
+use crate::build::BuildError;
+use onward_statemachine::deployments::apps::Env;
 use std::fs;
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use tar::{Builder, Header};
-use tokio::net::unix::pipe;
 
 const IGNORE: &str = ".dockerignore";
-/// `*` and `?` stay within a folder, and names that begin with a dot are like others.
-const GLOBS: MatchOptions = MatchOptions {
-    case_sensitive: true,
-    require_literal_separator: true,
-    require_literal_leading_dot: false,
-};
-
-/// The patterns of `.dockerignore`, in order: the last one that fits a path, or a folder above it, counts.
-struct Ignored(Vec<(Pattern, bool)>);
-
-impl Ignored {
-    fn parse(text: &str) -> Self {
-        let patterns = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-        let patterns = patterns.filter(|line| !line.is_empty() && !line.starts_with('#'));
-        let patterns = patterns.filter_map(|line| {
-            let (pattern, left_out) = match line.strip_prefix('!') {
-                Some(pattern) => (pattern.trim(), false),
-                None => (line, true),
-            };
-            let pattern = pattern.trim_start_matches("./").trim_matches('/');
-            Some((Pattern::new(pattern).ok()?, left_out))
-        });
-        Ignored(patterns.collect())
-    }
-
-    fn leaves_out(&self, path: &Path) -> bool {
-        let fits = |pattern: &Pattern| {
-            let mut above = path.ancestors().filter(|path| !path.as_os_str().is_empty());
-            above.any(|path| pattern.matches_path_with(path, GLOBS))
-        };
-        let last = self.0.iter().rev().find(|(pattern, _)| fits(pattern));
-        last.is_some_and(|(_, left_out)| *left_out)
-    }
-
-    /// Whether a file in an ignored folder may be included after all.
-    fn has_exceptions(&self) -> bool {
-        self.0.iter().any(|(_, left_out)| !left_out)
-    }
-}
 
 /// The Dockerfile of an image.
 #[derive(Debug, Clone)]
@@ -61,19 +24,46 @@ pub(crate) enum Dockerfile {
 const OWN: &str = ".onward.Dockerfile";
 
 impl Dockerfile {
-    /// A Dockerfile that builds and runs a source tree on an image. `arguments` are the build's environment variables.
-    pub(crate) fn within<'a>(
-        image: &str,
-        command: Option<&str>,
-        arguments: impl Iterator<Item = &'a String>,
-    ) -> Self {
+    /// A Dockerfile that builds and runs a source tree on an image. `env` is that of the build.
+    pub(crate) fn within(image: &str, command: Option<&str>, env: &Env) -> Self {
         let mut text = format!("FROM {image}\nWORKDIR /app\nCOPY . .\n");
-        arguments.for_each(|name| text += &format!("ARG {name}\n"));
+        let (mut mounts, mut exports) = (String::new(), String::new());
+        for (name, value) in env {
+            if value.secret().is_some() {
+                mounts += &format!("--mount=type=secret,id={name},mode=0444 ");
+                exports += &format!("export {name}=\"$(cat /run/secrets/{name})\"\n");
+            } else {
+                text += &format!("ARG {name}\n");
+            }
+        }
         if let Some(command) = command {
             // As JSON it is on one line, and no instruction, whatever is in it.
-            text += &format!("RUN {}\n", serde_json::json!(["/bin/sh", "-c", command]));
+            text += &format!(
+                "RUN {mounts}{}\n",
+                serde_json::json!(["/bin/sh", "-c", exports + command])
+            );
         }
         Dockerfile::Text(text)
+    }
+
+    fn text(&self, tree: &Path) -> Option<String> {
+        match self {
+            Dockerfile::At(path) => read(tree, path),
+            Dockerfile::Text(text) => Some(text.clone()),
+        }
+    }
+
+    /// The images that it names after `FROM`.
+    pub(super) fn bases(&self, tree: &Path) -> Vec<String> {
+        let text = self.text(tree).unwrap_or_default();
+        let bases = text.lines().filter_map(|line| {
+            let mut words = line.split_whitespace();
+            words.next().filter(|word| word.eq_ignore_ascii_case("FROM"))?;
+            words
+                .find(|word| !word.starts_with("--"))
+                .filter(|image| !image.contains('$'))
+        });
+        bases.map(str::to_owned).collect()
     }
 
     /// Its path in the context.
@@ -85,22 +75,39 @@ impl Dockerfile {
     }
 }
 
+/// A file of a tree, unless a link leads out of that.
+fn read(tree: &Path, path: &str) -> Option<String> {
+    let file = tree.join(path).canonicalize().ok()?;
+    let is_within = file.starts_with(tree.canonicalize().ok()?) && file.is_file();
+    let bytes = is_within.then(|| fs::read(file))?.ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// What is left out: by the Dockerfile's own rules, else by those of the tree.
+fn ignored(tree: &Path, dockerfile: &Dockerfile) -> Result<Ignored, BuildError> {
+    let names = [format!("{}{IGNORE}", dockerfile.path()), IGNORE.to_owned()];
+    let Some((text, name)) = names.iter().find_map(|name| Some((read(tree, name)?, name))) else {
+        return Ok(Ignored::default());
+    };
+    Ignored::parse(&text).map_err(|why| BuildError::Source(format!("{name}, {why}")))
+}
+
 /// Packs a tree while the engine reads it. The Dockerfile comes along, whatever is left out.
-pub(super) fn pack(tree: &Path, dockerfile: &Dockerfile) -> io::Result<pipe::Receiver> {
-    let (reader, writer) = io::pipe()?;
+pub(super) fn pack(tree: &Path, dockerfile: &Dockerfile) -> Result<io::PipeReader, BuildError> {
+    let ignored = ignored(tree, dockerfile)?;
+    let (reader, writer) = io::pipe().map_err(BuildError::io("packing the source"))?;
     let (tree, dockerfile) = (tree.to_owned(), dockerfile.clone());
     tokio::task::spawn_blocking(move || {
         let writer = io::BufWriter::with_capacity(256 << 10, writer);
-        if let Err(error) = write(&tree, &dockerfile, writer) {
+        if let Err(error) = write(&tree, &dockerfile, &ignored, writer) {
             // The engine has ended the build, or will for want of the rest.
             tracing::debug!(%error, tree = %tree.display(), "a source was not packed to its end");
         }
     });
-    pipe::Receiver::from_owned_fd(reader.into())
+    Ok(reader)
 }
 
-fn write(tree: &Path, dockerfile: &Dockerfile, writer: impl Write) -> io::Result<()> {
-    let ignored = Ignored::parse(&fs::read_to_string(tree.join(IGNORE)).unwrap_or_default());
+fn write(tree: &Path, dockerfile: &Dockerfile, ignored: &Ignored, writer: impl Write) -> io::Result<()> {
     let mut archive = Builder::new(writer);
     archive.follow_symlinks(false);
     if let Dockerfile::Text(text) = dockerfile {
@@ -109,27 +116,74 @@ fn write(tree: &Path, dockerfile: &Dockerfile, writer: impl Write) -> io::Result
         header.set_mode(0o644);
         archive.append_data(&mut header, OWN, text.as_bytes())?;
     }
-    let dockerfile = Path::new(dockerfile.path());
+    // The engine leaves out the Dockerfile and the rules by itself, where these say so.
+    let needed = [Path::new(dockerfile.path()), Path::new(IGNORE)];
+    walk(tree, ignored, &needed, |path, _| {
+        archive.append_path_with_name(tree.join(path), path)
+    })?;
+    archive.into_inner()?.flush()
+}
+
+/// Copies a tree for BuildKit into `context` of a folder, with the file `Dockerfile` beside it.
+pub(super) fn copy(tree: &Path, dockerfile: &Dockerfile, folder: &Path) -> Result<(), BuildError> {
+    let (ignored, context) = (ignored(tree, dockerfile)?, folder.join("context"));
+    let text = dockerfile
+        .text(tree)
+        .ok_or_else(|| BuildError::Dockerfile(dockerfile.path().to_owned()))?;
+    let copy = || {
+        fs::create_dir(&context)?;
+        fs::write(folder.join("Dockerfile"), text)?;
+        // In the place of the tree's rules, which older releases of BuildKit read otherwise.
+        fs::write(
+            folder.join("Dockerfile.dockerignore"),
+            "# All is taken.
+",
+        )?;
+        walk(tree, &ignored, &[], |path, about| {
+            let (from, to) = (tree.join(path), context.join(path));
+            // Folders that are left out, but for this.
+            let missing = Vec::from_iter(to.ancestors().skip(1).take_while(|above| !above.exists()));
+            missing
+                .into_iter()
+                .rev()
+                .try_for_each(crate::environment::make_folder)?;
+            match about.file_type() {
+                kind if kind.is_symlink() => std::os::unix::fs::symlink(fs::read_link(from)?, to),
+                kind if kind.is_file() => fs::copy(from, to).map(drop),
+                kind if kind.is_dir() => {
+                    fs::create_dir(&to)?;
+                    fs::set_permissions(to, fs::Permissions::from_mode(about.permissions().mode() | 0o700))
+                }
+                _ => Ok(()),
+            }
+        })
+    };
+    copy().map_err(BuildError::io("copying the source"))
+}
+
+/// Visits what is not left out, and what is `needed` in any case; each folder before what is in it.
+fn walk(
+    tree: &Path,
+    ignored: &Ignored,
+    needed: &[&Path],
+    mut visit: impl FnMut(&Path, &fs::Metadata) -> io::Result<()>,
+) -> io::Result<()> {
     let mut left = vec![PathBuf::new()];
     while let Some(folder) = left.pop() {
         for entry in fs::read_dir(tree.join(&folder))? {
             let entry = entry?;
-            let path = folder.join(entry.file_name());
-            let left_out = ignored.leaves_out(&path) && path != dockerfile;
-            if entry.file_type()?.is_dir() {
-                if left_out && !ignored.has_exceptions() && !dockerfile.starts_with(&path) {
-                    continue;
-                }
-                if !left_out {
-                    archive.append_dir(&path, entry.path())?;
-                }
+            let (path, about) = (folder.join(entry.file_name()), entry.metadata()?);
+            let is_taken =
+                !ignored.leaves_out(&path) || needed.iter().any(|needed| needed.starts_with(&path));
+            if is_taken {
+                visit(&path, &about)?;
+            }
+            if about.is_dir() && (is_taken || ignored.has_exceptions()) {
                 left.push(path);
-            } else if !left_out {
-                archive.append_path_with_name(entry.path(), &path)?;
             }
         }
     }
-    archive.into_inner()?.flush()
+    Ok(())
 }
 
 #[cfg(test)]
@@ -158,7 +212,13 @@ mod tests {
             fs::write(scratch.path().join(IGNORE), ignore).unwrap();
             let mut bytes = Vec::new();
             let dockerfile = Dockerfile::At("Dockerfile".to_owned());
-            write(scratch.path(), &dockerfile, &mut bytes).unwrap();
+            write(
+                scratch.path(),
+                &dockerfile,
+                &ignored(scratch.path(), &dockerfile).unwrap(),
+                &mut bytes,
+            )
+            .unwrap();
             let mut archive = tar::Archive::new(bytes.as_slice());
             let files = archive.entries().unwrap().map(Result::unwrap);
             let files = files.filter(|entry| entry.header().entry_type().is_file());

@@ -1,6 +1,8 @@
 //! The container engine of this machine: Docker, or Podman, which has the same API.
 
 use bollard::errors::Error;
+use bollard::models::ContainerInspectResponse;
+use bollard::query_parameters::InspectContainerOptions;
 use bollard::{API_DEFAULT_VERSION, Docker};
 use std::path::Path;
 use std::sync::Arc;
@@ -114,6 +116,43 @@ impl Engine {
         let docker = docker.negotiate_version().await.map_err(silent)?;
         *connected = Some((host.clone(), docker.clone()));
         Ok((host, docker))
+    }
+
+    pub(crate) async fn is_podman(&self) -> Result<bool, EngineError> {
+        let version = self
+            .ask("asking for its version", async |docker| docker.version().await)
+            .await?;
+        Ok(version
+            .components
+            .iter()
+            .flatten()
+            .any(|part| part.name.contains("Podman")))
+    }
+
+    /// A container, if it is there.
+    pub(crate) async fn container(
+        &self,
+        name: &str,
+    ) -> Result<Option<ContainerInspectResponse>, EngineError> {
+        let give_up = tokio::time::Instant::now() + ANSWER;
+        loop {
+            let found = self.ask(format!("looking at {name}"), async |docker| {
+                docker
+                    .inspect_container(name, None::<InspectContainerOptions>)
+                    .await
+            });
+            match found.await {
+                Ok(found) => return Ok(Some(found)),
+                Err(error) if error.is_missing() => return Ok(None),
+                // While Podman 4 cleans up after one, that is in a state which Docker does not have.
+                Err(EngineError::Silent { reason, .. })
+                    if reason.contains("unknown variant") && tokio::time::Instant::now() < give_up =>
+                {
+                    tokio::time::sleep(Duration::from_millis(50)).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
     }
 
     /// Asks the engine for something that `what` names in an error.

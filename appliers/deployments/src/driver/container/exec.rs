@@ -1,6 +1,6 @@
 //! Commands in containers, with an attached client: in an instance's container, or in one of their own.
 
-use super::start::{Contained, START, port_of};
+use super::start::START;
 use super::{ContainerDriver, Engine};
 use crate::commands::{Ends, Running, pipe};
 use crate::driver::{DriverError, Exec, ExecTarget, Program, procfs};
@@ -8,9 +8,8 @@ use bollard::container::LogOutput;
 use bollard::exec::{StartExecOptions, StartExecResults};
 use bollard::models::{ContainerCreateBody, ExecConfig};
 use bollard::query_parameters::{
-    AttachContainerOptionsBuilder, CreateContainerOptionsBuilder, InspectContainerOptions,
-    ListContainersOptionsBuilder, RemoveContainerOptionsBuilder, ResizeContainerTTYOptionsBuilder,
-    ResizeExecOptionsBuilder, StartContainerOptions,
+    AttachContainerOptionsBuilder, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder,
+    ResizeContainerTTYOptionsBuilder, ResizeExecOptionsBuilder, StartContainerOptions,
 };
 use futures::{Stream, StreamExt};
 use nix::sys::signal::{Signal, kill};
@@ -54,25 +53,17 @@ impl ContainerDriver {
             ExecTarget::Alone {
                 app,
                 release,
-                program: Program::Image {
-                    id, container, hosts, ..
-                },
+                program: Program::Image(order),
                 env,
             } => {
-                let order = Contained {
-                    image: id,
-                    run: String::new(),
-                    container,
-                    hosts,
-                    env,
-                };
                 let image = self.shared.engine.ask("looking at the image", async |docker| {
                     docker.inspect_image(&order.image).await
                 });
                 let config = image.await?.config.unwrap_or_default();
-                let port = port_of(&order, &config);
-                let body = self.body(&app, release, order, port).await?;
-                let name = self.make(body, exec.words, terminal).await?;
+                let body = Box::pin(self.body(&app, release, (&order, &env), &config)).await?;
+                let name = self
+                    .make(body, order.command(&config, exec.words), terminal)
+                    .await?;
                 self.give_data(&app, &name, &config).await;
                 let begun = self.begin(&name).await;
                 if begun.is_err() {
@@ -140,9 +131,7 @@ impl ContainerDriver {
         let mut env = body.env.clone().unwrap_or_default();
         env.extend(terminal.map(|_| "TERM=xterm-256color".to_owned()));
         let body = ContainerCreateBody {
-            // Replaces the image's entrypoint, to behave like `docker exec`.
             entrypoint: Some(words),
-            cmd: None,
             env: Some(env),
             labels: Some(HashMap::from([(COMMAND.to_owned(), self.shared.scope.clone())])),
             tty: Some(terminal.is_some()),
@@ -156,13 +145,7 @@ impl ContainerDriver {
         OWN.lock()
             .unwrap_or_else(PoisonError::into_inner)
             .insert(name.clone());
-        let options = CreateContainerOptionsBuilder::default().name(&name).build();
-        let engine = &self.shared.engine;
-        engine
-            .ask_within(START, "making a container for a command", async |docker| {
-                docker.create_container(Some(options), body).await
-            })
-            .await?;
+        self.make_container(&name, body).await?;
         Ok(name)
     }
 
@@ -268,20 +251,21 @@ impl Runs {
 
     /// Whether the command runs, and its exit status.
     async fn state(&self, engine: &Engine) -> Option<(bool, i64)> {
-        let asked = engine.ask("looking at a command", async |docker| match self {
+        let (running, status) = match self {
             Runs::Beside { id, .. } => {
-                let found = docker.inspect_exec(id).await?;
-                Ok((found.running, found.exit_code))
+                let found = engine
+                    .ask("looking at a command", async |docker| {
+                        docker.inspect_exec(id).await
+                    })
+                    .await
+                    .ok()?;
+                (found.running, found.exit_code)
             }
             Runs::Alone(name) => {
-                let found = docker
-                    .inspect_container(name, None::<InspectContainerOptions>)
-                    .await?;
-                let state = found.state.unwrap_or_default();
-                Ok((state.running, state.exit_code))
+                let state = engine.container(name).await.ok()??.state.unwrap_or_default();
+                (state.running, state.exit_code)
             }
-        });
-        let (running, status) = asked.await.ok()?;
+        };
         Some((running.unwrap_or(false), status.unwrap_or(-1)))
     }
 

@@ -1,38 +1,41 @@
-//! Images: resolved by name, fetched once, or built from a Dockerfile.
+//! Images: resolved by name, fetched once, handed to other nodes, and removed.
 
-use super::context::{Dockerfile, pack};
 use super::engine::{Engine, EngineError};
 use super::output::{begin, note};
 use super::volumes::export;
 use crate::build::BuildError;
-use crate::git::Logins;
-use crate::logs::with_output;
+use crate::git::{Login, Logins};
 use bollard::auth::DockerCredentials;
 use bollard::models::ImageInspect;
 use bollard::query_parameters::{
-    BuildImageOptionsBuilder, CreateImageOptionsBuilder, ImportImageOptionsBuilder, ListImagesOptionsBuilder,
+    CreateImageOptionsBuilder, ImportImageOptionsBuilder, ListImagesOptionsBuilder, PruneBuildOptionsBuilder,
     RemoveImageOptions, TagImageOptionsBuilder,
 };
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::{SinkExt, Stream, StreamExt};
 use onward_node::Live;
-use onward_statemachine::deployments::apps::{SourceId, digest, digest_of, image_at};
-use std::collections::{BTreeMap, HashMap};
+use onward_statemachine::deployments::apps::{Source, SourceId, digest, digest_of, image_at};
+use std::collections::HashMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio_util::io::ReaderStream;
 
 /// How long an engine may take to report its first progress.
-const FIRST_WORD: Duration = Duration::from_secs(300);
+pub(super) const FIRST_WORD: Duration = Duration::from_secs(300);
+pub(super) const LOGIN: &str = "a registry that takes a login gets it from the secret that the setting `apps.registries_secret` names: \
+    `onward secret put NAME` with a line https://USER:TOKEN@HOST";
+const HUB: &str = "docker.io";
+/// The name that logins for it have.
+const HUB_LOGIN: &str = "https://index.docker.io/v1/";
 
 /// The images of the engine. Those that this cluster's builds need have a tag, by which they are kept and found again.
 #[derive(Clone, Debug)]
 pub(crate) struct Images {
-    engine: Engine,
+    pub(super) engine: Engine,
     /// The name that all of these tags have.
-    name: String,
+    pub(super) name: String,
     /// Logins for registries.
     pub(crate) logins: Live<Option<Logins>>,
 }
@@ -51,18 +54,31 @@ impl Images {
         let Some(logins) = Option::clone(&self.logins.get()) else {
             return Ok(None);
         };
-        let host = match image.split_once('/') {
-            Some((host, _)) if host.contains(['.', ':']) || host == "localhost" => host,
-            _ => "docker.io",
+        let image = full_name(image);
+        let login = logins.find(&format!("https://{image}")).await?;
+        Ok(login.map(credentials))
+    }
+
+    /// One login for each registry: that which counts for one of `images`, else the first.
+    pub(super) async fn all_logins(
+        &self,
+        images: &[String],
+    ) -> Result<HashMap<String, DockerCredentials>, BuildError> {
+        let Some(logins) = Option::clone(&self.logins.get()) else {
+            return Ok(HashMap::new());
         };
-        let path = image.strip_prefix(host).unwrap_or(image).trim_start_matches('/');
-        let login = logins.find(&format!("https://{host}/{path}")).await?;
-        Ok(login.map(|login| DockerCredentials {
-            username: Some(login.user),
-            password: Some(login.password),
-            serveraddress: Some(host.to_owned()),
-            ..DockerCredentials::default()
-        }))
+        let mut all: Vec<_> = logins.load().await?.into_iter().rev().map(credentials).collect();
+        for image in images {
+            all.extend(
+                self.login(Source::of_image(image).image().unwrap_or_default())
+                    .await?,
+            );
+        }
+        let host = |login: &DockerCredentials| match login.serveraddress.as_deref().unwrap_or_default() {
+            HUB => HUB_LOGIN.to_owned(),
+            host => host.to_owned(),
+        };
+        Ok(all.into_iter().map(|login| (host(&login), login)).collect())
     }
 
     /// Whether there is an engine.
@@ -88,9 +104,8 @@ impl Images {
         }
         let image = image_at(name, reference);
         let here = self.inspect(&image).await?;
-        // An image that was built or loaded here is in no registry.
-        let fetched = |found: &ImageInspect| found.repo_digests.as_ref().is_some_and(|all| !all.is_empty());
-        if let Some(found) = here.as_ref().filter(|found| !fetched(found)) {
+        // An image that was built, loaded or named here is in no registry.
+        if let Some(found) = here.as_ref().filter(|found| fetched_as(found, name).is_none()) {
             return known(found, name).ok_or_else(|| odd(&image));
         }
         let login = self.login(name).await?;
@@ -102,14 +117,19 @@ impl Images {
                 let found = found.descriptor.digest.unwrap_or_default();
                 digest(&found).ok_or_else(|| odd(&image))
             }
+            // Podman does not ask registries, but by fetching.
+            (Err(error), _) if error.is_missing() && self.engine.is_podman().await? => {
+                let pulled = self.pull(name, &image, None).await;
+                match (self.inspect(&image).await?, pulled) {
+                    (Some(found), _) => known(&found, name).ok_or_else(|| odd(&image)),
+                    (None, pulled) => Err(pulled.err().unwrap_or_else(|| odd(&image))),
+                }
+            }
             (Err(error), Some(found)) => {
                 tracing::warn!(image, %error, "the registry of an image does not answer: what this node has is taken");
                 known(&found, name).ok_or_else(|| odd(&image))
             }
-            (Err(error), None) => Err(BuildError::Image {
-                image,
-                reason: error.reason(),
-            }),
+            (Err(error), None) => Err(not_had(image, error.reason())),
         }
     }
 
@@ -134,7 +154,12 @@ impl Images {
     ) -> Result<String, BuildError> {
         let id = match self.find(name, commit).await? {
             Some(id) => id,
-            None => self.pull(name, commit, log).await?,
+            None => {
+                let image = image_at(name, &digest_of(commit));
+                begin(log).map_err(BuildError::io("writing the log of a build"))?;
+                self.pull(name, &image, Some(log)).await?;
+                self.find(name, commit).await?.ok_or_else(|| odd(&image))?
+            }
         };
         let options = TagImageOptionsBuilder::default()
             .repo(&self.name)
@@ -147,18 +172,31 @@ impl Images {
         Ok(id)
     }
 
-    async fn pull(&self, name: &str, commit: &SourceId, log: &Path) -> Result<String, BuildError> {
-        let image = image_at(name, &digest_of(commit));
+    /// Fetches what a name means now, if the image that it has here is from a registry.
+    pub(super) async fn renew(&self, image: &str, log: &Path) -> Result<(), BuildError> {
+        let source = Source::of_image(image);
+        let name = source.image().unwrap_or_default();
+        let image = image_at(name, source.reference());
+        if self
+            .inspect(&image)
+            .await
+            .is_ok_and(|here| here.is_some_and(|found| fetched_as(&found, name).is_some()))
+        {
+            self.pull(name, &image, Some(log)).await?;
+        }
+        Ok(())
+    }
+
+    async fn pull(&self, name: &str, image: &str, log: Option<&Path>) -> Result<(), BuildError> {
         let login = self.login(name).await?;
-        begin(log).map_err(BuildError::io("writing the log of a build"))?;
-        let options = CreateImageOptionsBuilder::default().from_image(&image).build();
+        let options = CreateImageOptionsBuilder::default().from_image(image).build();
         let fetched = self
             .engine
             .ask_within(FIRST_WORD, format!("image {image}"), async |docker| {
                 let mut steps = docker.create_image(Some(options), None, login);
                 while let Some(step) = steps.next().await {
                     let step = step?;
-                    if let (Some(status), None) = (step.status, step.progress_detail) {
+                    if let (Some(status), None, Some(log)) = (step.status, step.progress_detail, log) {
                         let layer = step.id.map(|id| format!("{id}: ")).unwrap_or_default();
                         note(log, &format!("{layer}{status}\n"));
                     }
@@ -166,14 +204,9 @@ impl Images {
                 Ok(())
             });
         fetched.await.map_err(|error| match error {
-            EngineError::Refused { reason, .. } => BuildError::Image {
-                image: image.clone(),
-                reason,
-            },
+            EngineError::Refused { reason, .. } => not_had(image.to_owned(), reason),
             other => other.into(),
-        })?;
-        let found = self.find(name, commit).await?;
-        found.ok_or_else(|| odd(&image))
+        })
     }
 
     /// The id of the image that a build has made or fetched here.
@@ -229,19 +262,23 @@ impl Images {
         Ok(self.of_build(build).await?)
     }
 
-    /// Removes the images of unneeded builds, and those fetched only for them.
-    pub(crate) async fn keep_only(&self, is_needed: impl Fn(&str) -> bool) -> Result<(), EngineError> {
-        let filters = HashMap::from([("reference", vec![self.name.clone()])]);
-        let options = ListImagesOptionsBuilder::default().filters(&filters).build();
+    /// Removes the images of unneeded builds, and those fetched only for them. Returns how many stay.
+    pub(crate) async fn keep_only(&self, is_needed: impl Fn(&str) -> bool) -> Result<usize, EngineError> {
+        let options = ListImagesOptionsBuilder::default().build();
         let listed = self.engine.ask("listing images", async |docker| {
             docker.list_images(Some(options)).await
         });
+        // Podman puts a registry before it.
+        let (own, mut staying) = (format!("{}:", self.name), 0);
         for image in listed.await? {
-            let own = format!("{}:", self.name);
-            let (ours, others): (Vec<_>, Vec<_>) =
-                image.repo_tags.iter().partition(|tag| tag.starts_with(&own));
-            let (needed, old): (Vec<_>, Vec<_>) =
-                ours.into_iter().partition(|tag| is_needed(&tag[own.len()..]));
+            let (ours, others): (Vec<_>, Vec<_>) = image.repo_tags.iter().partition(|tag| tag.contains(&own));
+            if ours.is_empty() {
+                continue;
+            }
+            let (needed, old): (Vec<_>, Vec<_>) = ours
+                .into_iter()
+                .partition(|tag| tag.rsplit(':').next().is_some_and(&is_needed));
+            staying += needed.len();
             let digests = image
                 .repo_digests
                 .iter()
@@ -255,92 +292,149 @@ impl Images {
                 let _ = removed.await;
             }
         }
-        Ok(())
+        Ok(staying)
+    }
+
+    /// Empties the engine's cache of builds, if it has one.
+    pub(crate) async fn forget_cache(&self) {
+        let options = PruneBuildOptionsBuilder::default().all(true).build();
+        let pruned = self
+            .engine
+            .ask_within(FIRST_WORD, "emptying the cache of builds", async |docker| {
+                docker.prune_build(Some(options)).await
+            });
+        if let Err(error) = pruned.await {
+            tracing::debug!(%error, "the cache of builds stays");
+        }
+    }
+
+    /// Where the engine keeps images.
+    pub(crate) async fn folder(&self) -> Option<PathBuf> {
+        let info = self
+            .engine
+            .ask("asking for its folder", async |docker| docker.info().await);
+        info.await.ok()?.docker_root_dir.map(PathBuf::from)
+    }
+
+    /// What an image says of how it runs.
+    pub(super) async fn config(&self, id: &str) -> Result<bollard::models::ImageConfig, EngineError> {
+        Ok(self
+            .inspect(id)
+            .await?
+            .and_then(|found| found.config)
+            .unwrap_or_default())
     }
 
     /// Writes a folder of an image into a tar archive, under the last component of its path.
     pub(crate) async fn export(&self, id: &str, folder: &str, archive: &Path) -> Result<(), BuildError> {
-        let found = self.inspect(id).await?.unwrap_or_default();
-        let config = found.config.unwrap_or_default();
-        let home = config.working_dir.filter(|home| !home.is_empty());
+        let home = self.config(id).await?.working_dir.filter(|home| !home.is_empty());
         let path = Path::new(home.as_deref().unwrap_or("/")).join(folder);
-        match export(&self.engine, id, &path, archive).await {
+        match export(&self.engine, id, &path, (archive, u64::MAX)).await {
             Err(error) if error.is_missing() => Err(BuildError::Command {
                 how: format!("made an image without {}, which `static` names", path.display()),
             }),
             written => Ok(written?),
         }
     }
+}
 
-    /// Builds an image from a source tree, and returns its id. `log` gets the build output.
-    pub(crate) async fn make(
-        &self,
-        tree: &Path,
-        dockerfile: &Dockerfile,
-        arguments: &BTreeMap<String, String>,
-        (build, anew): (&str, bool),
-        log: &Path,
-    ) -> Result<String, BuildError> {
-        if let Dockerfile::At(path) = dockerfile
-            && !tree.join(path).is_file()
-        {
-            return Err(BuildError::Dockerfile(path.clone()));
-        }
-        let arguments: HashMap<String, String> = arguments.clone().into_iter().collect();
-        let options = BuildImageOptionsBuilder::default()
-            .dockerfile(dockerfile.path())
-            .t(&image_at(&self.name, build))
-            .buildargs(&arguments)
-            .rm(true)
-            .forcerm(true)
-            .nocache(anew)
-            .build();
-        begin(log).map_err(BuildError::io("writing the log of a build"))?;
-        let context =
-            ReaderStream::new(pack(tree, dockerfile).map_err(BuildError::io("packing the source"))?);
-        let context = context.map(|part: io::Result<Bytes>| part);
-        let name = match dockerfile {
-            Dockerfile::At(path) => path,
-            Dockerfile::Text(_) => "the source on its base image",
-        };
-        let what = format!("building {name}");
-        let made = self.engine.ask_within(FIRST_WORD, what, async |docker| {
-            let body = bollard::body_try_stream(context);
-            let mut steps = std::pin::pin!(docker.build_image(options, None, Some(body)));
-            while let Some(step) = steps.next().await {
-                let step = step?;
-                if let Some(text) = step.stream {
-                    note(log, &text);
-                }
-                if let Some(error) = step.error_detail.and_then(|error| error.message) {
-                    return Err(bollard::errors::Error::DockerStreamError { error });
-                }
-            }
-            Ok(())
-        });
-        made.await.map_err(|error| match error {
-            EngineError::Refused { reason, .. } => BuildError::Command {
-                how: with_output(&format!("of {name} failed: {reason}"), log),
-            },
-            other => other.into(),
-        })?;
-        self.of_build(build).await?.ok_or_else(|| odd(build))
+fn credentials(login: Login) -> DockerCredentials {
+    DockerCredentials {
+        username: Some(login.user),
+        password: Some(login.password),
+        serveraddress: Some(login.host),
+        ..DockerCredentials::default()
     }
+}
+
+/// The name of an image with its registry.
+fn full_name(name: &str) -> String {
+    let (host, path) = match name.split_once('/') {
+        Some((host, path)) if host.contains(['.', ':']) || host == "localhost" => (host, path),
+        _ => (HUB, name),
+    };
+    match host == HUB && !path.contains('/') {
+        true => format!("{HUB}/library/{path}"),
+        false => format!("{host}/{path}"),
+    }
+}
+
+/// The digest that an image has in the registry of this name, if it has come from there.
+fn fetched_as<'a>(found: &'a ImageInspect, name: &str) -> Option<&'a str> {
+    // In containerd's store each image has digests, wherever it is from.
+    let was_pulled = found
+        .identity
+        .as_ref()
+        .is_some_and(|it| it.pull.as_ref().is_some_and(|all| !all.is_empty()));
+    let digests = found
+        .repo_digests
+        .iter()
+        .flatten()
+        .filter(|_| found.descriptor.is_none() || was_pulled);
+    let mut digests = digests.filter_map(|image| image.split_once('@'));
+    digests
+        .find(|(of, _)| full_name(of) == full_name(name))
+        .map(|(_, digest)| digest)
 }
 
 /// The identity of a local image: its digest in a registry, or its own id.
 fn known(found: &ImageInspect, name: &str) -> Option<SourceId> {
-    let digests = || found.repo_digests.iter().flatten();
-    let of_name = digests().find(|image| image.split('@').next() == Some(name));
-    let chosen = of_name
-        .or_else(|| digests().next())
-        .and_then(|image| image.split('@').nth(1));
-    digest(chosen.or(found.id.as_deref())?)
+    digest(fetched_as(found, name).or(found.id.as_deref())?)
 }
 
-fn odd(image: &str) -> BuildError {
+/// Whether a registry has refused for want of a login.
+pub(super) fn lacks_login(said: &str) -> bool {
+    let said = said.to_ascii_lowercase();
+    [
+        "no basic auth",
+        "unauthorized",
+        "access denied",
+        "authentication required",
+        "authorization failed",
+    ]
+    .iter()
+    .any(|words| said.contains(words))
+}
+
+fn not_had(image: String, reason: String) -> BuildError {
+    match reason.contains("no space left on device") {
+        true => BuildError::EngineFull,
+        false if lacks_login(&reason) => BuildError::Image {
+            image,
+            reason: format!("{reason}; {LOGIN}"),
+        },
+        false => BuildError::Image { image, reason },
+    }
+}
+
+pub(super) fn odd(image: &str) -> BuildError {
     BuildError::Image {
         image: image.to_owned(),
         reason: "the engine does not say what its digest is".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn only_an_image_that_came_by_its_name_is_looked_for_in_a_registry() {
+        let fetched = |mut image: serde_json::Value, name| {
+            image["RepoDigests"] = json!(["nginx@sha256:1", "mirror.example/web@sha256:2"]);
+            fetched_as(&serde_json::from_value(image).unwrap(), name).map(str::to_owned)
+        };
+        assert_eq!(
+            fetched(json!({}), "docker.io/library/nginx").as_deref(),
+            Some("sha256:1")
+        );
+        assert_eq!(fetched(json!({}), "web"), None);
+        // As Docker 29 has them.
+        assert_eq!(
+            fetched(json!({"Descriptor": {}, "Identity": {"Build": [{}]}}), "nginx"),
+            None
+        );
+        assert!(fetched(json!({"Descriptor": {}, "Identity": {"Pull": [{}]}}), "nginx").is_some());
     }
 }

@@ -7,29 +7,33 @@
 //! The state of containers is polled from the engine and cached: an engine that is silent for a while ends nothing. The
 //! folder of an instance has its output, and a handle, so that the same holds when the node starts.
 
+mod build;
 mod context;
+mod declared;
 mod engine;
 mod exec;
+mod ignore;
 mod images;
 mod networks;
 mod output;
 mod start;
 mod volumes;
 
+pub(crate) use build::Order as ImageOrder;
 pub(crate) use context::Dockerfile;
+pub use declared::HealthCheck;
 pub(crate) use engine::Engine;
 pub use engine::EngineError;
 pub(crate) use images::Images;
-pub(crate) use start::Contained;
+pub use start::Contained;
 
 use super::process::{kept, write_durably};
 use super::{DriverError, InstanceId, Status, procfs};
 use crate::data::Store;
 use crate::logs::with_output;
-use bollard::models::{ContainerInspectResponse, ContainerState};
+use bollard::models::ContainerState;
 use bollard::query_parameters::{
-    InspectContainerOptions, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder,
-    StopContainerOptionsBuilder,
+    ListContainersOptionsBuilder, RemoveContainerOptionsBuilder, StopContainerOptionsBuilder,
 };
 use ipnet::Ipv4Net;
 use onward_node::Live;
@@ -69,6 +73,8 @@ struct Shared {
     gateways: Live<Vec<Ipv4Net>>,
     /// Held while `gateways` is brought up to date.
     listing: tokio::sync::Mutex<()>,
+    /// Held while a network is made.
+    making: tokio::sync::Mutex<()>,
 }
 
 /// The last observed state of a container.
@@ -77,6 +83,8 @@ struct ObservedContainer {
     status: Status,
     /// Whether its output is being copied.
     followed: bool,
+    /// Whether the engine says that it fails its HEALTHCHECK.
+    is_unhealthy: bool,
 }
 
 /// The stored record of an instance.
@@ -92,6 +100,9 @@ struct Handle {
     start_ticks: u64,
     /// How it ended, once it has.
     ended: Option<String>,
+    /// That of its image, if it counts.
+    #[serde(default)]
+    check: Option<HealthCheck>,
 }
 
 impl Handle {
@@ -127,14 +138,21 @@ impl ContainerDriver {
     pub(crate) fn new(engine: Engine, folder: PathBuf, data: Store, scope: String) -> Self {
         let seen = kept(&folder).into_iter().filter_map(|id| {
             let status = Handle::read(&id.home(&folder))?.status();
-            let followed = false;
-            Some((id, ObservedContainer { status, followed }))
+            Some((
+                id,
+                ObservedContainer {
+                    status,
+                    followed: false,
+                    is_unhealthy: false,
+                },
+            ))
         });
         ContainerDriver {
             shared: Arc::new(Shared {
                 seen: Mutex::new(seen.collect()),
                 gateways: Live::new(Vec::new()),
                 listing: tokio::sync::Mutex::default(),
+                making: tokio::sync::Mutex::default(),
                 engine,
                 folder,
                 data,
@@ -150,7 +168,14 @@ impl ContainerDriver {
     fn see(&self, id: &InstanceId, status: Status) {
         let mut seen = self.seen();
         let followed = seen.get(id).is_some_and(|seen| seen.followed);
-        seen.insert(id.clone(), ObservedContainer { status, followed });
+        seen.insert(
+            id.clone(),
+            ObservedContainer {
+                status,
+                followed,
+                is_unhealthy: false,
+            },
+        );
     }
 
     fn home(&self, id: &InstanceId) -> PathBuf {
@@ -182,6 +207,15 @@ impl ContainerDriver {
             .map_or(Status::Absent, |seen| seen.status.clone())
     }
 
+    pub(crate) fn health_check(&self, id: &InstanceId) -> Option<HealthCheck> {
+        Handle::read(&self.home(id))?.check
+    }
+
+    pub(crate) fn is_unhealthy(&self, id: &InstanceId) -> bool {
+        let is_said = self.seen().get(id).is_some_and(|seen| seen.is_unhealthy);
+        is_said && self.health_check(id).is_some()
+    }
+
     pub(crate) fn known(&self) -> Vec<InstanceId> {
         self.seen().keys().cloned().collect()
     }
@@ -208,7 +242,8 @@ impl ContainerDriver {
             Err(error) if !error.is_missing() && !error.is_conflict() => return Err(error.into()),
             _ => {}
         }
-        if let Ok(Some(found)) = self.inspect(&name).await {
+        if let Ok(Some(found)) = engine.container(&name).await {
+            self.copy_rest(id).await;
             self.note_end(id, found.state.unwrap_or_default())?;
         }
         let options = RemoveContainerOptionsBuilder::default()
@@ -237,22 +272,6 @@ impl ContainerDriver {
     /// Forgets an instance whose folder is about to be removed.
     pub(crate) fn forget(&self, id: &InstanceId) {
         self.seen().remove(id);
-    }
-
-    async fn inspect(&self, name: &str) -> Result<Option<ContainerInspectResponse>, EngineError> {
-        let found = self
-            .shared
-            .engine
-            .ask(format!("looking at {name}"), async |docker| {
-                docker
-                    .inspect_container(name, None::<InspectContainerOptions>)
-                    .await
-            });
-        match found.await {
-            Ok(found) => Ok(Some(found)),
-            Err(error) if error.is_missing() => Ok(None),
-            Err(error) => Err(error),
-        }
     }
 
     /// Notes how a container ended, unless that is known.
@@ -313,6 +332,11 @@ impl ContainerDriver {
             let label = container.labels.and_then(|mut labels| labels.remove(INSTANCE));
             let id = label.and_then(|label| InstanceId::parse(label.strip_prefix(&self.shared.scope)?));
             if let Some(id) = id {
+                if let Some(seen) = self.seen().get_mut(&id) {
+                    seen.is_unhealthy = container
+                        .status
+                        .is_some_and(|status| status.ends_with("(unhealthy)"));
+                }
                 let state = container.state.map(|state| state.to_string());
                 there.insert(id, state.unwrap_or_default());
             }
@@ -321,7 +345,8 @@ impl ContainerDriver {
             match (self.status(id), state.as_str()) {
                 (Status::Running(_), "running") => self.follow(id),
                 (Status::Running(_), "exited" | "dead") => {
-                    if let Some(found) = self.inspect(&self.name(id)).await? {
+                    if let Some(found) = self.shared.engine.container(&self.name(id)).await? {
+                        self.copy_rest(id).await;
                         self.note_end(id, found.state.unwrap_or_default())?;
                     }
                 }

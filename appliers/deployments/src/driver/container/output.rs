@@ -41,8 +41,12 @@ impl ContainerDriver {
         });
     }
 
-    /// Waits for the last output of a container that has ended.
-    pub(super) async fn written(&self, id: &InstanceId) {
+    /// Copies the last output of a container that has ended, as it may have while this node was down.
+    pub(super) async fn copy_rest(&self, id: &InstanceId) {
+        if !matches!(self.status(id), crate::driver::Status::Running(_)) {
+            return;
+        }
+        self.follow(id);
         let done = async {
             while self.seen().get(id).is_some_and(|seen| seen.followed) {
                 tokio::time::sleep(Duration::from_millis(10)).await;
@@ -90,7 +94,7 @@ impl ContainerDriver {
             };
             let time = String::from_utf8_lossy(&piece[..space]);
             // The engine is asked for whole seconds. Times are of one length.
-            if *time <= *before[stream] {
+            if *time <= *before[stream].trim_end() {
                 continue;
             }
             let line = &mut begun[stream];
@@ -113,7 +117,7 @@ impl ContainerDriver {
 
 /// A time of the engine (RFC 3339, UTC) in seconds since 1970; 0 for none.
 fn seconds(time: &str) -> i32 {
-    let parsed = chrono::DateTime::parse_from_rfc3339(time);
+    let parsed = chrono::DateTime::parse_from_rfc3339(time.trim_end());
     parsed.map_or(0, |time| i32::try_from(time.timestamp()).unwrap_or(0))
 }
 

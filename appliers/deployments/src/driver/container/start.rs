@@ -1,5 +1,6 @@
 //! Starting a container, once.
 
+use super::declared;
 use super::{ContainerDriver, Handle, INSTANCE, SCOPE};
 use crate::data::Store;
 use crate::driver::procfs;
@@ -13,15 +14,13 @@ use bollard::query_parameters::{
     CreateContainerOptionsBuilder, DownloadFromContainerOptionsBuilder, StartContainerOptions,
 };
 use futures::TryStreamExt;
-use onward_statemachine::deployments::apps::{Container, Name};
+use onward_statemachine::deployments::apps::{Container, Instruction, Name};
 use onward_statemachine::deployments::releases;
 use std::collections::{BTreeMap, HashMap};
 use std::io::Read;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The path of the app's persistent folder in its container.
-const DATA_DIR: &str = "/data";
 /// The port of an image that exposes none.
 const PORT: u16 = 8080;
 /// The size of the engine's own copy of an output, of which there are two: this node has copied it by then.
@@ -32,8 +31,8 @@ pub(super) const START: Duration = Duration::from_secs(120);
 const NEVER: &str = "0001-01-01";
 
 /// The specification of a container.
-#[derive(Debug, Clone)]
-pub(crate) struct Contained {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Contained {
     /// The id of the image, which is on this machine.
     pub(crate) image: String,
     /// Shell text to run instead of the image's own command, if there is any.
@@ -41,12 +40,34 @@ pub(crate) struct Contained {
     pub(crate) container: Container,
     /// The private names of apps.
     pub(crate) hosts: Vec<String>,
-    pub(crate) env: BTreeMap<String, String>,
+    /// Whether what the image declares holds.
+    pub(crate) heeds_image: bool,
+    /// Whether the image has files where the app's data usually are.
+    pub(crate) fills_data: bool,
+}
+
+impl Contained {
+    fn heeds(&self, instruction: Instruction) -> bool {
+        self.heeds_image && !self.container.ignored.contains(&instruction)
+    }
+
+    /// All words that run a command of the app's own.
+    pub(super) fn command(&self, config: &ImageConfig, words: Vec<String>) -> Vec<String> {
+        match self.heeds(Instruction::Entrypoint) {
+            true => declared::behind_entrypoint(config, words),
+            false => words,
+        }
+    }
 }
 
 impl ContainerDriver {
     /// Starts the container of an instance, unless it was started before; returns its status.
-    pub(crate) async fn start(&self, id: &InstanceId, order: Contained) -> Result<Status, DriverError> {
+    pub(crate) async fn start(
+        &self,
+        id: &InstanceId,
+        order: &Contained,
+        env: &BTreeMap<String, String>,
+    ) -> Result<Status, DriverError> {
         let (name, home, engine) = (self.name(id), self.home(id), &self.shared.engine);
         if let Some(handle) = Handle::read(&home).filter(|handle| handle.address.is_some()) {
             return Ok(handle.status());
@@ -55,7 +76,7 @@ impl ContainerDriver {
             docker.inspect_image(&order.image).await
         });
         let config = image.await?.config.unwrap_or_default();
-        let port = port_of(&order, &config);
+        let port = port_of(order, &config);
         std::fs::create_dir_all(&home).map_err(DriverError::io(format!("making {}", home.display())))?;
         let mut handle = Handle {
             host: engine.host().unwrap_or_default(),
@@ -65,15 +86,22 @@ impl ContainerDriver {
             pid: 0,
             start_ticks: 0,
             ended: None,
+            check: declared::health_check(&config).filter(|_| order.heeds(Instruction::Healthcheck)),
         };
         handle.write(&home)?;
         // From here on there may be a container, which is to be removed even if it never starts.
         self.see(id, Status::Absent);
-        let found = match self.inspect(&name).await? {
+        let found = match engine.container(&name).await? {
             Some(found) => found,
             None => {
-                self.create(id, &name, order, port, &config).await?;
-                self.inspect(&name).await?.unwrap_or_default()
+                self.create(
+                    id,
+                    &name,
+                    Box::pin(self.body(&id.app, id.release, (order, env), &config)).await?,
+                )
+                .await?;
+                self.give_data(&id.app, &name, &config).await;
+                engine.container(&name).await?.unwrap_or_default()
             }
         };
         let started = found.state.as_ref().and_then(|state| state.started_at.as_deref());
@@ -84,7 +112,7 @@ impl ContainerDriver {
                 })
                 .await?;
         }
-        let found = self.inspect(&name).await?.unwrap_or_default();
+        let found = engine.container(&name).await?.unwrap_or_default();
         let pid = found.state.as_ref().and_then(|state| state.pid);
         handle.pid = pid.and_then(|pid| u32::try_from(pid).ok()).unwrap_or_default();
         handle.start_ticks = procfs::identify(handle.pid).map_or(0, |pid| pid.start_ticks);
@@ -95,7 +123,7 @@ impl ContainerDriver {
         self.follow(id);
         let state = found.state.unwrap_or_default();
         if state.running == Some(false) {
-            self.written(id).await;
+            self.copy_rest(id).await;
             self.note_end(id, state)?;
         }
         Ok(self.status(id))
@@ -105,28 +133,50 @@ impl ContainerDriver {
         &self,
         id: &InstanceId,
         name: &str,
-        order: Contained,
-        port: u16,
-        config: &ImageConfig,
+        body: ContainerCreateBody,
     ) -> Result<(), DriverError> {
-        let body = ContainerCreateBody {
-            labels: Some(HashMap::from([
-                (SCOPE.to_owned(), self.shared.scope.clone()),
-                (INSTANCE.to_owned(), format!("{}{id}", self.shared.scope)),
-            ])),
-            ..self.body(&id.app, id.release, order, port).await?
-        };
-        let options = CreateContainerOptionsBuilder::default().name(name).build();
-        let engine = &self.shared.engine;
-        let created = engine.ask_within(START, format!("making {name}"), async |docker| {
-            docker.create_container(Some(options), body).await
-        });
-        match created.await {
-            Err(error) if !error.is_conflict() => return Err(error.into()),
-            _ => {}
+        let labels = HashMap::from([
+            (SCOPE.to_owned(), self.shared.scope.clone()),
+            (INSTANCE.to_owned(), format!("{}{id}", self.shared.scope)),
+        ]);
+        match self
+            .make_container(
+                name,
+                ContainerCreateBody {
+                    labels: Some(labels),
+                    ..body
+                },
+            )
+            .await
+        {
+            Err(error) if !error.is_conflict() => Err(error.into()),
+            _ => Ok(()),
         }
-        self.give_data(&id.app, name, config).await;
-        Ok(())
+    }
+
+    pub(super) async fn make_container(
+        &self,
+        name: &str,
+        mut body: ContainerCreateBody,
+    ) -> Result<(), super::EngineError> {
+        let make = async |body: ContainerCreateBody| {
+            let options = CreateContainerOptionsBuilder::default().name(name).build();
+            let made = self
+                .shared
+                .engine
+                .ask_within(START, format!("making {name}"), async |docker| {
+                    docker.create_container(Some(options), body).await
+                });
+            made.await.map(drop)
+        };
+        match make(body.clone()).await {
+            Err(error) if error.to_string().contains("init binary") => {
+                tracing::warn!(%error, "a container runs without an init: install catatonit");
+                body.host_config.get_or_insert_default().init = None;
+                make(body).await
+            }
+            made => made,
+        }
     }
 
     /// Gives the folder for the data of an app to the user of its image.
@@ -147,8 +197,8 @@ impl ContainerDriver {
         &self,
         app: &Name,
         release: releases::Number,
-        order: Contained,
-        port: u16,
+        (order, env): (&Contained, &BTreeMap<String, String>),
+        config: &ImageConfig,
     ) -> Result<ContainerCreateBody, DriverError> {
         let network = self.network(app);
         self.make_network(&network).await?;
@@ -160,35 +210,45 @@ impl ContainerDriver {
                 .map(|name| format!("{name}:{}", gateway.addr()))
         });
         let hosts = hosts.collect();
+        let data_path = self.data_path(app, order, config).await?;
         let own = [
             ("HOST", "0.0.0.0".to_owned()),
-            ("PORT", port.to_string()),
-            ("DATA_DIR", DATA_DIR.to_owned()),
+            ("PORT", port_of(order, config).to_string()),
+            ("DATA_DIR", data_path.to_owned()),
             ("ONWARD_APP", app.0.clone()),
             ("ONWARD_RELEASE", release.to_string()),
         ];
         let own = own.map(|(variable, value)| format!("{variable}={value}"));
-        let env = order
-            .env
-            .iter()
-            .map(|(variable, value)| format!("{variable}={value}"));
-        let folder = self.data_folder(app);
-        let mut mounts = vec![Mount {
-            target: Some(DATA_DIR.to_owned()),
-            source: Some(folder.display().to_string()),
+        let env = env.iter().map(|(variable, value)| format!("{variable}={value}"));
+        let mut folders = vec![(self.data_folder(app), data_path.to_owned())];
+        folders.extend(self.volumes(app, &order.image, &order.container.volumes).await?);
+        let folders = folders
+            .into_iter()
+            .map(|(folder, path)| (folder.display().to_string(), path));
+        // Only a bind in text has SELinux label its folder (`z`), and no colon fits into one.
+        let (mounts, binds): (Vec<_>, Vec<_>) =
+            folders.partition(|(folder, path)| folder.contains(':') || path.contains(':'));
+        let mount = |(folder, path)| Mount {
+            source: Some(folder),
+            target: Some(path),
             typ: Some(MountType::BIND),
             ..Mount::default()
-        }];
-        let volumes = self.volumes(app, &order.image, &order.container.volumes).await?;
-        mounts.extend(volumes);
-        let shell = !order.run.is_empty();
+        };
         Ok(ContainerCreateBody {
-            image: Some(order.image),
+            image: Some(order.image.clone()),
             env: Some(env.chain(own).collect()),
-            entrypoint: shell.then(|| vec!["/bin/sh".to_owned(), "-c".to_owned()]),
-            cmd: shell.then(|| vec![order.run]),
+            // An entrypoint that is given also takes the place of the image's command.
+            entrypoint: (!order.run.is_empty())
+                .then(|| order.command(config, declared::by_shell(&order.run))),
             host_config: Some(HostConfig {
-                mounts: Some(mounts),
+                mounts: Some(mounts.into_iter().map(mount).collect()),
+                binds: Some(
+                    binds
+                        .iter()
+                        .map(|(folder, path)| format!("{folder}:{path}:z"))
+                        .collect(),
+                ),
+                init: (order.heeds_image && !declared::has_init(config)).then_some(true),
                 network_mode: Some(network),
                 extra_hosts: Some(hosts),
                 // A container that ended is replaced, not restarted.
@@ -259,7 +319,7 @@ impl ContainerDriver {
 }
 
 /// Where the app listens in its container.
-pub(super) fn port_of(order: &Contained, config: &ImageConfig) -> u16 {
+fn port_of(order: &Contained, config: &ImageConfig) -> u16 {
     order.container.port.or_else(|| exposed(config)).unwrap_or(PORT)
 }
 

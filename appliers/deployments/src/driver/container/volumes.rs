@@ -1,11 +1,12 @@
 //! Persistent folders of images: each is a folder in the app's data folder, and starts with the image's content at that
 //! path, as the volumes of engines do.
 
-use super::ContainerDriver;
+use super::declared::{self, DATA_DIR, DATA_DIR_APART};
 use super::engine::{Engine, EngineError};
+use super::{Contained, ContainerDriver};
 use crate::driver::DriverError;
 use crate::environment;
-use bollard::models::{ContainerCreateBody, Mount, MountType};
+use bollard::models::{ContainerCreateBody, ImageConfig};
 use bollard::query_parameters::{
     CreateContainerOptions, DownloadFromContainerOptionsBuilder, RemoveContainerOptionsBuilder,
 };
@@ -18,13 +19,39 @@ use std::path::{Path, PathBuf};
 use tokio::io::AsyncWriteExt;
 
 impl ContainerDriver {
-    /// The mounts of an app's volumes, whose folders are made and filled where they are missing.
+    /// Where the container has the folder for the data of its app.
+    pub(super) async fn data_path(
+        &self,
+        app: &Name,
+        order: &Contained,
+        config: &ImageConfig,
+    ) -> Result<&'static str, DriverError> {
+        let (data, folder) = (&self.shared.data, self.data_folder(app));
+        let looking = || DriverError::io(format!("looking into {}", folder.display()));
+        if !order.fills_data {
+            return Ok(DATA_DIR);
+        }
+        if !declared::volumes(config).any(|path| path == DATA_DIR) {
+            return Ok(if data.keep_apart(app).map_err(looking())? {
+                DATA_DIR_APART
+            } else {
+                DATA_DIR
+            });
+        }
+        if fs::read_dir(&folder).map_err(looking())?.next().is_none() {
+            self.fill(&order.image, DATA_DIR, &data.scratch(app, "data.all"), &folder)
+                .await?;
+        }
+        Ok(DATA_DIR)
+    }
+
+    /// The folders of an app's volumes, each with its path in the container. They are made and filled where they are missing.
     pub(super) async fn volumes(
         &self,
         app: &Name,
         image: &str,
         volumes: &BTreeMap<String, String>,
-    ) -> Result<Vec<Mount>, DriverError> {
+    ) -> Result<Vec<(PathBuf, String)>, DriverError> {
         let data = self.data_folder(app);
         let mut mounts = Vec::new();
         for (name, path) in volumes {
@@ -41,12 +68,7 @@ impl ContainerDriver {
                     self.fill(image, path, &scratch, &folder).await?;
                 }
             }
-            mounts.push(Mount {
-                target: Some(path.clone()),
-                source: Some(folder.display().to_string()),
-                typ: Some(MountType::BIND),
-                ..Mount::default()
-            });
+            mounts.push((folder, path.clone()));
         }
         Ok(mounts)
     }
@@ -58,7 +80,7 @@ impl ContainerDriver {
             .and_then(|()| fs::create_dir(scratch))
             .map_err(filling)?;
         let (new, archive) = (scratch.join("new"), scratch.join("tar"));
-        let written = export(&self.shared.engine, image, Path::new(path), &archive).await;
+        let written = export(&self.shared.engine, image, Path::new(path), (&archive, u64::MAX)).await;
         let is_there = match written {
             Ok(()) => true,
             Err(error) if error.is_missing() => false,
@@ -96,12 +118,12 @@ fn unpack(archive: Option<&PathBuf>, name: &str, new: &Path, folder: &Path) -> i
     fs::rename(&made, folder)
 }
 
-/// Writes a folder of an image into a tar archive, under the last component of its path.
+/// Writes a folder of an image into a tar archive, under the last component of its path. It is cut off after about `bytes_max`.
 pub(super) async fn export(
     engine: &Engine,
     image: &str,
     path: &Path,
-    archive: &Path,
+    (archive, mut bytes_max): (&Path, u64),
 ) -> Result<(), EngineError> {
     let body = ContainerCreateBody {
         image: Some(image.to_owned()),
@@ -122,8 +144,11 @@ pub(super) async fn export(
     let written = engine.ask(what, async |docker| {
         let mut pieces = docker.download_from_container(&container, Some(options));
         let mut file = tokio::fs::File::create(archive).await?;
-        while let Some(piece) = pieces.next().await {
-            file.write_all(&piece?).await?;
+        while bytes_max > 0
+            && let Some(piece) = pieces.next().await.transpose()?
+        {
+            bytes_max = bytes_max.saturating_sub(piece.len() as u64);
+            file.write_all(&piece).await?;
         }
         Ok(file.sync_all().await?)
     });

@@ -2,9 +2,11 @@
 
 use super::Site;
 use super::file::{open, open_folder};
+use super::rules::{self, Rules};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use http::StatusCode;
 use nix::errno::Errno;
 use sha2::{Digest, Sha256};
 use std::collections::HashMap;
@@ -13,11 +15,16 @@ use std::io::{self, Read, Seek, Write};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::SystemTime;
 
 const INDEX: &str = "index.html";
 const NOT_FOUND: &str = "404.html";
 /// The folder of well-known URIs (RFC 8615), served though its name begins with a dot.
 const WELL_KNOWN: &str = ".well-known";
+/// The endings of files that pages of earlier releases still load.
+const SCRIPTS: [&str; 6] = ["js", "mjs", "css", "wasm", "woff", "woff2"];
+/// The encodings that a build may have put beside a file, the best first, each with its ending.
+const ENCODINGS: [(&str, &str); 3] = [("br", "br"), ("zstd", "zst"), ("gzip", "gz")];
 /// Larger files are sent as they are.
 const COMPRESSED_MAX: u64 = 4 << 20;
 /// Smaller files fit into a packet or two uncompressed.
@@ -31,6 +38,8 @@ pub(super) struct Content {
     root: OwnedFd,
     build: String,
     spa: bool,
+    pub(super) rules: Rules,
+    earlier: Vec<(Content, SystemTime)>,
     /// Cached metadata, by the path of the file.
     known: Mutex<HashMap<PathBuf, Arc<FileMetadata>>>,
     kept: Mutex<usize>,
@@ -42,15 +51,29 @@ pub(super) struct FileMetadata {
     pub(super) tag: String,
     /// Compressed by gzip, if that is worth it.
     pub(super) gzip: Option<Bytes>,
+    /// Those of [`ENCODINGS`] that lie beside it.
+    pub(super) encodings: Vec<(&'static str, &'static str)>,
+    /// Whether it may be text in UTF-8. Other text says itself what it is in.
+    is_utf8: bool,
+}
+
+/// What a client asks for.
+pub(super) struct Question {
+    /// Decoded.
+    pub(super) path: String,
+    /// Whether a browser opens it as a page.
+    pub(super) is_page: bool,
+    /// The encodings that the client takes.
+    pub(super) encodings: Vec<String>,
 }
 
 /// The result of looking up a path.
 pub(super) enum PathLookup {
-    File(Page),
+    File(Page, StatusCode),
     /// A folder, whose path ends with `/`.
     Folder,
-    /// No such file; with the site's page for that case, if it has one.
-    Nothing(Option<Page>),
+    Moved(String, StatusCode),
+    Nothing,
 }
 
 pub(super) struct Page {
@@ -58,12 +81,24 @@ pub(super) struct Page {
     pub(super) size: u64,
     pub(super) kind: String,
     pub(super) known: Arc<FileMetadata>,
+    /// What `file` is compressed by.
+    pub(super) encoding: Option<&'static str>,
 }
 
 impl Content {
-    pub(super) fn open(site: &Site) -> io::Result<Self> {
+    pub(super) fn open(site: &Site, earlier: &[(Site, SystemTime)]) -> io::Result<Self> {
+        let root = open_folder(&site.folder)?;
+        let earlier = earlier
+            .iter()
+            .filter_map(|(site, until)| Some((Content::open(site, &[]).ok()?, *until)));
         Ok(Content {
-            root: open_folder(&site.folder)?,
+            rules: if site.heeds_rules {
+                Rules::read(&root)
+            } else {
+                Rules::default()
+            },
+            earlier: earlier.collect(),
+            root,
             build: site.build.clone(),
             spa: site.spa,
             known: Mutex::default(),
@@ -71,44 +106,95 @@ impl Content {
         })
     }
 
-    /// Resolves a decoded path to a file, the index of a folder, or the page `NAME.html`.
-    pub(super) fn find(&self, path: &str) -> io::Result<PathLookup> {
-        let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
-        let hidden = |part: &&str| part.starts_with('.') && *part != WELL_KNOWN;
-        if path.contains('\0') || parts.iter().any(hidden) {
-            return self.nothing(false);
+    pub(super) fn find(&self, question: &Question) -> io::Result<PathLookup> {
+        let Question {
+            path,
+            is_page,
+            encodings,
+        } = question;
+        let mut found = self.file(path, encodings)?;
+        let ending = Path::new(path).extension().and_then(|ending| ending.to_str());
+        for (earlier, until) in self
+            .earlier
+            .iter()
+            .filter(|_| ending.is_some_and(|ending| SCRIPTS.contains(&ending)))
+        {
+            if matches!(found, PathLookup::Nothing) && SystemTime::now() < *until {
+                found = earlier.file(path, encodings)?;
+            }
         }
-        let path_below: PathBuf = parts.iter().collect();
-        let is_folder = path.ends_with('/');
-        if is_folder || parts.is_empty() {
-            return match self.page(&path_below.join(INDEX))? {
-                Some(page) => Ok(PathLookup::File(page)),
-                None => self.nothing(true),
-            };
+        let has_file = !matches!(found, PathLookup::Nothing);
+        let (page, status) = match self.rules.redirect(path, has_file) {
+            Some(it) if it.status.is_redirection() => return Ok(PathLookup::Moved(it.to, it.status)),
+            Some(it) => (
+                rules::decoded(it.to.split('?').next().unwrap_or_default()),
+                it.status,
+            ),
+            None if has_file => return Ok(found),
+            // A name with an ending is a missing file, unless somebody opens it as a place in the app.
+            None if self.spa && !is_hidden(path) && (*is_page || ending.is_none() || path.ends_with('/')) => {
+                (INDEX.to_owned(), StatusCode::OK)
+            }
+            None => (NOT_FOUND.to_owned(), StatusCode::NOT_FOUND),
+        };
+        for (page, status) in [
+            (format!("{page}/"), status),
+            (page, status),
+            (NOT_FOUND.to_owned(), StatusCode::NOT_FOUND),
+        ] {
+            if let PathLookup::File(page, _) = self.file(&page, encodings)? {
+                return Ok(PathLookup::File(page, status));
+            }
         }
-        if let Some(page) = self.page(&path_below)? {
-            return Ok(PathLookup::File(page));
-        }
-        if self.page(&path_below.join(INDEX))?.is_some() {
-            return Ok(PathLookup::Folder);
-        }
-        let name = parts.last().copied().unwrap_or_default();
-        let named = path_below.with_file_name(format!("{name}.html"));
-        match self.page(&named)? {
-            Some(page) => Ok(PathLookup::File(page)),
-            // A name with an extension is a missing file, not a route within the page.
-            None => self.nothing(!name.contains('.')),
-        }
+        Ok(PathLookup::Nothing)
     }
 
-    fn nothing(&self, place: bool) -> io::Result<PathLookup> {
-        if self.spa
-            && place
-            && let Some(page) = self.page(Path::new(INDEX))?
-        {
-            return Ok(PathLookup::File(page));
+    /// Resolves a path to a file, the index of a folder, or the page `NAME.html`.
+    fn file(&self, path: &str, encodings: &[String]) -> io::Result<PathLookup> {
+        if is_hidden(path) {
+            return Ok(PathLookup::Nothing);
         }
-        Ok(PathLookup::Nothing(self.page(Path::new(NOT_FOUND))?))
+        let below: PathBuf = path.split('/').filter(|part| !part.is_empty()).collect();
+        let (index, is_folder) = (below.join(INDEX), path.ends_with('/') || path.is_empty());
+        let names = if is_folder {
+            vec![index.clone()]
+        } else {
+            vec![below.clone(), index.clone(), with_ending(&below, "html")]
+        };
+        for name in names {
+            match self.page(&name)? {
+                Some(_) if name == index && !is_folder => return Ok(PathLookup::Folder),
+                Some(page) => {
+                    return Ok(PathLookup::File(
+                        self.encoded(&name, page, encodings)?,
+                        StatusCode::OK,
+                    ));
+                }
+                None => {}
+            }
+        }
+        Ok(PathLookup::Nothing)
+    }
+
+    /// A page as the build has compressed it, if the client takes that.
+    fn encoded(&self, path: &Path, page: Page, taken: &[String]) -> io::Result<Page> {
+        let best = page
+            .known
+            .encodings
+            .iter()
+            .find(|(name, _)| taken.iter().any(|taken| taken == name))
+            .copied();
+        let Some((name, ending)) = best else {
+            return Ok(page);
+        };
+        Ok(match self.page(&with_ending(path, ending))? {
+            Some(encoded) => Page {
+                kind: page.kind,
+                encoding: Some(name),
+                ..encoded
+            },
+            None => page,
+        })
     }
 
     fn page(&self, path: &Path) -> io::Result<Option<Page>> {
@@ -144,6 +230,7 @@ impl Content {
         let size = metadata.len();
         let known = self.known(path, &file, size, is_text)?;
         let kind = match (kind.type_().as_str(), kind.subtype().as_str()) {
+            ("text", _) if !known.is_utf8 => kind.essence_str().to_owned(),
             // RFC 9239 specifies `text/javascript`.
             (_, "javascript") => "text/javascript; charset=utf-8".to_owned(),
             ("text", _) => format!("{}; charset=utf-8", kind.essence_str()),
@@ -154,6 +241,7 @@ impl Content {
             size,
             kind,
             known,
+            encoding: None,
         }))
     }
 
@@ -162,20 +250,33 @@ impl Content {
         if let Some(known) = lock().get(path) {
             return Ok(Arc::clone(known));
         }
+        let encodings = ENCODINGS
+            .into_iter()
+            .filter(|(_, ending)| open(&self.root, &with_ending(path, ending)).is_ok());
+        let encodings = encodings.collect();
         if size > HASHED_MAX {
             let tag = format!("{}-{size:x}", self.build);
-            return Ok(Arc::new(FileMetadata { tag, gzip: None }));
+            return Ok(Arc::new(FileMetadata {
+                tag,
+                gzip: None,
+                encodings,
+                is_utf8: true,
+            }));
         }
         let mut digest = Sha256::new();
         let mut compressed = (is_text && (COMPRESSED_MIN..=COMPRESSED_MAX).contains(&size))
             .then(|| GzEncoder::new(Vec::new(), Compression::default()));
-        let mut buffer = vec![0; 64 << 10];
+        let (mut buffer, mut is_utf8) = (vec![0; 64 << 10], None);
         loop {
             let count = file.read(&mut buffer)?;
             if count == 0 {
                 break;
             }
             digest.update(&buffer[..count]);
+            // By its beginning, whose last character may be cut.
+            is_utf8.get_or_insert_with(|| {
+                !str::from_utf8(&buffer[..count]).is_err_and(|error| error.error_len().is_some())
+            });
             if let Some(compressed) = &mut compressed {
                 compressed.write_all(&buffer[..count])?;
             }
@@ -188,6 +289,8 @@ impl Content {
         let gzip = compressed.map(GzEncoder::finish).transpose()?;
         let known = Arc::new(FileMetadata {
             tag,
+            encodings,
+            is_utf8: is_utf8.unwrap_or(true),
             gzip: gzip
                 .filter(|bytes| (bytes.len() as u64) < size)
                 .and_then(|bytes| self.keep(bytes)),
@@ -205,4 +308,17 @@ impl Content {
             Bytes::from(bytes)
         })
     }
+}
+
+fn is_hidden(path: &str) -> bool {
+    let is_dotted = |part: &str| part.starts_with('.') && part != WELL_KNOWN;
+    path.contains('\0')
+        || path.split('/').any(is_dotted)
+        || rules::FILES.contains(&path.trim_start_matches('/'))
+}
+
+fn with_ending(path: &Path, ending: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.extend([".", ending].map(std::ffi::OsStr::new));
+    name.into()
 }

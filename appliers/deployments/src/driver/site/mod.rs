@@ -6,6 +6,7 @@
 mod content;
 mod file;
 mod respond;
+mod rules;
 
 use super::process::{kept, write_durably};
 use super::{DriverError, InstanceId, Status, procfs};
@@ -21,12 +22,15 @@ use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio_util::sync::CancellationToken;
 
 const HANDLE: &str = "site.json";
 /// How long a connection may wait for the head of its next request.
 const IDLE: Duration = Duration::from_secs(180);
+/// How long the scripts of a release are served after the next one has come, for pages that are still open.
+const EARLIER_FOR: Duration = Duration::from_secs(24 * 3600);
+const EARLIER_MAX: usize = 3;
 
 /// Serves static sites.
 pub(crate) struct SiteDriver {
@@ -47,6 +51,9 @@ struct RunningSite {
 struct Handle {
     site: Site,
     listens: SocketAddr,
+    /// The releases that it followed on this node, the last one first, and until when each counts.
+    #[serde(default)]
+    earlier: Vec<(Site, SystemTime)>,
 }
 
 /// A static site to serve.
@@ -57,6 +64,18 @@ pub struct Site {
     pub(crate) build: String,
     /// Whether the site is a single-page app, whose page handles paths without a file.
     pub(crate) spa: bool,
+    /// Whether its own redirects and headers count.
+    #[serde(default)]
+    pub(crate) heeds_rules: bool,
+}
+
+impl Site {
+    /// The lines of its rules that do not count.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        file::open_folder(&self.folder)
+            .map(|root| rules::Rules::read(&root).notes)
+            .unwrap_or_default()
+    }
 }
 
 impl SiteDriver {
@@ -129,7 +148,11 @@ impl SiteDriver {
         let taken = TcpListener::bind((address.unwrap_or(self.address), 0));
         let taken = taken.and_then(|listener| listener.local_addr());
         let listens = taken.map_err(DriverError::io("finding a free port"))?;
-        let handle = Handle { site, listens };
+        let handle = Handle {
+            earlier: self.earlier(id, &site),
+            site,
+            listens,
+        };
         let text = serde_json::to_vec(&handle).expect("a handle has nothing that JSON refuses");
         write_durably(&home.join(HANDLE), &text)
             .map_err(DriverError::io(format!("writing the handle of instance {id}")))?;
@@ -144,12 +167,33 @@ impl SiteDriver {
         Ok(status)
     }
 
+    /// The releases of an app that this node serves, and those that these have followed.
+    fn earlier(&self, id: &InstanceId, site: &Site) -> Vec<(Site, SystemTime)> {
+        let others: Vec<InstanceId> = self
+            .seen()
+            .keys()
+            .filter(|other| other.app == id.app)
+            .cloned()
+            .collect();
+        let (mut earlier, now) = (Vec::<(Site, SystemTime)>::new(), SystemTime::now());
+        let handles = others.iter().rev().filter_map(|other| self.handle(other));
+        for (other, until) in
+            handles.flat_map(|it| [(it.site, now + EARLIER_FOR)].into_iter().chain(it.earlier))
+        {
+            if until > now && other != *site && earlier.iter().all(|(known, _)| *known != other) {
+                earlier.push((other, until));
+            }
+        }
+        earlier.truncate(EARLIER_MAX);
+        earlier
+    }
+
     /// Begins to serve.
     fn listen(&self, id: &InstanceId, handle: &Handle) -> io::Result<Status> {
         let listener = TcpListener::bind(handle.listens)?;
         listener.set_nonblocking(true)?;
         let listener = tokio::net::TcpListener::from_std(listener)?;
-        let content = Arc::new(Content::open(&handle.site)?);
+        let content = Arc::new(Content::open(&handle.site, &handle.earlier)?);
         let stop = CancellationToken::new();
         self.seen().insert(
             id.clone(),
@@ -205,7 +249,10 @@ async fn serve(listener: tokio::net::TcpListener, content: Arc<Content>, stop: C
                 async move { Ok::<_, Infallible>(respond::respond(&content, request).await) }
             });
             let mut server = hyper::server::conn::http1::Builder::new();
-            server.timer(TokioTimer::new()).header_read_timeout(IDLE);
+            server
+                .timer(TokioTimer::new())
+                .header_read_timeout(IDLE)
+                .max_headers(onward_servers_ingress::HEADERS_MAX + 8);
             let connection = server.serve_connection(TokioIo::new(stream), service);
             tokio::select! {
                 // A connection that breaks off needs no handling.

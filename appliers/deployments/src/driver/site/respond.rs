@@ -1,6 +1,6 @@
 //! Answers of a static site, as RFC 9110 has them: conditional, in part, and compressed.
 
-use super::content::{Content, Page, PathLookup};
+use super::content::{Content, Page, PathLookup, Question};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -19,7 +19,7 @@ type Body = UnsyncBoxBody<Bytes, io::Error>;
 /// Browsers ask each time whether they still have the newest, which costs no body.
 const CACHED: HeaderValue = HeaderValue::from_static("public, max-age=0, must-revalidate");
 
-pub(super) async fn respond(content: &Arc<Content>, request: Request<Incoming>) -> Response<Body> {
+pub(super) async fn respond(content: &Arc<Content>, mut request: Request<Incoming>) -> Response<Body> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         let mut response = plain(
             StatusCode::METHOD_NOT_ALLOWED,
@@ -34,25 +34,50 @@ pub(super) async fn respond(content: &Arc<Content>, request: Request<Incoming>) 
     let Ok(decoded) = percent_decode_str(&path).decode_utf8().map(String::from) else {
         return plain(StatusCode::NOT_FOUND, "there is nothing here\n");
     };
+    // Only GET has ranges (RFC 9110 section 14.2).
+    if request.method() == Method::HEAD {
+        request.headers_mut().remove(header::RANGE);
+    }
+    let accepts = request
+        .headers()
+        .get(header::ACCEPT)
+        .and_then(|value| value.to_str().ok());
+    let question = Question {
+        path: decoded.clone(),
+        is_page: accepts.is_some_and(|types| types.contains("text/html")),
+        encodings: encodings(request.headers()),
+    };
     let reads = Arc::clone(content);
-    let found = tokio::task::spawn_blocking(move || reads.find(&decoded)).await;
+    let found = tokio::task::spawn_blocking(move || reads.find(&question)).await;
     let found = found.unwrap_or_else(|error| Err(io::Error::other(error)));
     let mut response = match found {
-        Ok(PathLookup::File(page)) => send(page, request.headers()).await,
-        Ok(PathLookup::Folder) => moved(&path, request.uri().query()),
-        Ok(PathLookup::Nothing(Some(page))) => {
+        Ok(PathLookup::File(page, StatusCode::OK)) => send(page, request.headers()).await,
+        Ok(PathLookup::File(page, status)) => {
             let mut response = send(page, &HeaderMap::new()).await;
             if response.status() == StatusCode::OK {
-                *response.status_mut() = StatusCode::NOT_FOUND;
+                *response.status_mut() = status;
             }
             response
         }
-        Ok(PathLookup::Nothing(None)) => plain(StatusCode::NOT_FOUND, "there is nothing here\n"),
+        // A folder is asked for with its slash, so that links in its page lead where they should. Relative, since only the
+        // ingress knows under which name the site is; with `./`, a name with a colon is no scheme.
+        Ok(PathLookup::Folder) => {
+            let to = format!("./{}/", path.rsplit('/').next().unwrap_or_default());
+            moved(&to, request.uri().query(), StatusCode::MOVED_PERMANENTLY)
+        }
+        Ok(PathLookup::Moved(to, status)) => moved(&to, request.uri().query(), status),
+        Ok(PathLookup::Nothing) => plain(StatusCode::NOT_FOUND, "there is nothing here\n"),
         Err(error) => {
             tracing::warn!(%error, path, "a file of a static site cannot be read");
             plain(StatusCode::INTERNAL_SERVER_ERROR, "this cannot be read now\n")
         }
     };
+    let is_missing = response.status().is_client_error() || response.status().is_server_error();
+    content.rules.set_headers(&decoded, response.headers_mut());
+    // A file that is missing now may come with the next release.
+    if is_missing {
+        response.headers_mut().insert(header::CACHE_CONTROL, CACHED);
+    }
     if request.method() == Method::HEAD {
         *response.body_mut() = full(Bytes::new());
     }
@@ -73,30 +98,24 @@ fn plain(status: StatusCode, text: &'static str) -> Response<Body> {
     response
 }
 
-/// A folder is asked for with its slash, so that links in its page lead where they should. Relative, since only the ingress
-/// knows under which name and path the site is.
-fn moved(path: &str, query: Option<&str>) -> Response<Body> {
-    let name = path.rsplit('/').next().unwrap_or_default();
-    let query = query.map(|query| format!("?{query}")).unwrap_or_default();
-    // With `./`, a name with a colon is no scheme.
-    let to = HeaderValue::try_from(format!("./{name}/{query}"));
-    let mut response = plain(
-        StatusCode::MOVED_PERMANENTLY,
-        "this is a folder: its path ends with /\n",
-    );
-    if let Ok(to) = to {
+/// The query goes along, unless the target has its own.
+fn moved(to: &str, query: Option<&str>, status: StatusCode) -> Response<Body> {
+    let query = query
+        .filter(|_| !to.contains(['?', '#']))
+        .map(|query| format!("?{query}"));
+    let mut response = plain(status, "this is elsewhere\n");
+    if let Ok(to) = HeaderValue::try_from(format!("{to}{}", query.unwrap_or_default())) {
         response.headers_mut().insert(header::LOCATION, to);
     }
     response
 }
 
 async fn send(page: Page, asked: &HeaderMap) -> Response<Body> {
-    let wants_part = asked.contains_key(header::RANGE);
     let gzip = page
         .known
         .gzip
         .clone()
-        .filter(|_| !wants_part && takes_gzip(asked));
+        .filter(|_| encodings(asked).iter().any(|taken| taken == "gzip"));
     let tag = match &gzip {
         Some(_) => format!("\"{}-gzip\"", page.known.tag),
         None => format!("\"{}\"", page.known.tag),
@@ -105,7 +124,7 @@ async fn send(page: Page, asked: &HeaderMap) -> Response<Body> {
     let headers = response.headers_mut();
     headers.insert(header::ETAG, text(&tag));
     headers.insert(header::CACHE_CONTROL, CACHED);
-    if page.known.gzip.is_some() {
+    if page.known.gzip.is_some() || page.encoding.is_some() || !page.known.encodings.is_empty() {
         headers.insert(header::VARY, HeaderValue::from_static("accept-encoding"));
     }
     if is_known(asked, &tag) {
@@ -114,6 +133,9 @@ async fn send(page: Page, asked: &HeaderMap) -> Response<Body> {
     }
     headers.insert(header::CONTENT_TYPE, text(&page.kind));
     headers.insert(header::ACCEPT_RANGES, HeaderValue::from_static("bytes"));
+    if let Some(encoding) = page.encoding {
+        headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(encoding));
+    }
     if let Some(gzip) = gzip {
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
         headers.insert(header::CONTENT_LENGTH, gzip.len().into());
@@ -152,15 +174,18 @@ fn text(text: &str) -> HeaderValue {
     HeaderValue::try_from(text).expect("tags, types and numbers are ASCII")
 }
 
-fn takes_gzip(asked: &HeaderMap) -> bool {
-    let encodings = asked
+/// The encodings that a client takes; none for a part, which is one of the file as it is.
+fn encodings(asked: &HeaderMap) -> Vec<String> {
+    let all = asked
         .get(header::ACCEPT_ENCODING)
-        .and_then(|value| value.to_str().ok());
-    encodings.unwrap_or_default().split(',').any(|encoding| {
+        .filter(|_| !asked.contains_key(header::RANGE));
+    let all = all.and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let taken = all.split(',').filter_map(|encoding| {
         let (name, weight) = encoding.split_once(';').unwrap_or((encoding, ""));
         let refused = matches!(weight.trim(), "q=0" | "q=0.0" | "q=0.00" | "q=0.000");
-        matches!(name.trim(), "gzip" | "*") && !refused
-    })
+        (!refused).then(|| name.trim().replace('*', "gzip").to_ascii_lowercase())
+    });
+    taken.collect()
 }
 
 /// Whether the client has this already.
