@@ -1,6 +1,6 @@
 //! A connection to an instance by HTTP/1.1.
 //!
-//! It has no task of its own: the request that uses it polls it, which spares two changes of task for each answer.
+//! It has no task of its own: the request that uses it polls it, so that interim answers arrive in the client's task.
 
 use crate::HEADERS_MAX;
 use crate::upload::Upload;

@@ -60,7 +60,7 @@ impl ContainerDriver {
                     docker.inspect_image(&order.image).await
                 });
                 let config = image.await?.config.unwrap_or_default();
-                let body = Box::pin(self.body(&app, release, (&order, &env), &config)).await?;
+                let body = self.body(&app, release, (&order, &env), &config).await?;
                 let name = self
                     .make(body, order.command(&config, exec.words), terminal)
                     .await?;

@@ -97,7 +97,7 @@ impl ContainerDriver {
                 self.create(
                     id,
                     &name,
-                    Box::pin(self.body(&id.app, id.release, (order, env), &config)).await?,
+                    self.body(&id.app, id.release, (order, env), &config).await?,
                 )
                 .await?;
                 self.give_data(&id.app, &name, &config).await;
@@ -169,11 +169,11 @@ impl ContainerDriver {
                 });
             made.await.map(drop)
         };
-        match make(body.clone()).await {
+        match Box::pin(make(body.clone())).await {
             Err(error) if error.to_string().contains("init binary") => {
                 tracing::warn!(%error, "a container runs without an init: install catatonit");
                 body.host_config.get_or_insert_default().init = None;
-                make(body).await
+                Box::pin(make(body)).await
             }
             made => made,
         }
