@@ -154,9 +154,16 @@ async fn processes_are_struck_and_come_back() {
         Fault::EmptyDisk(Target::Leader),
     ];
     for isolation in [Isolation::Namespaces, Isolation::Loopback] {
-        if let Some((dir, cluster)) = cluster(isolation, 3, fittings(&[], 0)).await {
-            let records = carry_out(&cluster, dir.path(), &in_a_row(&faults, SECOND)).await;
-            assert!(!records.is_empty());
+        if let Some((_dir, cluster)) = cluster(isolation, 3, fittings(&[], 0)).await {
+            // Each of the last three takes a disk, and the cluster has to heal between two losses.
+            for part in [&faults[..6], &faults[6..7], &faults[7..]] {
+                let history = tempfile::tempdir().expect("a directory");
+                assert!(
+                    !carry_out(&cluster, history.path(), &in_a_row(part, SECOND))
+                        .await
+                        .is_empty()
+                );
+            }
             let members = cluster.status(1).await.expect("answers").members;
             assert_eq!(members.len(), 3, "{members:?}");
         }
