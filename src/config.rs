@@ -10,6 +10,7 @@ use anyhow::{Context, Error, bail, ensure};
 use clap::Args;
 use onward_access::{Keys, Networks};
 use onward_appliers_backups::config::Backup;
+use onward_appliers_certificates as certificates;
 use onward_appliers_deployments as deployments;
 use onward_appliers_deployments::config::{Apps, Git, Ingress};
 use onward_appliers_files as files;
@@ -154,6 +155,9 @@ pub struct Config {
     pub zeo: zeo::Config,
     /// The settings of the ingress.
     pub ingress: Ingress,
+    /// How the site gets certificates.
+    #[serde(skip_serializing_if = "certificates::Config::is_default")]
+    pub acme: certificates::Config,
     /// The settings for the git repositories that apps come from.
     pub git: Git,
     /// The settings for apps on this node.
@@ -262,6 +266,7 @@ impl Default for Config {
             dns: dns::Config::default(),
             zeo: zeo::Config::default(),
             ingress: Ingress::default(),
+            acme: certificates::Config::default(),
             git: Git::default(),
             apps: Apps::default(),
             disk: Disk::default(),
@@ -428,6 +433,7 @@ impl Config {
         self.deployments().check().map_err(Error::msg)?;
         self.dns.check().map_err(Error::msg)?;
         self.dhcp.check()?;
+        self.acme.check().map_err(Error::msg)?;
         let silent_s = self.boot.silent_after_s;
         ensure!(
             silent_s == 0 || silent_s >= 120,

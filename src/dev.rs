@@ -34,7 +34,7 @@ pub struct Flags {
     /// Keep the cluster here, and resume the one that is there already; a temporary directory without
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// The first node's HTTP port; peers are at +1, DNS at +53, ingress at +80, node i at +100 x (i-1). 0 picks free ones
+    /// The first node's HTTP port; peers are at +1, DNS at +53, ingress at +80 and +43, node i at +100 x (i-1). 0 picks free ones
     #[arg(long, value_name = "P")]
     base_port: Option<u16>,
     /// Print one line of JSON once all are ready, then nothing
@@ -55,7 +55,7 @@ const BASE_PORT: u16 = 7400;
 /// The ports from which `--base-port 0` picks.
 const FREE_PORTS: std::ops::Range<u16> = 20_000..32_000;
 /// How many ports a cluster reserves: those of seven nodes, the one that it holds, and some that other programs may use.
-const PORTS_EACH: u16 = 60;
+const PORTS_EACH: u16 = 75;
 
 #[derive(Debug, Serialize)]
 struct Announcement<'a> {

@@ -77,8 +77,8 @@ impl InheritedSockets {
         match self.0.first() {
             None => Ok(()),
             Some(Socket { name, address, .. }) => bail!(
-                "the service manager's socket `{name}` listens on {address}, and neither http.listen nor ingress.listen is \
-                 that: make them the same"
+                "the service manager's socket `{name}` listens on {address}, and none of http.listen, ingress.listen and \
+                 ingress.listen_tls is that: make them the same"
             ),
         }
     }

@@ -29,6 +29,7 @@ pub const PORTS: &[Port] = &[
     port("tftp", 69, |config| &mut config.tftp.listen),
     port("zeo", 90, |config| &mut config.zeo.listen),
     port("ingress", 80, |config| &mut config.ingress.listen),
+    port("ingress_tls", 43, |config| &mut config.ingress.listen_tls),
     port("peer", 1, |config| &mut config.peer.listen),
 ];
 

@@ -24,6 +24,7 @@ pub fn by_setting(config: &Config) -> impl Iterator<Item = (&'static str, &Strin
         .as_ref()
         .and_then(|s3| s3.credentials_secret.as_ref());
     [
+        ("acme.binding_secret", config.acme.binding_secret.as_ref()),
         ("apps.registries_secret", config.apps.registries_secret.as_ref()),
         ("backup.s3.credentials_secret", of_store),
         ("bmc.accounts_secret", Some(&config.bmc.accounts_secret)),
@@ -105,6 +106,8 @@ mod tests {
             [git]
             credentials_secret = "git"
             ssh_keys = { "github.com" = "deploy-key" }
+            [acme]
+            binding_secret = "binding"
             [backup.s3]
             endpoint = "https://s3.example"
             bucket = "b"
@@ -118,7 +121,14 @@ mod tests {
             "a new one needs a line here"
         );
         let names = named(&toml::from_str(settings).expect("settings"));
-        let expected = ["controllers", "deploy-key", "git", "registries", "store"];
+        let expected = [
+            "binding",
+            "controllers",
+            "deploy-key",
+            "git",
+            "registries",
+            "store",
+        ];
         assert_eq!(names, expected.map(str::to_owned).into());
         assert_eq!(named(&Config::default()), BTreeSet::from(["bmc".to_owned()]));
     }

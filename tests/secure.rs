@@ -156,6 +156,17 @@ fn dev_makes_a_cluster_that_requires_access() {
 #[test]
 fn a_cluster_that_was_formed_open_is_moved_to_access_while_it_serves() {
     let cluster = Cluster::start(3);
+    let given = crate::https::self_signed(cluster.dir.path(), "given", "DNS:given.test");
+    let (certificate, key) = (given.to_string_lossy(), given.with_extension("key"));
+    cluster.ok(&[
+        "https",
+        "put",
+        "given",
+        "--certificate",
+        &certificate,
+        "--key",
+        &key.to_string_lossy(),
+    ]);
     let load = Load::start(&cluster, 3);
     let secure = || -> Value {
         let data = cluster.nodes[0].dir.join("data");
@@ -207,6 +218,11 @@ fn a_cluster_that_was_formed_open_is_moved_to_access_while_it_serves() {
     let authority = required["authority"].as_str().expect("a fingerprint");
     said(&elsewhere(&["login", server, "--authority", authority], &token));
     said(&elsewhere(&["kv", "put", "site/name", "north"], ""));
+    eventually("the key of the certificate is sealed anew", || {
+        said(&elsewhere(&["event", "list", "--area", "certificates"], "")).contains("applier:certificates")
+    });
+    let given = std::fs::read_to_string(&given).expect("readable");
+    crate::https::ask(&cluster.nodes[1].ingress_tls, &given, "given.test").expect("it still serves");
     for node in &cluster.nodes {
         eventually("no node takes a request without TLS", || {
             let put = onward(&["kv", "put", "site/name", "south", "--server", &node.http]).output();

@@ -206,6 +206,25 @@ impl Authority {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
         Ok((params.signed_by(&key, &self.issuer)?, key))
     }
+
+    /// As [`Authority::issue`], ready to be presented.
+    pub(crate) fn certify(
+        &self,
+        names: &[String],
+        purpose: Purpose,
+        now: SystemTime,
+        life: Duration,
+    ) -> Result<CertifiedKey, CertificateError> {
+        let (certificate, key) = self.issue(names, purpose, now, life)?;
+        // With the authority's own certificate, which a server that joins compares with the fingerprint that it was given.
+        let mut chain = vec![certificate.into(), self.certificate.clone()];
+        chain.extend(CertificateDer::pem_slice_iter(self.vouchers.as_bytes()).flatten());
+        Ok(CertifiedKey::from_der(
+            chain,
+            PrivateKeyDer::from(key),
+            &provider(),
+        )?)
+    }
 }
 
 /// The verifier of client certificates; a client may have none.
@@ -251,11 +270,7 @@ impl Current {
         now: SystemTime,
         life: Duration,
     ) -> Result<Self, CertificateError> {
-        let (certificate, key) = authority.issue(names, purpose, now, life)?;
-        // With the authority's own certificate, which a server that joins compares with the fingerprint that it was given.
-        let mut chain = vec![certificate.into(), authority.certificate.clone()];
-        chain.extend(CertificateDer::pem_slice_iter(authority.vouchers.as_bytes()).flatten());
-        let certificate = CertifiedKey::from_der(chain, PrivateKeyDer::from(key), &provider())?;
+        let certificate = authority.certify(names, purpose, now, life)?;
         Ok(Current {
             authority,
             issued: now,

@@ -13,6 +13,8 @@ mod renewal;
 mod secret;
 mod session;
 mod signatures;
+mod site_certificates;
+mod site_keys;
 mod tls;
 mod trust;
 mod uses;
@@ -30,6 +32,8 @@ pub use pem::{NotInFile, certificates as certificates_in};
 pub use renewal::{KeyRetirement, Renewal, RenewalError};
 pub use secret::{hash, hash_digits, new_secret};
 pub use session::{AuthorizedView, Caller, Denied, Name, Need, NotProposed, ReadResult, Session};
+pub use site_certificates::{ACME_TLS, NotACertificate, SiteCertificates, presenting};
+pub use site_keys::{SharedAuthority, SiteKeys, Unsealed};
 pub use tls::{ApiTls, MemberTls};
 pub use vault::{FirstKey, Vault, VaultError};
 

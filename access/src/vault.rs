@@ -23,7 +23,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 const FIRST_KEY_FILE: &str = "keys/sealing.json";
 const RECOVERY_BYTES: usize = 16;
 
-type Key = [u8; 64];
+pub(crate) type Key = [u8; 64];
 
 /// Why a secret was neither sealed nor opened.
 #[derive(Debug, thiserror::Error)]
@@ -63,16 +63,16 @@ impl fmt::Debug for Vault {
     }
 }
 
-fn seal(key: &Key, purpose: &str, plain: &[u8]) -> Vec<u8> {
+pub(crate) fn seal(key: &Key, purpose: &str, plain: &[u8]) -> Vec<u8> {
     let sealed = Aes256Siv::new(key.into()).encrypt([purpose], plain);
     sealed.expect("there is one header, and memory")
 }
 
-fn open(key: &Key, purpose: &str, sealed: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn open(key: &Key, purpose: &str, sealed: &[u8]) -> Option<Vec<u8>> {
     Aes256Siv::new(key.into()).decrypt([purpose], sealed).ok()
 }
 
-fn derive(from: &[u8], purpose: &str) -> Key {
+pub(crate) fn derive(from: &[u8], purpose: &str) -> Key {
     let mut key = [0; 64];
     let derived = Hkdf::<Sha256>::new(None, from).expand(purpose.as_bytes(), &mut key);
     derived.expect("64 bytes are not too many");

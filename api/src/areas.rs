@@ -64,6 +64,10 @@ areas! {
     Zones "zones" = Zones: dns::zones;
     /// To the settings of the site.
     Settings "settings" = Settings: settings;
+    /// An event of a certificate for HTTPS.
+    Certificates "certificates" = Certificates: certificates;
+    /// An event of an app's repository.
+    Pushes "pushes" = Pushes: deployments::pushes;
 }
 
 /// The routes that belong to no area of the log, or to several.

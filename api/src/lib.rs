@@ -18,6 +18,7 @@
 mod access;
 mod areas;
 mod batch;
+mod certificates;
 pub mod client;
 mod cluster;
 mod compat;

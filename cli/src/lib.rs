@@ -145,6 +145,12 @@ commands! {
         /// Show the requests, errors, latencies, memory and processor time of apps, live
         #[command(after_help = examples!["top", "top shop --count 1 -o json"])]
         Top(deployments::top::Top) => deployments::top::run,
+        /// Certificates for HTTPS: those that are ordered, and those that are given
+        #[command(subcommand, after_help = examples!["https list", "https put shop.example --certificate chain.pem --key key.pem"])]
+        Https(deployments::https::Command) => deployments::https::run,
+        /// Carry `git push` and `git fetch` from sshd to the cluster, as the `command` of a line of `authorized_keys`
+        #[command(after_help = examples!["git-shell"])]
+        GitShell(()) => deployments::git_shell::run,
         /// List scheduled jobs, and run one now
         #[command(subcommand, visible_alias = "jobs", after_help = examples!["job list hello", "job run hello backup"])]
         Job(job::Command) => job::run,

@@ -23,6 +23,8 @@ pub trait Apps: Send + Sync + 'static {
     fn figures(&self) -> BTreeMap<Name, AppFigures>;
     /// Where the ingress listens, and the domain below which every app has a name.
     fn ingress(&self) -> (Option<SocketAddr>, Option<String>);
+    /// Where the ingress listens for TLS.
+    fn ingress_tls(&self) -> Option<SocketAddr>;
     /// Connects to a copy of an app, on whichever node: at this port of its container, or at the one that it serves on. The
     /// connection is the input and the output of the command.
     fn connect(&self, app: Name, port: Option<u16>) -> BoxFuture<'_, Result<RunningCommand, String>>;

@@ -19,6 +19,7 @@ pub mod permissions;
 mod programs;
 mod propose;
 mod read;
+mod repositories;
 mod secrets;
 pub mod settings;
 mod tasks;
@@ -43,6 +44,7 @@ pub use names::{Names, QueryTrace, RecentQuery};
 pub use programs::{Program, Programs};
 pub use propose::{Proposal, ProposeError, Proposer};
 pub use read::{Freshness, Past, PastError, ReadError, Reader, Stamp};
+pub use repositories::{Bytestream, Pack, Received, Repositories};
 pub use secrets::{Secrets, Unsealed};
 pub use tasks::{Task, TaskError, TaskStatus, Tasks};
 

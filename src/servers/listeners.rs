@@ -10,8 +10,9 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use tokio::net::{TcpListener, UdpSocket};
 
-/// The name under which a service manager keeps the socket of the ingress.
+/// The names under which a service manager keeps the sockets of the ingress.
 const INGRESS: &str = "ingress.listen";
+const INGRESS_TLS: &str = "ingress.listen_tls";
 
 /// The listeners of all protocols but the API and the peers.
 #[derive(Default)]
@@ -23,6 +24,7 @@ pub struct Listeners {
     pub tftp: Slot<UdpSocket>,
     pub zeo: Slot<TcpListener>,
     pub ingress: Slot<TcpListener>,
+    pub ingress_tls: Slot<TcpListener>,
     pub inherited: InheritedSockets,
 }
 
@@ -52,6 +54,9 @@ impl Listeners {
             self.ingress.place(port(INGRESS), |address| {
                 tcp(self.inherited.listen(INGRESS, address))
             }),
+            self.ingress_tls.place(port(INGRESS_TLS), |address| {
+                tcp(self.inherited.listen(INGRESS_TLS, address))
+            }),
         ];
         let is_open = self.dhcp.listener.address().get().is_some();
         let address = in_force.config.dhcp.proxy_listen().filter(|_| is_open);
@@ -63,8 +68,10 @@ impl Listeners {
             is_optional: false,
         };
         placed.push(self.dhcp_proxy.place(Some(proxy), for_dhcp));
-        if port(INGRESS).is_some_and(|port| port.address.is_none()) {
-            self.inherited.release(INGRESS);
+        for setting in [INGRESS, INGRESS_TLS] {
+            if port(setting).is_some_and(|port| port.address.is_none()) {
+                self.inherited.release(setting);
+            }
         }
         placed.into_iter().filter_map(Result::err).collect()
     }

@@ -17,9 +17,12 @@ use crate::{access, secrets};
 use anyhow::Context;
 use axum::Router;
 use listeners::Listeners;
-use onward_access::{CertificateFiles, KeyRetirement, KeyRing, Renewal, Required};
+use onward_access::{
+    CertificateFiles, KeyRetirement, KeyRing, Renewal, Required, SharedAuthority, SiteCertificates, SiteKeys,
+};
 use onward_api::{Dependencies, Hosts};
 use onward_appliers_backups::{self as backups, Destination};
+use onward_appliers_certificates::Orders;
 use onward_appliers_deployments::{self as deployments, Deployments};
 use onward_appliers_dns::{Catalogs, Maintenance, Notifier, SecondaryZones};
 use onward_appliers_files as files;
@@ -132,6 +135,14 @@ impl Bound {
         ));
         schedule.configure(&own.backup)?;
 
+        let (https, api_names) = (node.site_certificates(), Live::new(own.acme.api_names.clone()));
+        apps.ingress()
+            .speak_tls(self.listeners.ingress_tls.listener.clone(), https.clone())?;
+        let dns_config = https.before(&self.dns_tls, api_names.clone());
+        if let Some(tls) = &mut self.https {
+            tls.server = https.before(&tls.server, api_names.clone());
+        }
+
         let Listeners {
             dns,
             dns_tls,
@@ -144,7 +155,7 @@ impl Bound {
         } = &self.listeners;
         let names = queries
             .clone()
-            .serve(dns.listener.clone(), dns_tls.listener.clone(), self.dns_tls);
+            .serve(dns.listener.clone(), dns_tls.listener.clone(), dns_config);
         let (dhcp, tftp) = (
             [dhcp.listener.clone(), dhcp_proxy.listener.clone()],
             tftp.listener.clone(),
@@ -156,6 +167,7 @@ impl Bound {
             dns: queries.clone(),
             zeo: self.zeo_config,
             files: files_config,
+            api_names,
             controllers: controllers.clone(),
             deployments: apps.clone(),
             backups: schedule.clone(),
@@ -169,6 +181,7 @@ impl Bound {
         ));
 
         let renewal = node.start_access();
+        node.start_certificates(&https);
         node.spawn(schedule.clone().run());
         node.start_machines(&controllers);
         node.start_boot(dhcp, tftp, files.clone());
@@ -201,6 +214,8 @@ impl Bound {
             logs: Some(apps.logs()),
             commands: Some(apps.commands()),
             apps: Some(apps.apps()),
+            repositories: Some(apps.repositories()),
+            https: Some(https),
             controllers: Some(controllers),
             names: Some(Arc::new(queries.clone())),
             programs: Some(programs),
@@ -315,6 +330,28 @@ impl Node {
         );
         self.drive(KeyRetirement::new(keys.clone()));
         Some(Renewal::serve(keys, self.members.clone(), self.context.clone()))
+    }
+
+    fn site_certificates(&self) -> Arc<SiteCertificates> {
+        let (members, data_dir) = (self.members.clone(), &self.layers.own.data_dir);
+        SiteCertificates::new(SiteKeys::serve(
+            self.keys.clone(),
+            self.required.clone(),
+            data_dir,
+            members,
+            self.context.clone(),
+        ))
+    }
+
+    fn start_certificates(&self, certificates: &Arc<SiteCertificates>) {
+        self.drive(SharedAuthority(certificates.keys().clone()));
+        let certificates = certificates.clone();
+        self.follow(
+            |config| Some((config.acme.clone(), config.ingress.domain.clone())),
+            move |(acme, domain), context| {
+                applier::drive(Orders::new(acme, domain, certificates.clone()), context)
+            },
+        );
     }
 
     fn start_machines(&self, controllers: &Arc<power::Controllers>) {

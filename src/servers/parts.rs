@@ -20,6 +20,7 @@ pub struct Parts {
     pub dns: Queries,
     pub zeo: Live<zeo::Config>,
     pub files: Live<files::Config>,
+    pub api_names: Live<Vec<String>>,
     pub controllers: Arc<Controllers>,
     pub deployments: Arc<Deployments>,
     pub backups: Arc<backups::Service>,
@@ -47,6 +48,7 @@ impl Parts {
         );
         self.zeo.set(config.zeo.clone());
         self.files.set(config.files.clone());
+        self.api_names.set(config.acme.api_names.clone());
         self.controllers.configure(config.bmc.clone());
         self.config.set(config);
         // Last, so that a port that opens answers by the new settings.

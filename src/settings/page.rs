@@ -12,7 +12,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("DNS", &["dns"]),
     ("Machines", &["dhcp", "tftp", "boot", "bmc"]),
     ("Objects", &["zeo"]),
-    ("Apps", &["ingress", "apps", "git"]),
+    ("Apps", &["ingress", "acme", "apps", "git"]),
     ("Files and backups", &["files", "backup"]),
     ("Consensus", &["peer"]),
 ];

@@ -63,6 +63,10 @@ areas! {
     Zones: dns::zones;
     /// The settings of the site.
     Settings: settings;
+    /// Certificates for HTTPS.
+    Certificates: certificates;
+    /// Commits that were pushed, here or elsewhere.
+    Pushes: deployments::pushes;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

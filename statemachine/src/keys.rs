@@ -171,6 +171,20 @@ pub const SECRETS_OF_SERVERS: u8 = 0x57;
 /// When tokens were last used, by name.
 pub const TOKEN_USES: u8 = 0x58;
 
+/// Certificates for HTTPS by name.
+pub const CERTIFICATES: u8 = 0x59;
+/// Their chains and sealed keys, by name; kept apart so that listing them stays cheap.
+pub const CERTIFICATE_PAIRS: u8 = 0x5a;
+/// Names of certificates by (host, name).
+pub const CERTIFICATE_HOSTS: u8 = 0x5b;
+/// Who issues certificates, one row.
+pub const CERTIFICATE_ISSUERS: u8 = 0x5c;
+
+/// What was noted of an app's repository, by app.
+pub const PUSH_WATCHES: u8 = 0x68;
+/// Repositories that the cluster keeps, by app.
+pub const PUSHED_REPOSITORIES: u8 = 0x69;
+
 /// Files by name.
 pub const FILES: u8 = 0x60;
 /// Content that is referred to, by digest.

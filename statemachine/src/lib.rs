@@ -17,6 +17,7 @@
 pub mod access;
 pub mod apply;
 mod areas;
+pub mod certificates;
 pub mod check;
 pub mod compat;
 mod core;

@@ -16,7 +16,7 @@ use std::time::Duration;
 type Probe = fn(&Secure, &str);
 
 /// The name in `onward dev --json`, the transport, and what a stranger gets.
-const SOCKETS: [(&str, &str, Probe); 9] = [
+const SOCKETS: [(&str, &str, Probe); 10] = [
     ("http", "tcp", is_asked_for_a_token),
     ("peer", "tcp", is_asked_for_a_certificate),
     ("dns", "udp", |_, address| gets_own_names_only(address, "+notcp")),
@@ -28,6 +28,7 @@ const SOCKETS: [(&str, &str, Probe); 9] = [
     ("tftp", "udp", gets_boot_files_only),
     ("zeo", "tcp", is_disconnected),
     ("ingress", "tcp", reaches_apps_only),
+    ("ingress_tls", "tcp", reaches_apps_only_by_tls),
 ];
 
 const PATIENCE: Option<Duration> = Some(Duration::from_secs(60));
@@ -38,6 +39,17 @@ const TFTP_FORBIDDEN: i32 = 69;
 fn is_asked_for_a_token(site: &Secure, address: &str) {
     let answer = stranger(site).get(format!("https://{address}/v1/kv")).send();
     assert_eq!(answer.expect("an answer").status(), 401);
+}
+
+fn reaches_apps_only_by_tls(_: &Secure, address: &str) {
+    let output = run(
+        Command::new("curl").args(["--insecure", "-sS", &format!("https://{address}/v1/kv")]),
+        "",
+    );
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains("no app has a route"),
+        "{output:?}"
+    );
 }
 
 fn is_asked_for_a_certificate(_: &Secure, address: &str) {

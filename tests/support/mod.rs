@@ -41,6 +41,8 @@ pub struct Node {
     pub tftp: String,
     pub zeo: String,
     pub ingress: String,
+    #[serde(default)]
+    pub ingress_tls: String,
 }
 
 /// The builder for every HTTP client of a test.

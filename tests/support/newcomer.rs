@@ -18,6 +18,7 @@ impl Cluster {
             tftp: String::new(),
             zeo: String::new(),
             ingress: ingress.to_string(),
+            ingress_tls: String::new(),
             dir,
         };
         std::fs::create_dir_all(&node.dir).expect("a directory");

@@ -26,6 +26,7 @@ mod transfer;
 pub use crate::cluster::backups::Download;
 pub use crate::deployments::commands::{Command, CommandInput, CommandOutput, Which as WhichInstance};
 pub use crate::deployments::logs::{LogFilter, Logs, WhichLogs};
+pub use crate::deployments::pushes::GitAnswer;
 pub use crate::files::{Download as FileDownload, Progress};
 pub use crate::history::client::{JournalFilter, JournalRange};
 pub use crate::objects::storages::Export;

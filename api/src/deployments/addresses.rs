@@ -8,10 +8,11 @@ use crate::server::app::App;
 use crate::server::params::Read;
 use crate::server::problem::{Problem, ZONE_RESERVED};
 use crate::server::request::{Params, Path};
-use onward_statemachine::Command;
-use onward_statemachine::deployments::apps::{self, Name, Protocol};
-use onward_statemachine::deployments::instances::{self, Active};
+use onward_statemachine::deployments::apps::{self, Name, Protocol, Route};
+use onward_statemachine::deployments::instances;
+use onward_statemachine::{Command, Fault, View, certificates};
 use serde::{Deserialize, Serialize};
+use std::net::SocketAddr;
 use utoipa::ToSchema;
 
 /// Where an app is reached; nowhere while nothing of it listens.
@@ -20,7 +21,11 @@ use utoipa::ToSchema;
 #[schema(as = AppAddresses)]
 pub struct Addresses {
     /// By the ingress of the node that answers: the routes of the app, or its name below `ingress.domain` if it has none.
+    /// With `https://` where there is a certificate that was ordered or given.
     pub urls: Vec<String>,
+    /// The same places by HTTPS, whichever authority signs for them.
+    #[serde(default)]
+    pub https: Vec<String>,
     /// By other apps: `NAME.internal:PORT`.
     pub private: Vec<String>,
 }
@@ -33,39 +38,59 @@ endpoints! {
         Named(Read, App), query<Read>, answer<Addresses>;
 }
 
-async fn get(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
+async fn get(app: App, Path(name): Path<String>, Params(query): Params<Read>) -> Answer {
     let name = Name(name);
-    let found = app.read(read.fresh, |view| {
-        let serving = instances::serving(view, &name)?.unwrap_or_default();
-        let mut addresses = Addresses::default();
-        if let Some(active) = serving.web().next_back() {
-            let ports = instances::private_ports(view)?.remove(&name).into_iter();
-            let ports = ports.flat_map(|ports| ports.own.into_iter().chain([ports.port]));
-            addresses.private = ports.map(|port| format!("{name}.internal:{port}")).collect();
-            addresses.urls = urls(&app, &name, active);
-        }
-        Ok(apps::get(view, &name)?.map(|_| addresses))
+    let found = app.read(query.fresh, |view| {
+        apps::get(view, &name)?
+            .map(|_| read(&app, view, &name))
+            .transpose()
     });
     found.await?.or_else(|| missing(&name))?.answer()
 }
 
-fn urls(app: &App, name: &Name, active: &Active) -> Vec<String> {
-    let ingress = app.dependencies.apps.as_ref().map(|apps| apps.ingress());
-    let Some((Some(listens), domain)) = ingress.filter(|_| active.protocol == Protocol::Http) else {
-        return Vec::new();
+pub(super) fn read(app: &App, view: &dyn View, name: &Name) -> Result<Addresses, Fault> {
+    let serving = instances::serving(view, name)?.unwrap_or_default();
+    let mut addresses = Addresses::default();
+    let Some(active) = serving.web().next_back() else {
+        return Ok(addresses);
     };
-    let port = if listens.port() == 80 {
-        String::new()
-    } else {
-        format!(":{}", listens.port())
+    let ports = instances::private_ports(view)?.remove(name).into_iter();
+    let ports = ports.flat_map(|ports| ports.own.into_iter().chain([ports.port]));
+    addresses.private = ports.map(|port| format!("{name}.internal:{port}")).collect();
+    let Some(node) = app
+        .dependencies
+        .apps
+        .as_ref()
+        .filter(|_| active.protocol == Protocol::Http)
+    else {
+        return Ok(addresses);
     };
-    match &active.routes[..] {
-        [] => Vec::from_iter(domain.map(|domain| format!("http://{name}.{domain}{port}/"))),
-        routes => routes
-            .iter()
-            .map(|route| format!("http://{}{port}{}", route.host, route.path))
-            .collect(),
+    let (plain, domain) = node.ingress();
+    // Until the site opens it, HTTPS is on loopback alone.
+    let secure = node
+        .ingress_tls()
+        .filter(|it| !it.ip().is_loopback() || plain.is_none_or(|plain| plain.ip().is_loopback()));
+    let own = domain.map(|domain| Route {
+        host: format!("{name}.{domain}"),
+        path: "/".to_owned(),
+    });
+    for Route { host, path } in active
+        .routes
+        .iter()
+        .chain(own.iter().filter(|_| active.routes.is_empty()))
+    {
+        let url = |scheme: &str, usual: u16, listens: Option<SocketAddr>| match listens?.port() {
+            port if port == usual => Some(format!("{scheme}://{host}{path}")),
+            port => Some(format!("{scheme}://{host}:{port}{path}")),
+        };
+        let (http, https) = (url("http", 80, plain), url("https", 443, secure));
+        let is_certified = certificates::best_for(view, host, app.dependencies.proposer.now())?.is_some();
+        addresses
+            .urls
+            .extend(https.clone().filter(|_| is_certified || http.is_none()).or(http));
+        addresses.https.extend(https);
     }
+    Ok(addresses)
 }
 
 /// Refuses a new app whose private name would be that of the site's zone.

@@ -11,6 +11,7 @@ pub(crate) mod instances;
 pub(crate) mod jobs;
 pub(crate) mod logs;
 pub(crate) mod nodes;
+pub(crate) mod pushes;
 pub(crate) mod releases;
 
 use crate::areas::Subject;
@@ -37,6 +38,7 @@ fn app_of(event: &Event) -> Option<&Name> {
         Event::Instances(event) => Some(event.app()),
         Event::AppData(event) => Some(event.app()),
         Event::Jobs(event) => Some(event.app()),
+        Event::Pushes(event) => Some(event.app()),
         _ => None,
     }
 }
@@ -57,6 +59,7 @@ happens_to_app!(
     log::data::Event,
     log::instances::Event,
     log::jobs::Event,
+    log::pushes::Event,
     log::releases::Event
 );
 

@@ -5,7 +5,10 @@ use crate::server::members::MEMBER;
 use crate::server::problem::{CERTIFICATE_FOREIGN, NOT_SIGNED_IN, Problem, TOKEN_UNKNOWN};
 use crate::server::request::Peer;
 use axum::extract::Request;
-use http::{Method, header};
+use axum::response::{IntoResponse, Response};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use http::{HeaderValue, Method, StatusCode, header};
 use onward_access::{Caller, Name, Need, Session, hash};
 pub(crate) use onward_statemachine::access::{Kind, Verb};
 use onward_statemachine::access::{Refusal, token_of};
@@ -19,6 +22,10 @@ use std::time::{Duration, Instant};
 
 /// How long a refused sign-in takes, so that guessing is slow.
 const REFUSED_SIGN_IN_TIME: Duration = Duration::from_millis(200);
+
+/// The routes that git asks, which sends a token as the password of `Basic`. No other route takes that: a browser would send it
+/// by itself.
+const GIT: &str = "/git/";
 
 /// The least time between two log messages about refused sign-ins.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -114,6 +121,9 @@ fn named(kind: Kind, template: &str, path: &str) -> Vec<u8> {
         false => rest.split('/').next().unwrap_or_default(),
     };
     let name: Vec<u8> = percent_decode_str(segment).collect();
+    if template.starts_with(GIT) {
+        return name.strip_suffix(b".git").unwrap_or(&name).to_vec();
+    }
     if kind != Kind::Object {
         return name;
     }
@@ -160,7 +170,7 @@ impl Gate {
     /// Authenticates and authorizes the caller; from then on the request is made in their name.
     pub(crate) async fn admit(&self, request: &mut Request) -> Result<(), Problem> {
         let need = self.allow.need(self.template, request.uri().path());
-        let caller = match proof(request)? {
+        let caller = match proof(request, self.template.starts_with(GIT))? {
             Proof::Local => Caller::Trusted,
             Proof::Secret(secret) => {
                 let peer = request.extensions().get::<Peer>().cloned();
@@ -180,6 +190,16 @@ impl Gate {
         }
         request.extensions_mut().insert(session);
         Ok(())
+    }
+
+    /// The answer to a caller who is not admitted.
+    pub(crate) fn refuse(&self, problem: Problem) -> Response {
+        let mut response = problem.into_response();
+        if self.template.starts_with(GIT) && response.status() == StatusCode::UNAUTHORIZED {
+            let basic = HeaderValue::from_static("Basic realm=\"Onward: a token is the password\"");
+            response.headers_mut().insert(header::WWW_AUTHENTICATE, basic);
+        }
+        response
     }
 
     /// Whether a member of this cluster asks for `path`.
@@ -205,7 +225,7 @@ impl Gate {
 }
 
 /// The credentials that a request carries.
-fn proof(request: &Request) -> Result<Proof, Problem> {
+fn proof(request: &Request, takes_basic: bool) -> Result<Proof, Problem> {
     let peer = request.extensions().get::<Peer>();
     if peer.is_some_and(Peer::is_local) {
         return Ok(Proof::Local);
@@ -215,6 +235,13 @@ fn proof(request: &Request) -> Result<Proof, Problem> {
         return match bearer {
             Some((scheme, secret)) if scheme.eq_ignore_ascii_case("bearer") => {
                 Ok(Proof::Secret(secret.trim().to_owned()))
+            }
+            Some((scheme, login)) if takes_basic && scheme.eq_ignore_ascii_case("basic") => {
+                let login =
+                    String::from_utf8(STANDARD.decode(login.trim()).unwrap_or_default()).unwrap_or_default();
+                Ok(Proof::Secret(
+                    login.split_once(':').unwrap_or_default().1.trim().to_owned(),
+                ))
             }
             Some((MEMBER, pass)) if request.method() == Method::GET => Ok(Proof::Member(pass.to_owned())),
             _ => Err(NOT_SIGNED_IN.because("`Authorization` takes `Bearer TOKEN`")),

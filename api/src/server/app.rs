@@ -12,10 +12,11 @@ use axum::extract::FromRequestParts;
 use http::request::Parts;
 use onward_access::{
     AuthorizedView, Caller, CertificateFiles, KeyRing, NotProposed, Renewal, Required, Session,
+    SiteCertificates,
 };
 use onward_node::{
     Apps, Backups, Cluster, Commands, Controllers, FileStore, Logs, Names, Programs, Proposal, Proposer,
-    Reader, Schedule, Tasks,
+    Reader, Repositories, Schedule, Tasks,
 };
 use onward_statemachine::machines::netboot;
 use onward_statemachine::machines::registry::Machine;
@@ -53,6 +54,10 @@ pub struct Dependencies {
     pub commands: Option<Arc<dyn Commands>>,
     /// The traffic and the ports of apps on this node.
     pub apps: Option<Arc<dyn Apps>>,
+    /// The objects of the repositories that the cluster keeps.
+    pub repositories: Option<Arc<dyn Repositories>>,
+    /// The certificates for HTTPS, with the keys that seal them.
+    pub https: Option<Arc<SiteCertificates>>,
     /// The content of files, on a node that keeps any.
     pub files: Option<Arc<dyn FileStore>>,
     /// The status of this node's servers and loops.
@@ -103,6 +108,8 @@ impl Dependencies {
             programs: None,
             commands: None,
             apps: None,
+            repositories: None,
+            https: None,
             files: None,
             tasks: None,
             certificates: Vec::new(),

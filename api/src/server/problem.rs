@@ -128,6 +128,14 @@ edge_codes! {
     SECRET_UNREADABLE = 409 "secret_unreadable";
     /// The zone has the names of services and machines.
     ZONE_RESERVED = 409 "zone_reserved";
+    /// A hook is not signed with the secret of an app.
+    HOOK_SIGNATURE = 401 "hook_signature";
+    /// A push does nothing to the app.
+    NOT_FOLLOWING = 409 "app_not_following";
+    /// Files are no certificate with its key.
+    CERTIFICATE_INVALID = 400 "certificate_invalid";
+    /// git failed on a repository that the cluster keeps.
+    REPOSITORY_FAILED = 500 "repository_failed";
     /// State moved on since the plan was made.
     PLAN_STALE = 412 "plan_stale";
     /// The body is larger than the route takes.

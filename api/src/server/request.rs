@@ -168,7 +168,7 @@ fn not_encoded(headers: &HeaderMap) -> Result<(), Problem> {
 }
 
 /// The media type without its parameters.
-fn content_type(headers: &HeaderMap) -> &str {
+pub(crate) fn content_type(headers: &HeaderMap) -> &str {
     let value = headers
         .get(header::CONTENT_TYPE)
         .and_then(|value| value.to_str().ok());
@@ -200,7 +200,12 @@ async fn discard(mut body: Body) {
     }
 }
 
-async fn read_body(headers: &HeaderMap, mut body: Body, app: &App, max: usize) -> Result<Bytes, Problem> {
+pub(crate) async fn read_body(
+    headers: &HeaderMap,
+    mut body: Body,
+    app: &App,
+    max: usize,
+) -> Result<Bytes, Problem> {
     not_encoded(headers)?;
     let too_large = || {
         BODY_TOO_LARGE.because(format!(

@@ -9,7 +9,7 @@ use crate::server::params::{Param, Query};
 use axum::Router;
 use axum::extract::Request;
 use axum::handler::Handler;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use http::Method;
 use serde_json::{Value, json};
@@ -406,7 +406,7 @@ where
         let answer = async move {
             match gate.admit(&mut request).await {
                 Ok(()) => inner.call(request).await,
-                Err(problem) => Ok(problem.into_response()),
+                Err(problem) => Ok(gate.refuse(problem)),
             }
         };
         Box::pin(async move {

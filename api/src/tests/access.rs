@@ -70,6 +70,15 @@ async fn every_route_is_closed_to_those_who_may_not() {
                 refused.problem(409, "no_keys", &["no keys"]);
                 continue;
             }
+            // A hook is signed instead.
+            if what == "POST /v1/apps/{app}/hook" {
+                site.json(&method, &at, &json!({})).await.problem(
+                    401,
+                    "hook_signature",
+                    &["onward app hook"],
+                );
+                continue;
+            }
             asked += 1;
             let refused = site.send(&method, &at, &[], "").await;
             assert_eq!(
@@ -77,7 +86,17 @@ async fn every_route_is_closed_to_those_who_may_not() {
                 (401, &"not_signed_in".into()),
                 "{what}"
             );
-            assert_eq!(refused.headers["www-authenticate"], "Bearer", "{what}");
+            let scheme = if path.starts_with("/git/") {
+                "Basic"
+            } else {
+                "Bearer"
+            };
+            assert!(
+                refused.headers["www-authenticate"]
+                    .as_bytes()
+                    .starts_with(scheme.as_bytes()),
+                "{what}"
+            );
             let refused = site.as_token("onward_small", &method, &at, &json!({})).await;
             assert_eq!(
                 (refused.status.as_u16(), &refused.body["code"]),

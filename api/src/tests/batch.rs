@@ -8,7 +8,27 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 97] = [
+const RESERVED: [(&str, &str); 111] = [
+    ("Apps.Preview", "the leader, for a branch"),
+    (
+        "Certificates.Put",
+        "the leader; an operator, on a route that seals the key",
+    ),
+    (
+        "Certificates.Remove",
+        "the leader; an operator, on a route of its own",
+    ),
+    ("Certificates.Renew", "an operator, on a route of its own"),
+    ("Certificates.Answer", "the leader, for an order"),
+    ("Certificates.Fail", "the leader, for an order"),
+    ("Certificates.SetAccount", "the leader, before its first order"),
+    ("Certificates.SetAuthority", "the first node that needs one"),
+    ("Pushes.Hint", "the node that takes a hook"),
+    ("Pushes.Note", "the leader"),
+    ("Pushes.Forget", "the leader"),
+    ("Pushes.Store", "the node that takes a push"),
+    ("Pushes.Move", "git, on a route of its own"),
+    ("Pushes.Drop", "the leader"),
     ("Settings.Revert", "a node that cannot take a change"),
     ("Settings.Report", "each node, of itself"),
     (

@@ -14,9 +14,11 @@ pub(crate) mod text;
 
 pub use crate::access::wire as access;
 pub use crate::areas::{Command, Event};
+pub use crate::certificates::wire as certificates;
 pub use crate::cluster::{backups::wire as backup, members::wire as members, status::wire as cluster};
 pub use crate::compat::{apps, machines};
 pub use crate::deployments::instances::wire::{AppCancel, AppDeploy, AppRestart, AppRollback};
+pub use crate::deployments::pushes::wire as pushes;
 pub use crate::dns::zones::wire as zones;
 pub use crate::files::wire as files;
 pub use crate::machines::{

@@ -8,7 +8,7 @@ use std::io::{self, BufReader, Read, Seek};
 use std::path::{Component, Path};
 
 /// The magic bytes of gzip (RFC 1952, section 2.3.1).
-const GZIP: [u8; 2] = [0x1f, 0x8b];
+pub(crate) const GZIP: [u8; 2] = [0x1f, 0x8b];
 
 /// Writes out an archive into an empty folder. Nothing is written outside of it.
 pub(crate) async fn unpack(archive: &Path, folder: &Path) -> Result<(), BuildError> {

@@ -26,6 +26,8 @@ const LOST_AFTER_S_RANGE: RangeInclusive<u64> = 3..=86_400;
 pub struct Ingress {
     /// The address and port on which the ingress listens.
     pub listen: SocketAddr,
+    /// The same for HTTPS.
+    pub listen_tls: SocketAddr,
     /// The domain under which every app is reachable as `NAME.DOMAIN`, whatever routes it has; `apps.ZONE` by default.
     pub domain: Option<String>,
     /// The IP address that instances listen on and other nodes reach them at; the peer address by default.
@@ -134,6 +136,7 @@ impl Default for Ingress {
     fn default() -> Self {
         Ingress {
             listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 7480)),
+            listen_tls: SocketAddr::from((Ipv4Addr::LOCALHOST, 7443)),
             domain: None,
             instance_address: None,
             trusted_proxies: loopback(),

@@ -21,6 +21,9 @@ const SCRATCH: &str = ".new-";
 /// The file in the folder of an app which says that its containers do not have the folder at the usual path. It is no data.
 const APART: &str = ".onward-apart";
 
+/// The note beside the folder of a preview.
+const PREVIEW: &str = "preview";
+
 /// This node's report about an app's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum DataReport {
@@ -68,7 +71,7 @@ impl Store {
         self.folder.join(format!("{SCRATCH}{app}-{name}"))
     }
 
-    /// A file beside the folder of an app that says how far a restore is.
+    /// A file beside the folder of an app that says something of it.
     fn note(&self, app: &Name, what: &str) -> PathBuf {
         self.folder.join(format!(".{what}-{app}"))
     }
@@ -107,6 +110,46 @@ impl Store {
         match fs::remove_file(self.note(app, "dump")) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed.and_then(|()| File::open(&self.folder)?.sync_all()),
+        }
+    }
+
+    /// Notes whether the folder of an app goes with it, as that of a preview does. One that had data before stays.
+    pub(crate) fn note_preview(&self, app: &Name, is_preview: bool) -> io::Result<()> {
+        let note = self.note(app, PREVIEW);
+        match (is_preview, note.exists()) {
+            (true, false) if !self.holds(app)? => {
+                DirBuilder::new()
+                    .recursive(true)
+                    .mode(0o700)
+                    .create(&self.folder)?;
+                write_durably(&note, b"")
+            }
+            (false, true) => fs::remove_file(note),
+            _ => Ok(()),
+        }
+    }
+
+    /// The apps whose folders go with them.
+    pub(crate) fn previews(&self) -> Vec<Name> {
+        let names = fs::read_dir(&self.folder)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.file_name());
+        names
+            .filter_map(|name| {
+                Some(Name(
+                    name.to_str()?.strip_prefix(&format!(".{PREVIEW}-"))?.to_owned(),
+                ))
+            })
+            .collect()
+    }
+
+    /// Removes the folder of a preview that is gone.
+    pub(crate) fn remove_preview(&self, app: &Name) -> io::Result<()> {
+        match fs::remove_dir_all(self.of(app)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => self.note_preview(app, false),
         }
     }
 
@@ -189,6 +232,23 @@ impl Store {
 mod tests {
     use super::*;
     use onward_statemachine::{Millis, NodeId, Revision};
+
+    #[test]
+    fn only_the_folders_that_previews_made_go_with_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::new(dir.path().join("data"));
+        let [own, earlier, taken] = ["own", "earlier", "taken"].map(|name| Name(name.to_owned()));
+        let write = |app| fs::write(store.make(app, &User::own()).unwrap().join("file"), "x").unwrap();
+        write(&earlier);
+        for app in [&own, &earlier, &taken] {
+            store.note_preview(app, true).unwrap();
+            write(app);
+        }
+        store.note_preview(&taken, false).unwrap();
+        assert_eq!(store.previews(), std::slice::from_ref(&own));
+        store.remove_preview(&own).unwrap();
+        assert!(store.previews().is_empty() && !store.of(&own).exists());
+    }
 
     #[test]
     fn tells_what_the_log_does_not_know() {

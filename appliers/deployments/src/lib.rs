@@ -21,6 +21,7 @@ mod logs;
 mod passage;
 mod private;
 mod procfile;
+mod pushes;
 mod report;
 mod rollout;
 mod snapshot;
@@ -41,7 +42,7 @@ use exchange::Exchange;
 use git::{GitError, Logins, Ssh};
 pub use lease::{COMMAND as GUARD, guard};
 use onward_node::applier::drive;
-use onward_node::{Apps, Commands, Files, Listener, Live, Logs, Members, NodeContext, Secrets};
+use onward_node::{Apps, Commands, Files, Listener, Live, Logs, Members, NodeContext, Repositories, Secrets};
 use onward_servers_ingress::published::{Permitted, Published};
 use onward_servers_ingress::reach::Reach;
 use onward_servers_ingress::{Drain, Ingress};
@@ -148,6 +149,16 @@ impl Deployments {
         Arc::new(self.report.clone())
     }
 
+    /// The repositories that the cluster keeps.
+    pub fn repositories(&self) -> Arc<dyn Repositories> {
+        self.worker.clone()
+    }
+
+    /// The ingress of this node.
+    pub fn ingress(&self) -> &Ingress {
+        &self.worker.ingress
+    }
+
     /// Starts the ingress and the loops, which end at `stop`; instances go on running. The ingress is to be drained before.
     pub fn start(
         &self,
@@ -171,7 +182,13 @@ impl Deployments {
         };
         self.report.ingress.set(Some(ingress.address()));
         let vitals = vitals::Vitals::new(Arc::clone(&worker), self.report.usage.clone());
-        let serves = context.tasks.add_server("ingress", vec![ingress.address()]);
+        let serves = context.tasks.add_server(
+            "ingress",
+            [ingress.address()]
+                .into_iter()
+                .chain(worker.ingress.tls_listens())
+                .collect(),
+        );
         let publishes = context.tasks.add("published ports", Vec::new());
         [
             tokio::spawn(worker.ingress.clone().serve(ingress, drain, serves, stop.clone())),
@@ -182,6 +199,7 @@ impl Deployments {
                     () = worker.leases.keep(&worker) => {}
                     () = containers.watch() => {}
                     () = drive(vitals, context.clone()) => {}
+                    () = Box::pin(drive(pushes::Pushes::new(Arc::clone(&worker)), context.clone())) => {}
                     () = logs::keep_time(&worker) => {}
                     () = published.run(publishes) => {}
                     () = drive(rollout::Cleanup::new(Arc::clone(&worker)), context) => {}
@@ -244,7 +262,13 @@ fn worker(
     let worker = rollout::Worker {
         node,
         actor: Actor::new(&format!("applier:deployments@{node}")),
-        git: git::Git::new(folder.join("git")).read_by(users.clone()),
+        git: git::Git::new(folder.join("git"))
+            .read_by(users.clone())
+            .mirroring(git::Mirrors {
+                folder: folder.join(git::MIRRORS),
+                reader: context.reader.clone(),
+                files: files.clone(),
+            }),
         builds: builds(&folder, context),
         images,
         exchange,

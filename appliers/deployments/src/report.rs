@@ -66,6 +66,10 @@ impl Apps for Report {
         )
     }
 
+    fn ingress_tls(&self) -> Option<SocketAddr> {
+        self.worker.ingress.tls_address()
+    }
+
     fn connect(&self, app: Name, port: Option<u16>) -> BoxFuture<'_, Result<RunningCommand, String>> {
         Box::pin(async move {
             let connected = self.worker.ingress.reach().connect_any(&app, port).await;

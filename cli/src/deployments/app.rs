@@ -3,7 +3,7 @@
 use super::follow::{Wait, follow};
 use super::reason::failures_view;
 use super::{backups, declare, tables};
-use crate::shell::{Result, Session, commands, examples};
+use crate::shell::{Details, Result, Session, commands, examples};
 use clap::Args;
 use onward_api::wire::Stamped;
 use onward_api::wire::app_figures::{Addresses, Figures};
@@ -30,6 +30,9 @@ commands! {
             "app set hello -f hello.yaml",
         ])]
         Set(Box<declare::Set>) => declare::set,
+        /// Show the URL and the secret that a git server needs to tell of pushes at once
+        #[command(after_help = examples!["app hook hello"])]
+        Hook(Name) => hook,
         /// Stop and delete an app
         #[command(visible_alias = "rm", after_help = examples!["app delete hello --yes"])]
         Delete(Delete) => delete,
@@ -161,6 +164,20 @@ struct AppView {
     figures: Option<Figures>,
 }
 
+async fn hook(session: &mut Session<'_>, Name { app }: Name) -> Result {
+    let hook = session.client.hook_get(&app).await?;
+    let server = session.client.answered_by().filter(|url| url.scheme() != "unix");
+    let server = server.map_or("https://SERVER".to_owned(), |url| {
+        url.as_str().trim_end_matches('/').to_owned()
+    });
+    session.output.show_secret(&hook, |hook| {
+        Details::default()
+            .field("url", format!("{server}{}", hook.value.path))
+            .field("secret", &hook.value.secret)
+            .field("events", "pushes, pull requests")
+    })
+}
+
 async fn get(session: &mut Session<'_>, Name { app: name }: Name) -> Result {
     let app = session.client.app_get(&name).await?;
     let (mut addresses, mut figures) = (None, None);
@@ -188,8 +205,17 @@ async fn get(session: &mut Session<'_>, Name { app: name }: Name) -> Result {
 
 async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
     let Delete { app, expect, yes } = arguments;
-    session.output.confirm(&format!("delete app {app}"), yes)?;
-    let data = session.client.app_get(&app).await?.value.data;
+    let App {
+        data, spec, parent, ..
+    } = session.client.app_get(&app).await?.value;
+    let with = if spec.source.repository == format!("onward:{app}") {
+        " with its git repository"
+    } else {
+        ""
+    };
+    session.output.confirm(&format!("delete app {app}{with}"), yes)?;
+    // Those of a preview are removed.
+    let data = data.filter(|_| parent.is_none());
     let done = session.client.app_delete(&app, expect).await?;
     session.output.done(&done, |done| {
         let deleted = format!("app {app}: deletion requested at revision {}", done.revision);

@@ -21,7 +21,7 @@ const OF_CODE: [&str; 7] = [
     "static",
 ];
 /// The fields that take effect without a release.
-const WITHOUT_RELEASE: [&str; 11] = [
+const WITHOUT_RELEASE: [&str; 14] = [
     "replicas",
     "single",
     "paused",
@@ -33,6 +33,9 @@ const WITHOUT_RELEASE: [&str; 11] = [
     "log_requests",
     "backup",
     "route_options",
+    "push",
+    "environments",
+    "previews",
 ];
 
 /// Arguments of `app set`.
@@ -46,7 +49,7 @@ pub struct Set {
     /// The whole declaration, in YAML or JSON; `-` reads standard input
     #[arg(short, long, value_name = "FILE", conflicts_with_all = ["repository", "image", "archive", "run"])]
     file: Option<PathBuf>,
-    /// The Git repository: a URL, user@host:path, or an absolute path
+    /// The Git repository: a URL, user@host:path, an absolute path, or `onward:APP` for what is pushed to the cluster
     #[arg(long, value_name = "URL")]
     repository: Option<String>,
     /// The image that the app runs in a container, instead of a repository
@@ -109,6 +112,24 @@ pub struct Set {
     /// Ask copies by HTTP/2; calls of gRPC are passed on so by themselves
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     http2: Option<bool>,
+    /// Redirect requests without TLS to HTTPS
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    https_only: Option<bool>,
+    /// Have browsers use nothing but HTTPS for so long; 0 makes them forget
+    #[arg(long, value_name = "SECONDS")]
+    hsts: Option<u32>,
+    /// Deploy each new commit of the ref: at once after a hook (`onward app hook`), and else within minutes
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    deploy_on_push: Option<bool>,
+    /// Refuse a `git push` to the cluster whose deploy fails
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    refuse_failed: Option<bool>,
+    /// Tell this kind of git server how the deploy of each commit went
+    #[arg(long, value_name = "KIND", value_parser = ["github", "gitea", "forgejo", "gitlab"])]
+    report: Option<String>,
+    /// Give each other branch a preview, at this host: '{branch}.shop.example'; `--unset previews` ends that
+    #[arg(long, value_name = "HOST")]
+    previews: Option<String>,
     /// Refuse requests with a larger body; `route_options` of a manifest has limits by path
     #[arg(long, value_name = "MIB")]
     max_body: Option<u32>,
@@ -422,7 +443,7 @@ fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
     if set.repository.is_some() && spec["source"].is_null() {
         spec["source"] = json!({"ref": "main"});
     }
-    let named: [(&str, Value, &[&str]); 27] = [
+    let named: [(&str, Value, &[&str]); 33] = [
         (
             "image",
             json!(set.image),
@@ -460,6 +481,12 @@ fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
         ("route_options./.http2", json!(set.http2), &[]),
         ("route_options./.body_mib", json!(set.max_body), &[]),
         ("route_options./.requests_per_s", json!(set.max_rate), &[]),
+        ("route_options./.https_only", json!(set.https_only), &[]),
+        ("route_options./.hsts_s", json!(set.hsts), &[]),
+        ("push.deploy", json!(set.deploy_on_push), &[]),
+        ("push.refuse_failed", json!(set.refuse_failed), &[]),
+        ("push.report", json!(set.report), &[]),
+        ("previews.host", json!(set.previews), &[]),
         ("placement.selector", json!(set.on), &[]),
         ("placement.spread", json!(set.spread), &[]),
     ];

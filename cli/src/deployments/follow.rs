@@ -386,9 +386,25 @@ pub(crate) async fn deploy_all(session: &mut Session<'_>, apps: &[String], wait:
         "the rollouts of {} go on: `onward app list` shows them, `onward deploy APP --cancel` ends one",
         apps.join(", ")
     );
-    let result = interruptible(watch_all(session, apps, wait), goes_on).await;
+    let mut all = Vec::new();
+    for app in apps {
+        all.extend(due_of(&session.client, app).await?);
+    }
+    let result = interruptible(watch_all(session, &all, wait), goes_on).await;
     clear(session);
     result
+}
+
+/// An app that takes a deploy; of one with environments, those among them that take one.
+async fn due_of(client: &Client, app: &str) -> Result<Vec<String>> {
+    let found = client.app_get(app).await?.value;
+    let mut due =
+        Vec::from_iter((found.needs_deploy || found.spec.environments.is_empty()).then_some(found.name));
+    for environment in found.spec.environments.keys() {
+        let found = client.app_get(&format!("{app}-{environment}")).await?.value;
+        due.extend(found.needs_deploy.then_some(found.name));
+    }
+    Ok(due)
 }
 
 async fn watch_all(session: &mut Session<'_>, apps: &[String], wait: &Wait) -> Result {

@@ -6,6 +6,8 @@ mod declare;
 pub(crate) mod deploy;
 pub(crate) mod exec;
 mod follow;
+pub(crate) mod git_shell;
+pub(crate) mod https;
 pub(crate) mod job;
 pub(crate) mod logs;
 pub(crate) mod node;

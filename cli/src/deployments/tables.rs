@@ -124,6 +124,18 @@ pub(super) fn details(app: &App, addresses: Option<&Addresses>, figures: Option<
         .field("run", &spec.run)
         .field("env", names.join(", "))
         .field("routes", routes(&spec.routes));
+    let family = [
+        ("part of", app.parent.clone()),
+        ("ends", app.expires.map(exact)),
+        (
+            "environments",
+            Some(app.children.join(", ")).filter(|names| !names.is_empty()),
+        ),
+    ];
+    let family = family
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, value?)));
+    let details = family.fold(details, |details, (name, value)| details.field(name, value));
     let details = special(spec)
         .into_iter()
         .chain(

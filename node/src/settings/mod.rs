@@ -67,13 +67,14 @@ impl Setting {
 }
 
 /// The site's setting for each port, and the setting by which a server names address and port itself.
-pub const PORTS: [(&str, &str); 6] = [
+pub const PORTS: [(&str, &str); 7] = [
     ("dns.port", "dns.listen"),
     ("dns.port_tls", "dns.listen_tls"),
     ("dhcp.port", "dhcp.listen"),
     ("tftp.port", "tftp.listen"),
     ("zeo.port", "zeo.listen"),
     ("ingress.port", "ingress.listen"),
+    ("ingress.port_tls", "ingress.listen_tls"),
 ];
 
 /// The name under which a server's file has a setting of the site.

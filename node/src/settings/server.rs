@@ -81,6 +81,10 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     "zeo.clients": Text;
     /// The address and port of the ingress on this server, in the place of `ingress.port`.
     "ingress.listen": Text, or "by `ingress.port`";
+    /// The same for HTTPS, in the place of `ingress.port_tls`.
+    "ingress.listen_tls": Text, or "by `ingress.port_tls`";
+    /// The program that [sets records in zones of others](https.md#wildcards). It runs on the leader, as the server's user.
+    "acme.dns_program": Text;
     /// The IP address at which instances of apps listen. The ingress of every node reaches them anywhere; others need an
     /// address of the network. Needed where peers listen on all addresses.
     "ingress.instance_address": Text, or "loopback; for apps over TCP the address of `peer.listen`";

@@ -99,6 +99,8 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
 
     /// The port for requests to apps; 0 serves none.
     "ingress.port": Number = "7480";
+    /// The port for [HTTPS](https.md) to apps, usually 443; 0 serves none.
+    "ingress.port_tls": Number, or "7443 on loopback";
     /// Every app is reached as `NAME.DOMAIN`, whatever routes it has.
     "ingress.domain": Text, or "`apps.` and `dns.zone`";
     /// The addresses and networks of the proxies in front of the ingress: [behind a proxy](ingress.md#behind-a-proxy).
@@ -121,6 +123,24 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "git.ssh_keys": Table = "{}", or "the keys of the server's user";
     /// The hosts that ssh trusts besides those in `~/.ssh/known_hosts`: the lines that `ssh-keyscan HOST` prints.
     "git.known_hosts": Text;
+
+    /// The URL of the authority that [issues certificates](https.md#certificates-by-themselves), or `letsencrypt`, or
+    /// `letsencrypt-staging`. Whoever sets it agrees to the authority's terms.
+    "acme.directory": Text, or "none are ordered";
+    /// The address to which the authority writes.
+    "acme.email": Text;
+    /// The certificate by which a private authority's server is trusted, as PEM.
+    "acme.ca": Text, or "the authorities of the system";
+    /// The [secret](access.md#secrets) that has `KEY_ID KEY`, for an authority that binds accounts to its own.
+    "acme.binding_secret": Text;
+    /// The ways to prove a host. Each order that fails is followed by one that takes the next.
+    "acme.challenges": List = r#"["http-01","tls-alpn-01","dns-01"]"#;
+    /// The names that get certificates besides the hosts of routes: `*.shop.example`.
+    "acme.names": List = "[]", or "none";
+    /// The names under which the API and DNS over TLS present a certificate that was ordered or given.
+    "acme.api_names": List = "[]", or "none";
+    /// The seconds that a record takes to reach all name servers of its zone.
+    "acme.dns_wait_s": Number = "10";
 
     /// The most that all [files](files.md) together may take, in MiB.
     "files.quota_mib": Number, or "the disks";

@@ -3,6 +3,8 @@
 //! HTTP/1 has no way to tell a client that its idle connection is about to be closed, so a request that the client sends just
 //! then is lost. Therefore a draining ingress first answers with `Connection: close` for a while, and then closes only the
 //! connections that are still idle. New clients are served meanwhile.
+//!
+//! Each connection stays on one of as many threads as there are processors, so that no thread has to wake another for it.
 
 use crate::hints::{Hinting, Hints};
 use crate::{HEADER_BYTES_MAX, HEADERS_MAX, Ingress};
@@ -12,18 +14,23 @@ use hyper_util::server::conn::auto;
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use nix::sys::socket::{setsockopt, sockopt};
 use onward_node::{Listener, Task};
-use std::net::SocketAddr;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::LocalPoolHandle;
 
 /// How long a client may take to send a request's head, and how long its connection may be idle. Proxies keep idle
 /// connections for a shorter time, so none of them sends a request into a connection that the ingress is closing.
 const IDLE: Duration = Duration::from_secs(180);
+/// How long a handshake of TLS may take.
+const HANDSHAKE: Duration = Duration::from_secs(20);
 /// How long idle connections stay open when the node goes down.
 const LAST_CALL: Duration = Duration::from_secs(1);
 /// How long requests under way may take when the node goes down.
@@ -48,6 +55,19 @@ impl Drain {
         self.requested.cancel();
         self.finished.cancelled().await;
     }
+}
+
+/// The other end of a connection.
+pub(crate) struct Client {
+    pub(crate) address: IpAddr,
+    pub(crate) is_encrypted: bool,
+    pub(crate) hints: Hints,
+}
+
+/// What connections share: how many there may be, and the threads that serve them.
+struct Capacity {
+    places: Arc<Semaphore>,
+    threads: LocalPoolHandle,
 }
 
 /// Connections that end together.
@@ -93,22 +113,27 @@ impl Ingress {
         tokio::spawn(self.clone().follow(served.clone()));
         let _ends = (served.drop_guard(), drain.finished.clone().drop_guard());
         let (mut earlier, mut later) = (Group::default(), Group::default());
-        let places = Arc::new(Semaphore::new(self.shared.settings.get().connections_max));
+        let capacity = Capacity {
+            places: Arc::new(Semaphore::new(self.shared.settings.get().connections_max)),
+            threads: LocalPoolHandle::new(std::thread::available_parallelism().map_or(1, usize::from)),
+        };
         let asked = async {
             tokio::select! {
                 () = drain.requested.cancelled() => {}
                 () = token.cancelled() => {}
             }
         };
-        self.accept(&listener, &places, &mut earlier, &task, asked).await;
+        self.accept(&listener, &capacity, &mut earlier, &task, asked)
+            .await;
         self.shared.draining.cancel();
         let left = async {
             earlier.end_within(SHUTDOWN).await;
             drain.finished.cancel();
             token.cancelled().await;
         };
-        self.accept(&listener, &places, &mut later, &task, left).await;
+        self.accept(&listener, &capacity, &mut later, &task, left).await;
         listener.close();
+        self.shared.https.get().inspect(|https| https.listener.close());
         later.end_within(SHUTDOWN_LAST).await;
     }
 
@@ -116,7 +141,7 @@ impl Ingress {
     async fn accept(
         &self,
         listener: &Listener<TcpListener>,
-        places: &Arc<Semaphore>,
+        Capacity { places, threads }: &Capacity,
         group: &mut Group,
         task: &Task,
         end: impl Future<Output = ()>,
@@ -145,9 +170,9 @@ impl Ingress {
                 place = Arc::clone(places).acquire_owned() => place.expect("the semaphore is never closed"),
             };
             task.set("serves");
-            let (stream, peer) = tokio::select! {
+            let ((stream, peer), is_encrypted) = tokio::select! {
                 () = &mut end => return,
-                accepted = listener.accept() => match accepted {
+                accepted = self.next_client(listener) => match accepted {
                     Ok(accepted) => accepted,
                     Err(error) => {
                         // Most likely the process has no file descriptor left, and will get some back.
@@ -162,42 +187,91 @@ impl Ingress {
                 tracing::debug!(%peer, %error, "a client's connection has the kernel's own settings");
             }
             let (watcher, closing) = (group.graceful.watcher(), group.closing.clone());
-            let connection = self
-                .clone()
-                .connection(Arc::clone(&builder), stream, peer, watcher, closing);
-            tokio::spawn(async move {
-                connection.await;
+            let (ingress, builder, stream) = (self.clone(), Arc::clone(&builder), stream.into_std());
+            // A dual-stack socket shows IPv4 clients as `::ffff:192.0.2.1`.
+            let client = Client {
+                address: peer.ip().to_canonical(),
+                is_encrypted,
+                hints: Hints::default(),
+            };
+            threads.spawn_pinned(move || async move {
+                if let Ok(stream) = stream.and_then(TcpStream::from_std) {
+                    ingress
+                        .connection(&builder, stream, client, watcher, closing)
+                        .await;
+                }
                 drop(place);
             });
+        }
+    }
+
+    /// The next connection at either port, and whether it is that for TLS.
+    async fn next_client(
+        &self,
+        plain: &Listener<TcpListener>,
+    ) -> io::Result<((TcpStream, SocketAddr), bool)> {
+        let Some(https) = self.shared.https.get() else {
+            return Ok((plain.accept().await?, false));
+        };
+        tokio::select! {
+            accepted = plain.accept() => Ok((accepted?, false)),
+            accepted = https.listener.accept() => Ok((accepted?, true)),
         }
     }
 
     /// Serves one connection.
     async fn connection(
         self,
-        builder: Arc<auto::Builder<TokioExecutor>>,
+        builder: &auto::Builder<TokioExecutor>,
         stream: TcpStream,
-        peer: SocketAddr,
+        client: Client,
         watcher: Watcher,
         closing: CancellationToken,
     ) {
         // hyper has no time limit for the first byte of a connection.
-        let sends = tokio::select! {
-            sends = timeout(IDLE, stream.readable()) => matches!(sends, Ok(Ok(()))),
-            () = closing.cancelled() => false,
-        };
-        if !sends {
+        let Some(Ok(Ok(()))) = closing
+            .run_until_cancelled(timeout(IDLE, stream.readable()))
+            .await
+        else {
             return;
+        };
+        let Some(https) = self.shared.https.get().filter(|_| client.is_encrypted) else {
+            return Box::pin(self.requests(builder, stream, client, watcher)).await;
+        };
+        let opened = async {
+            let Some(mut stream) = timeout(HANDSHAKE, self.shake_hands(https, stream)).await?? else {
+                return Ok(None);
+            };
+            timeout(IDLE, stream.fill_buf()).await??;
+            io::Result::Ok(Some(stream))
+        };
+        match closing.run_until_cancelled(Box::pin(opened)).await {
+            Some(Ok(Some(stream))) => Box::pin(self.requests(builder, stream, client, watcher)).await,
+            Some(Err(error)) => tracing::debug!(client = %client.address, %error, "a handshake failed"),
+            Some(Ok(None)) | None => {}
         }
-        let hints = Hints::default();
-        let stream = Hinting(stream, hints.clone());
+    }
+
+    /// Serves the requests of one connection.
+    async fn requests(
+        self,
+        builder: &auto::Builder<TokioExecutor>,
+        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+        client: Client,
+        watcher: Watcher,
+    ) {
+        let (address, stream, client) = (
+            client.address,
+            Hinting(stream, client.hints.clone()),
+            Arc::new(client),
+        );
         let service = service_fn(move |request| {
-            let (ingress, hints) = (self.clone(), hints.clone());
-            async move { Ok::<_, std::convert::Infallible>(ingress.handle(peer, &hints, request).await) }
+            let (ingress, client) = (self.clone(), Arc::clone(&client));
+            async move { Ok::<_, std::convert::Infallible>(ingress.handle(&client, request).await) }
         });
         let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
         if let Err(error) = watcher.watch(connection.into_owned()).await {
-            tracing::debug!(%peer, %error, "client connection ended");
+            tracing::debug!(client = %address, %error, "client connection ended");
         }
     }
 }

@@ -20,7 +20,7 @@ const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 
 /// Headers that are about one connection and not about the message (RFC 9110 section 7.6.1).
-const HOP_BY_HOP: [HeaderName; 8] = [
+static HOP_BY_HOP: [HeaderName; 8] = [
     header::CONNECTION,
     HeaderName::from_static("http2-settings"),
     HeaderName::from_static("keep-alive"),
@@ -36,6 +36,7 @@ pub(crate) struct Sender {
     pub(crate) address: IpAddr,
     /// Whether it is a trusted proxy, which knows its clients.
     pub(crate) trusted: bool,
+    pub(crate) is_encrypted: bool,
 }
 
 /// The host that a request is for, as its client wrote it, or what is wrong with it (RFC 9112 section 3.2).
@@ -84,7 +85,7 @@ pub(crate) fn is_coded(headers: &HeaderMap) -> bool {
 }
 
 /// The values of a header that is a list, whatever number of lines it has.
-fn list<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'a str> {
+fn list<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'a str> + use<'a> {
     let lines = headers.get_all(name).iter().filter_map(|line| line.to_str().ok());
     lines.flat_map(|line| line.split(',')).map(str::trim)
 }
@@ -100,10 +101,9 @@ pub(crate) fn strip_hop_by_hop(headers: &mut HeaderMap, upgrade: bool) {
     if headers.contains_key(header::TRANSFER_ENCODING) {
         headers.remove(header::CONTENT_LENGTH);
     }
-    let named: Vec<HeaderName> = connection_options(headers)
-        .filter_map(|option| option.parse().ok())
-        .collect();
-    for name in named.iter().chain(&HOP_BY_HOP) {
+    let named = connection_options(headers).filter_map(|option| option.parse().ok());
+    let known = headers.keys().filter(|name| HOP_BY_HOP.contains(name)).cloned();
+    for name in named.chain(known).collect::<Vec<HeaderName>>() {
         headers.remove(name);
     }
     if let Some(protocol) = kept {
@@ -203,6 +203,12 @@ pub(crate) fn client(headers: &HeaderMap) -> Option<IpAddr> {
         .find_map(|hop| hop.parse().ok())
 }
 
+/// Whether the client of a prepared request uses TLS: to this ingress, or to a trusted proxy.
+pub(crate) fn is_https(headers: &HeaderMap) -> bool {
+    let first = list(headers, &FORWARDED_PROTO).next();
+    first.is_some_and(|scheme| ["https", "wss"].iter().any(|it| scheme.eq_ignore_ascii_case(it)))
+}
+
 /// The copy of an app that a client's cookie names.
 pub(crate) fn earlier_copy(headers: &HeaderMap, app: &Name) -> Option<Ordinal> {
     let lines = headers.get_all(header::COOKIE).iter();
@@ -240,17 +246,17 @@ fn set_forwarded(headers: &mut HeaderMap, sender: Sender, host: &HeaderValue) {
         headers.remove(name);
     }
     let address = sender.address;
-    let chain: Vec<&str> = list(headers, &FORWARDED_FOR)
-        .filter(|hop| !hop.is_empty())
-        .collect();
-    let chain = [&chain[..], &[&address.to_string()]].concat().join(", ");
-    if let Ok(chain) = HeaderValue::from_str(&chain) {
+    let earlier = list(headers, &FORWARDED_FOR).filter(|hop| !hop.is_empty());
+    let earlier: String = earlier.flat_map(|hop| [hop, ", "]).collect();
+    if let Ok(chain) = HeaderValue::try_from(format!("{earlier}{address}")) {
         headers.insert(FORWARDED_FOR, chain);
     }
     let kept = |name: &HeaderName| headers.get(name).is_some_and(|value| !value.is_empty());
     let standard = |parameter| HeaderValue::from_str(&first_forwarded(headers, parameter)?).ok();
-    let proto = (!kept(&FORWARDED_PROTO))
-        .then(|| standard("proto").unwrap_or_else(|| HeaderValue::from_static("http")));
+    let proto = (!kept(&FORWARDED_PROTO)).then(|| {
+        standard("proto")
+            .unwrap_or_else(|| HeaderValue::from_static(if sender.is_encrypted { "https" } else { "http" }))
+    });
     let host = (!kept(&FORWARDED_HOST)).then(|| standard("host").unwrap_or_else(|| host.clone()));
     for (name, value) in [(FORWARDED_PROTO, proto), (FORWARDED_HOST, host)] {
         if let Some(value) = value {
@@ -323,7 +329,11 @@ mod tests {
         }
         let (mut parts, ()) = request.body(()).expect("builds").into_parts();
         let address = "192.0.2.1".parse().expect("parses");
-        let sender = Sender { address, trusted };
+        let sender = Sender {
+            address,
+            trusted,
+            is_encrypted: false,
+        };
         prepare(&mut parts, sender, &Authority::from_static("h:80"), false);
         assert_eq!(parts.uri, "/p?q");
         parts.headers
@@ -479,6 +489,7 @@ mod tests {
         let sender = Sender {
             address,
             trusted: false,
+            is_encrypted: false,
         };
         prepare(&mut parts, sender, &Authority::from_static("h"), false);
         assert_eq!(all(&parts.headers, "max-forwards"), ["2"]);

@@ -19,6 +19,7 @@ mod attempt;
 mod clients;
 mod headers;
 mod hints;
+mod https;
 mod link;
 mod proxy;
 pub mod published;
@@ -43,7 +44,7 @@ use onward_statemachine::deployments::instances::Ordinal;
 use onward_statemachine::deployments::{self, instances};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use table::{Key, Table};
 use tokio::sync::{Semaphore, watch};
@@ -77,6 +78,7 @@ struct Shared {
     settings: Live<Settings>,
     traffic: Traffic,
     rates: rates::Rates,
+    https: OnceLock<https::Https>,
     /// Cancelled when the node is about to stop: from then on each answer closes its connection.
     draining: CancellationToken,
 }
@@ -123,6 +125,7 @@ impl Ingress {
             settings: Live::new(settings),
             traffic: Traffic::default(),
             rates: rates::Rates::default(),
+            https: OnceLock::new(),
             draining: CancellationToken::new(),
         };
         Ingress {

@@ -14,6 +14,7 @@ use onward_node::BoxFuture;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
+use std::thread::ThreadId;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -25,6 +26,8 @@ pub(crate) struct Link {
     /// `None` once it has ended.
     connection: Option<BoxFuture<'static, hyper::Result<()>>>,
     last_byte: Arc<LastByte>,
+    /// The thread that hears of its bytes.
+    pub(crate) thread: ThreadId,
 }
 
 impl Link {
@@ -39,6 +42,7 @@ impl Link {
             sender,
             connection: Some(Box::pin(connection.with_upgrades())),
             last_byte,
+            thread: std::thread::current().id(),
         })
     }
 

@@ -2,8 +2,10 @@
 
 use crate::answer::{Body, Exchange, relay};
 use crate::attempt::{Answer, Attempt, Failed, too_large};
+use crate::clients::Client;
 use crate::headers::{self, Sender};
 use crate::hints::Hints;
+use crate::https::CHALLENGES;
 use crate::respond::{Refusal, allowed, problem};
 use crate::table::{Options, RouteMatch};
 use crate::traffic::Visit;
@@ -14,7 +16,6 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use hyper::body::{Body as _, Incoming};
 use hyper::upgrade::OnUpgrade;
 use onward_statemachine::deployments::apps::Name;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -26,26 +27,29 @@ const HOLD: Duration = Duration::from_secs(30);
 /// The time between two such tries, unless the table changes earlier.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 
+/// What became of a request that has a route.
+enum Outcome {
+    Answered(Answer, InFlight),
+    Redirected(Response<Body>),
+}
+
 impl Ingress {
     /// Answers one request.
-    pub(crate) async fn handle(
-        &self,
-        peer: SocketAddr,
-        hints: &Hints,
-        mut request: Request<Incoming>,
-    ) -> Response<Body> {
+    pub(crate) async fn handle(&self, client: &Client, mut request: Request<Incoming>) -> Response<Body> {
         let [accepts, host] = [header::ACCEPT, header::HOST].map(|name| request.headers().get(name).cloned());
         let client_upgrade = headers::wants_upgrade(&request).then(|| hyper::upgrade::on(&mut request));
         let asks_first = request.headers().contains_key(header::EXPECT);
         // Many proxies take a hint for the answer.
-        let hints = Some(hints)
+        let hints = Some(&client.hints)
             .filter(|_| request.version() == Version::HTTP_11 && !headers::is_forwarded(request.headers()));
         // An upload reads its body to the end, whether an instance or the ingress answers.
-        let request = request.map(|body| Upload::new(body, asks_first));
+        let mut request = request.map(|body| Upload::new(body, asks_first));
+        // Room for the headers about the client, so that the map grows once.
+        request.headers_mut().reserve(4);
         let (version, method, target) = (request.version(), request.method().clone(), request.uri().clone());
         let (began, mut app) = (Instant::now(), None);
         let mut response = match self
-            .pass_on((peer, hints), request, client_upgrade, &mut app)
+            .pass_on((client, hints), request, client_upgrade, &mut app)
             .await
         {
             Ok(response) => response,
@@ -54,7 +58,7 @@ impl Ingress {
         if let Some(app) = app {
             let host = host.as_ref().and_then(|host| host.to_str().ok());
             let served = Visit {
-                client: peer.ip().to_canonical(),
+                client: client.address,
                 method: &method,
                 host: target.host().or(host).unwrap_or_default(),
                 target: &target,
@@ -75,7 +79,7 @@ impl Ingress {
     /// Sends a request on, and brings back the answer. `app` becomes the one that it was for.
     async fn pass_on(
         &self,
-        (peer, hints): (SocketAddr, Option<&Hints>),
+        (client, hints): (&Client, Option<&Hints>),
         request: Request<Upload>,
         client_upgrade: Option<OnUpgrade>,
         app: &mut Option<Name>,
@@ -111,7 +115,16 @@ impl Ingress {
             );
             return Err((StatusCode::LOOP_DETECTED, detail));
         }
-        let sender = self.sender(peer);
+        if let Some(token) = request.uri().path().strip_prefix(CHALLENGES)
+            && let Some(answer) = Box::pin(self.answer_challenge(&host, token)).await
+        {
+            return Ok(answer);
+        }
+        let sender = Sender {
+            address: client.address,
+            trusted: self.shared.settings.get().trusted_proxies.contain(client.address),
+            is_encrypted: client.is_encrypted,
+        };
         let (mut parts, body) = request.into_parts();
         headers::prepare(&mut parts, sender, &authority, client_upgrade.is_some());
         if !body.is_end_stream() && body.size_hint().exact().is_none() {
@@ -119,27 +132,20 @@ impl Ingress {
             let chunked = HeaderValue::from_static("chunked");
             parts.headers.insert(header::TRANSFER_ENCODING, chunked);
         }
-        let ((response, link), counted) = self
+        match self
             .send(&host, Request::from_parts(parts, body), hints, app)
-            .await?;
-        relay(
-            response,
-            client_upgrade,
-            Exchange {
-                link,
-                counted,
-                _slot: slot,
-            },
-        )
-    }
-
-    /// The client, or the proxy in front of it.
-    fn sender(&self, peer: SocketAddr) -> Sender {
-        // A dual-stack socket shows IPv4 clients as `::ffff:192.0.2.1`.
-        let address = peer.ip().to_canonical();
-        Sender {
-            address,
-            trusted: self.shared.settings.get().trusted_proxies.contain(address),
+            .await?
+        {
+            Outcome::Redirected(response) => Ok(response),
+            Outcome::Answered((response, link), counted) => relay(
+                response,
+                client_upgrade,
+                Exchange {
+                    link,
+                    counted,
+                    _slot: slot,
+                },
+            ),
         }
     }
 
@@ -192,7 +198,7 @@ impl Ingress {
         mut request: Request<Upload>,
         hints: Option<&Hints>,
         app: &mut Option<Name>,
-    ) -> Result<(Answer, InFlight), Refusal> {
+    ) -> Result<Outcome, Refusal> {
         let (began, upload, mut is_admitted) = (Instant::now(), request.body().progress(), false);
         loop {
             let found = self.find(host, &request);
@@ -217,6 +223,16 @@ impl Ingress {
                     return Err((StatusCode::NOT_FOUND, detail));
                 }
             };
+            let is_https = || headers::is_https(request.headers());
+            let hsts_s = options.https.hsts_s.filter(|_| is_https());
+            // An app that orders certificates itself has to get its challenges.
+            if options.https.redirect == Some(true)
+                && !is_https()
+                && !request.uri().path().starts_with(CHALLENGES)
+                && let Some(response) = self.redirect(&request)
+            {
+                return Ok(Outcome::Redirected(response));
+            }
             if !std::mem::replace(&mut is_admitted, true) {
                 self.admit(upstream.app(), options, &mut request)?;
             }
@@ -243,7 +259,12 @@ impl Ingress {
                     if is_new || (options.is_sticky && headers.contains_key(header::SET_COOKIE)) {
                         headers::stick(headers, name, *copy);
                     }
-                    return Ok((answer, counted));
+                    if let Some(Ok(value)) =
+                        hsts_s.map(|seconds| HeaderValue::try_from(format!("max-age={seconds}")))
+                    {
+                        headers.entry(header::STRICT_TRANSPORT_SECURITY).or_insert(value);
+                    }
+                    return Ok(Outcome::Answered(answer, counted));
                 }
                 Err(Failed::Answered(refusal)) => return Err(refusal),
                 Err(Failed::NotConnected(unsent, error)) => {

@@ -5,7 +5,7 @@ use crate::rates::Rate;
 use crate::upstream::Upstream;
 use http::HeaderMap;
 use onward_statemachine::Revision;
-use onward_statemachine::deployments::apps::{Name, Protocol, Route, RouteOptions};
+use onward_statemachine::deployments::apps::{HttpsOptions, Name, Protocol, Route, RouteOptions};
 use onward_statemachine::deployments::instances::{Active, Ordinal, Routing};
 use std::collections::{BTreeSet, HashMap};
 use std::num::NonZeroU32;
@@ -48,6 +48,7 @@ pub(crate) struct Options {
     pub(crate) http2: Option<bool>,
     pub(crate) body_mib: Option<u32>,
     pub(crate) rate: Option<Rate>,
+    pub(crate) https: HttpsOptions,
 }
 
 pub(crate) enum RouteMatch {
@@ -144,15 +145,24 @@ impl Table {
             }
             return self.of_app(&target.app, (host, path), headers);
         }
-        let name = self
-            .domain
-            .as_deref()
-            .and_then(|domain| host.strip_suffix(domain)?.strip_suffix('.'));
-        let name = name.map(|name| Name(name.to_owned()));
-        match name.filter(|name| self.upstreams.contains_key(name) || self.replaced.contains(name)) {
+        match self.named_by(host) {
             Some(name) => self.of_app(&name, (host, path), headers),
             None => RouteMatch::Nothing,
         }
+    }
+
+    /// The app that serves as `NAME.DOMAIN`.
+    fn named_by(&self, host: &str) -> Option<Name> {
+        let name = Name(
+            host.strip_suffix(self.domain.as_deref()?)?
+                .strip_suffix('.')?
+                .to_owned(),
+        );
+        (self.upstreams.contains_key(&name) || self.replaced.contains(&name)).then_some(name)
+    }
+
+    pub(crate) fn has_host(&self, host: &str) -> bool {
+        self.hosts.contains_key(host) || self.named_by(host).is_some()
     }
 
     fn options(&self, app: &Name, (host, path): (&str, &str), copies: usize) -> Options {
@@ -170,6 +180,10 @@ impl Table {
                 .clone()
                 .find_map(|(_, it)| it.sticky)
                 .unwrap_or_else(needs_one_copy),
+            https: HttpsOptions {
+                redirect: all.clone().find_map(|(_, it)| it.https.redirect),
+                hsts_s: all.clone().find_map(|(_, it)| it.https.hsts_s),
+            },
             http2: all.clone().find_map(|(_, it)| it.http2),
             body_mib: all.clone().find_map(|(_, it)| it.body_mib).filter(|mib| *mib > 0),
             rate: rate.and_then(|(option, count)| {

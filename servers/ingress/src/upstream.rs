@@ -109,10 +109,15 @@ impl Upstream {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// An idle connection, if there is one.
+    /// An idle connection, if there is one; rather one of this thread.
     pub(crate) fn reuse(&self) -> Option<Link> {
+        let here = std::thread::current().id();
         loop {
-            let (since, mut link) = self.idle().pop()?;
+            let mut idle = self.idle();
+            let own = idle.iter().rposition(|(_, link)| link.thread == here);
+            let place = own.or(idle.len().checked_sub(1))?;
+            let (since, mut link) = idle.remove(place);
+            drop(idle);
             if since.elapsed() <= IDLE && link.is_still_free() {
                 return Some(link);
             }

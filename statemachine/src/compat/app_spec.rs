@@ -7,6 +7,7 @@ use crate::deployments::apps::{
     self, Backup, Container, Env, Health, Lineage, Placement, Process, ProcessName, Route, Site, Source,
 };
 use crate::deployments::jobs::Job;
+use crate::deployments::pushes;
 use crate::{deployments, secrets, system};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -57,8 +58,71 @@ enum Field {
     Backup(Backup),
     Lineage(Lineage),
     /// No map, whose keys would have to be text where rows are described.
-    RouteOptions(Vec<(Route, apps::RouteOptions)>),
+    RouteOptions(Vec<(Route, RouteOptions)>),
     Ignored(BTreeSet<apps::Instruction>),
+    /// Of routes in `RouteOptions`, which stands before it.
+    Https(Vec<(Route, apps::HttpsOptions)>),
+    Delivery(Box<apps::Delivery>),
+}
+
+#[derive(Serialize, Deserialize)]
+struct RouteOptions {
+    sticky: Option<bool>,
+    http2: Option<bool>,
+    body_mib: Option<u32>,
+    requests_per_s: Option<u32>,
+}
+
+impl From<apps::RouteOptions> for RouteOptions {
+    fn from(
+        apps::RouteOptions {
+            sticky,
+            http2,
+            body_mib,
+            requests_per_s,
+            https: _,
+        }: apps::RouteOptions,
+    ) -> Self {
+        RouteOptions {
+            sticky,
+            http2,
+            body_mib,
+            requests_per_s,
+        }
+    }
+}
+
+impl From<RouteOptions> for apps::RouteOptions {
+    fn from(
+        RouteOptions {
+            sticky,
+            http2,
+            body_mib,
+            requests_per_s,
+        }: RouteOptions,
+    ) -> Self {
+        apps::RouteOptions {
+            sticky,
+            http2,
+            body_mib,
+            requests_per_s,
+            https: Default::default(),
+        }
+    }
+}
+
+/// The fields of [`pushes::FEATURE_LEVEL`] that are set.
+fn delivery_fields(spec: &apps::Spec) -> Vec<Field> {
+    let https = spec
+        .route_options
+        .iter()
+        .map(|(route, it)| (route.clone(), it.https));
+    let https = Vec::from_iter(https.filter(|(_, it)| *it != apps::HttpsOptions::default()));
+    let fields = [
+        (!https.is_empty()).then_some(Field::Https(https)),
+        (*spec.delivery != apps::Delivery::default()).then(|| Field::Delivery(spec.delivery.clone())),
+    ];
+    fields.into_iter().flatten().collect()
 }
 
 /// The fields of [`deployments::PROCESSES_FEATURE_LEVEL`] that are set.
@@ -71,8 +135,14 @@ fn later_fields(spec: &apps::Spec) -> Vec<Field> {
         spec.log_requests.then_some(Field::LogRequests),
         (spec.backup != Backup::default()).then(|| Field::Backup(spec.backup.clone())),
         (spec.lineage != Lineage::default()).then(|| Field::Lineage(spec.lineage.clone())),
-        (!spec.route_options.is_empty())
-            .then(|| Field::RouteOptions(spec.route_options.clone().into_iter().collect())),
+        (!spec.route_options.is_empty()).then(|| {
+            Field::RouteOptions(
+                spec.route_options
+                    .iter()
+                    .map(|(route, it)| (route.clone(), (*it).into()))
+                    .collect(),
+            )
+        }),
         (!spec.container.ignored.is_empty()).then(|| Field::Ignored(spec.container.ignored.clone())),
     ];
     fields.into_iter().flatten().collect()
@@ -81,7 +151,9 @@ fn later_fields(spec: &apps::Spec) -> Vec<Field> {
 /// The lowest feature level whose members all understand this declaration.
 pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
     let has_fields = matches!(Spec::from(spec.clone()).protocol, Protocol::With(..));
-    if !later_fields(spec).is_empty() {
+    if !delivery_fields(spec).is_empty() {
+        pushes::FEATURE_LEVEL
+    } else if !later_fields(spec).is_empty() {
         deployments::PROCESSES_FEATURE_LEVEL
     } else if has_fields || !matches!(spec.source, Source::Repository { .. }) {
         deployments::FEATURE_LEVEL
@@ -94,7 +166,7 @@ pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
 
 impl From<apps::Spec> for Spec {
     fn from(spec: apps::Spec) -> Self {
-        let later = later_fields(&spec);
+        let later = later_fields(&spec).into_iter().chain(delivery_fields(&spec));
         let Container {
             dockerfile,
             base_image,
@@ -182,7 +254,18 @@ impl From<Spec> for apps::Spec {
                 Field::LogRequests => spec.log_requests = true,
                 Field::Backup(backup) => spec.backup = backup,
                 Field::Lineage(lineage) => spec.lineage = lineage,
-                Field::RouteOptions(options) => spec.route_options = options.into_iter().collect(),
+                Field::RouteOptions(options) => {
+                    spec.route_options = options
+                        .into_iter()
+                        .map(|(route, it)| (route, it.into()))
+                        .collect();
+                }
+                Field::Https(options) => {
+                    for (route, https) in options {
+                        spec.route_options.entry(route).or_default().https = https;
+                    }
+                }
+                Field::Delivery(delivery) => spec.delivery = delivery,
                 Field::Ignored(ignored) => spec.container.ignored = ignored,
             }
         }

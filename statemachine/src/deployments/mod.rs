@@ -13,6 +13,7 @@ pub mod data;
 pub mod instances;
 pub mod jobs;
 pub mod nodes;
+pub mod pushes;
 pub mod releases;
 
 use crate::core::{Context, Fault, Revision, Table, Txn, View};

@@ -1,5 +1,5 @@
 use super::Event;
-use super::query::{all, get, is_kept, of_servers, sealing_key};
+use super::query::{all, get, is_kept, is_seed, of_servers, sealing_key};
 use super::types::*;
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
@@ -222,7 +222,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             }
             check_length("reader", reader, 255).map_err(named)?;
             for name in names {
-                if name == zones::SEED && is_kept(view, name)? {
+                if is_seed(view, name)? && is_kept(view, name)? {
                     return refuse(Refusal::Kept { name: name.clone() });
                 }
                 if get(view, name)?.is_none() {
@@ -284,7 +284,7 @@ fn given_to(view: &dyn View, secret: &str) -> Result<Option<String>, Fault> {
     loop {
         let page = apps::list(view, after.as_ref(), PAGE)?;
         for (name, app) in page.items {
-            if app.spec.secrets().any(|(_, name)| name == secret) {
+            if app.spec.all_secrets().any(|(_, name)| name == secret) {
                 return Ok(Some(name.0));
             }
         }

@@ -1,4 +1,5 @@
 use super::types::*;
+use crate::certificates;
 use crate::core::{Fault, Order, Page, Range, View};
 use crate::dns::zones;
 use crate::log::system;
@@ -45,7 +46,12 @@ pub(crate) fn is_kept(view: &dyn View, name: &str) -> Result<bool, Fault> {
         return Ok(false);
     }
     let mut named = of_servers(view)?.named.into_values();
-    Ok(name == zones::SEED || !named.any(|names| names.contains(name)))
+    Ok(is_seed(view, name)? || !named.any(|names| names.contains(name)))
+}
+
+/// Whether servers derive keys from a secret, which no program is given then.
+pub(super) fn is_seed(view: &dyn View, name: &str) -> Result<bool, Fault> {
+    Ok(name == zones::SEED || (name == certificates::SEED && certificates::are_known(view)?))
 }
 
 /// All secrets: there are at most [`BYTES_MAX`] bytes of them.

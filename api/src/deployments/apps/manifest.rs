@@ -47,7 +47,15 @@ impl Kind for App {
         App::new(name.clone(), apps::Spec::clone(spec))
     }
     fn needs_deploy((name, spec): &Self::Desired, view: &dyn View) -> Result<bool, Fault> {
-        instances::needs_deploy(view, name, spec)
+        let mut needs = instances::needs_deploy(view, name, spec)?;
+        for (environment, differences) in &spec.delivery.environments {
+            needs |= instances::needs_deploy(
+                view,
+                &apps::environment_name(name, environment),
+                &spec.environment(name, differences),
+            )?;
+        }
+        Ok(needs)
     }
     fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
         let set = |((name, spec), modified)| {
@@ -60,8 +68,11 @@ impl Kind for App {
         let (mut found, mut after) = (Vec::new(), None);
         loop {
             let listing = apps::list(view, after.as_ref(), PAGE_ROWS)?;
-            // An app that is being deleted is not declared any more.
-            let apps = listing.items.into_iter().filter(|(_, app)| !app.deleting);
+            // An app that is being deleted is not declared any more, and an environment is declared by its parent.
+            let apps = listing
+                .items
+                .into_iter()
+                .filter(|(_, app)| !app.deleting && app.spec.delivery.parent.is_none());
             found.extend(apps.map(|(name, app)| App::new(name, app.spec)));
             after = listing.next;
             if after.is_none() {

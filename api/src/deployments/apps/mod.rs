@@ -2,6 +2,7 @@
 
 mod client;
 pub(crate) mod condition;
+mod delivery;
 pub(crate) mod manifest;
 mod parts;
 mod routes;
@@ -54,6 +55,10 @@ codes!(apps::Refusal {
     PortTaken => 409 "app_port_taken",
     ArchiveReference => 400 "app_archive_reference",
     SecretKept => 409 "app_secret_kept",
+    Derived => 409 "app_derived",
+    NameTaken => 409 "app_name_taken",
+    Member => 400 "app_environment",
+    NoPreview => 409 "app_no_preview",
 });
 
 pub(crate) fn delete(app: AppName) -> Result<Command, Invalid> {

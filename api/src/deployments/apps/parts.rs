@@ -151,6 +151,12 @@ pub struct RouteOptions {
     /// The most requests a second of one client through one node; 0 for any number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requests_per_s: Option<u32>,
+    /// Whether requests without TLS are redirected to HTTPS, unless a trusted proxy says that its client has TLS.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub https_only: Option<bool>,
+    /// For how many seconds browsers are to use nothing but HTTPS (HSTS); 0 makes them forget.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hsts_s: Option<u32>,
 }
 
 /// The options of `HOST`, `HOST/PATH` or `/PATH`, as the log has them.
@@ -167,6 +173,8 @@ pub(super) fn options_to_log((place, it): (String, RouteOptions)) -> (apps::Rout
         http2,
         body_mib,
         requests_per_s,
+        https_only,
+        hsts_s,
     } = it;
     (
         route,
@@ -175,6 +183,10 @@ pub(super) fn options_to_log((place, it): (String, RouteOptions)) -> (apps::Rout
             http2,
             body_mib,
             requests_per_s,
+            https: apps::HttpsOptions {
+                redirect: https_only,
+                hsts_s,
+            },
         },
     )
 }
@@ -185,6 +197,8 @@ pub(super) fn options_from_log((route, it): (apps::Route, apps::RouteOptions)) -
         http2: it.http2,
         body_mib: it.body_mib,
         requests_per_s: it.requests_per_s,
+        https_only: it.https.redirect,
+        hsts_s: it.https.hsts_s,
     };
     (route.host + &route.path, options)
 }

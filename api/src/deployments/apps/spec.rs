@@ -1,5 +1,6 @@
 //! The full declaration of an app.
 
+use super::delivery::{self, Environment, Previews, Push};
 use super::parts::{self, Backup, Instruction, Process, RouteOptions};
 use crate::deployments::jobs::wire as jobs;
 use crate::wire::Invalid;
@@ -143,6 +144,15 @@ pub struct Spec {
     /// What does not count of the app's image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ignore: Vec<Instruction>,
+    /// What a push to the app's repository does. A change takes effect at once.
+    #[serde(default, skip_serializing_if = "Push::is_default")]
+    pub push: Push,
+    /// Further environments beside the app itself, by name: `stage` is the app `APP-stage`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub environments: BTreeMap<String, Environment>,
+    /// An environment for each branch, as the app `APP-BRANCH`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previews: Option<Previews>,
 }
 
 impl Default for Spec {
@@ -184,6 +194,9 @@ impl Default for Spec {
             backup: Backup::default(),
             route_options: BTreeMap::new(),
             ignore: Vec::new(),
+            push: Push::default(),
+            environments: BTreeMap::new(),
+            previews: None,
         }
     }
 }
@@ -209,7 +222,8 @@ pub(crate) fn drain_ms() -> u64 {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Source {
-    /// `https://`, `ssh://`, `git://` or `file://` URL, `user@host:path`, or an absolute path; never with a password.
+    /// `https://`, `ssh://`, `git://` or `file://` URL, `user@host:path`, an absolute path, or `onward:APP` for what is pushed to the
+    /// cluster; never with a password.
     pub repository: String,
     /// The branch, tag, full ref name or commit that is deployed when none is named.
     #[serde(rename = "ref")]
@@ -376,8 +390,16 @@ impl From<apps::Route> for Route {
     }
 }
 
+/// Routes as the log has them: sorted, and none twice.
+pub(super) fn routes_to_log(routes: Vec<Route>) -> Vec<apps::Route> {
+    let sorted = std::collections::BTreeSet::from_iter(routes).into_iter();
+    sorted
+        .map(|Route { host, path }| apps::Route { host, path })
+        .collect()
+}
+
 /// The environment as the log has it: secrets stand among the other variables.
-fn with_secrets(
+pub(super) fn with_secrets(
     field: &str,
     env: BTreeMap<String, String>,
     secrets: BTreeMap<String, String>,
@@ -394,7 +416,7 @@ fn with_secrets(
 }
 
 /// Splits an environment into plain values and names of secrets.
-fn without_secrets(env: Env) -> (BTreeMap<String, String>, BTreeMap<String, String>) {
+pub(super) fn without_secrets(env: Env) -> (BTreeMap<String, String>, BTreeMap<String, String>) {
     let (mut plain, mut secrets) = (BTreeMap::new(), BTreeMap::new());
     for (variable, value) in env {
         match value {
@@ -408,13 +430,6 @@ fn without_secrets(env: Env) -> (BTreeMap<String, String>, BTreeMap<String, Stri
 impl TryFrom<Spec> for apps::Spec {
     type Error = Invalid;
     fn try_from(spec: Spec) -> Result<Self, Invalid> {
-        let route = |route: Route| apps::Route {
-            host: route.host,
-            path: route.path,
-        };
-        let mut routes: Vec<_> = spec.routes.into_iter().map(route).collect();
-        routes.sort();
-        routes.dedup();
         let named = compat::Source {
             repository: spec.source.repository,
             reference: spec.source.reference,
@@ -461,7 +476,7 @@ impl TryFrom<Spec> for apps::Spec {
                 Protocol::Tcp => apps::Protocol::Tcp,
             },
             env: with_secrets("secrets", spec.env, spec.secrets)?,
-            routes,
+            routes: routes_to_log(spec.routes),
             health: spec.health.into(),
             stop_grace_ms: spec.stop_grace_ms,
             drain_ms: spec.drain_ms,
@@ -501,6 +516,7 @@ impl TryFrom<Spec> for apps::Spec {
                 .map(parts::options_to_log)
                 .collect(),
             lineage: apps::Lineage::default(),
+            delivery: Box::new(delivery::to_log((spec.push, spec.environments, spec.previews))?),
         })
     }
 }
@@ -517,7 +533,11 @@ impl From<apps::Spec> for Spec {
             Some(site) => (Some(site.folder), site.spa),
             None => (None, false),
         };
+        let (push, environments, previews) = delivery::from_log(*spec.delivery);
         Spec {
+            push,
+            environments,
+            previews,
             image: spec.source.full_image(),
             archive: spec.source.archive().map(str::to_owned),
             dockerfile: spec.container.dockerfile,

@@ -1,12 +1,13 @@
 //! Apps and their declarations.
 
+pub use super::delivery::{Environment, Forge, Previews, Push};
 pub use super::parts::{Backup, Instruction, Process, RouteOptions};
 pub use super::spec::*;
 use crate::deployments::data::Data;
 use crate::deployments::instances::wire::Serving;
 use crate::deployments::nodes::Offer;
 use crate::wire::{Invalid, Time, known, time};
-use onward_statemachine::deployments::{apps, data, instances};
+use onward_statemachine::deployments::{apps, data, instances, pushes};
 use onward_statemachine::{Fault, Revision, View};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -51,6 +52,15 @@ pub struct App {
     /// What is worth knowing of the release that serves, such as a folder of its image that does not last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// Of an environment or a preview: the app whose declaration makes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<String>,
+    /// The app's environments and previews.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub children: Vec<String>,
+    /// Of a preview: when it is removed, unless its branch is pushed to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires: Option<Time>,
 }
 
 impl App {
@@ -75,6 +85,11 @@ impl App {
             data: data.map(Data::from),
             trouble: trouble.map(|trouble| trouble.as_str().to_owned()),
             needs_deploy,
+            children: apps::children(view, &name)?
+                .into_iter()
+                .map(|(child, _)| child.0)
+                .collect(),
+            expires: pushes::end_of(view, &row.spec)?.map(time),
             rolled_back: instances::rolled_back(view, &name)?
                 .iter()
                 .map(ToString::to_string)
@@ -88,6 +103,14 @@ impl From<(apps::Name, apps::App, Option<instances::Serving>)> for App {
     fn from((name, app, serving): (apps::Name, apps::App, Option<instances::Serving>)) -> Self {
         App {
             name: name.0,
+            parent: app
+                .spec
+                .delivery
+                .parent
+                .as_ref()
+                .map(|parent| parent.app.0.clone()),
+            children: Vec::new(),
+            expires: None,
             spec: app.spec.into(),
             running: app.running,
             deleting: app.deleting,

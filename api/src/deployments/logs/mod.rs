@@ -19,6 +19,7 @@ use axum::body::Body;
 use axum::response::Response;
 pub use client::{LogFilter, Logs, WhichLogs};
 use follow::Following;
+use futures::Stream;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use onward_access::AuthorizedView;
 use onward_node::{LogPosition, Start};
@@ -160,6 +161,27 @@ async fn logs(
         HeaderValue::from(seen.revision.0),
     );
     Ok(response)
+}
+
+/// The output of a build from its beginning to its end; `None` until a node works on it.
+pub(super) fn of_build(
+    app: &App,
+    name: &Name,
+    build: builds::Number,
+) -> Option<impl Stream<Item = Vec<u8>> + use<>> {
+    let source = app
+        .dependencies
+        .reader
+        .read(|view| select::of_build(view, name, build))?;
+    let wanted = LogSelector {
+        build: Some(build.0),
+        ..LogSelector::default()
+    };
+    let mut following = Following::new(app, name.clone(), wanted, true).ok()?;
+    following.begin(vec![source], Start::At(LogPosition::default()));
+    Some(futures::stream::unfold(following, async |mut following| {
+        Some((as_text(&following.next().await?), following))
+    }))
 }
 
 /// The outputs that a request asks for, and where to begin in each.

@@ -11,6 +11,7 @@ use super::submodules::is_local;
 use super::{FETCH, Git, GitError, RESOLVE};
 use crate::passage::READERS_HOME;
 use crate::user::User;
+use onward_statemachine::deployments::apps;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use std::ffi::OsStr;
 use std::fs::File;
@@ -78,6 +79,11 @@ impl Git {
             local: None,
             _copy: None,
         };
+        if let Some(app) = apps::pushed_to(repository) {
+            let mirror = self.mirror(&app).await?;
+            way.address = format!("file://{}", utf8_percent_encode(&mirror.to_string_lossy(), PLAIN));
+            return Ok(way);
+        }
         let Some(path) = path_of(repository) else {
             return Ok(way);
         };

@@ -14,6 +14,7 @@ mod credentials;
 mod error;
 mod lfs;
 mod local;
+mod mirrors;
 mod resolve;
 mod ssh;
 mod submodules;
@@ -22,12 +23,13 @@ mod tests;
 
 pub(crate) use credentials::{Login, Logins, check as check_credentials};
 pub use error::GitError;
+pub(crate) use mirrors::{MIRRORS, Mirrors};
+pub(crate) use resolve::full_names;
 pub(crate) use ssh::Ssh;
 
 use crate::user::Users;
 use command::Runner;
 use onward_statemachine::deployments::apps::SourceId;
-use resolve::full_names;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
@@ -55,6 +57,7 @@ pub struct Git {
     runner: Runner,
     /// The user who reads repositories on this machine, if not this process's.
     users: Option<Users>,
+    mirrors: Option<Mirrors>,
     /// Held by the task that works on a cache.
     busy: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
 }
@@ -75,6 +78,7 @@ impl Git {
             runner: Runner::new(folder.clone()),
             folder,
             users: None,
+            mirrors: None,
             busy: Mutex::default(),
         }
     }
@@ -91,9 +95,24 @@ impl Git {
         self
     }
 
-    /// Ends the git processes that an earlier process of this node left running.
+    /// Makes the repositories that the cluster keeps sources like any other.
+    pub(crate) fn mirroring(mut self, mirrors: Mirrors) -> Self {
+        self.mirrors = Some(mirrors);
+        self
+    }
+
+    /// The login for a repository over https.
+    pub(crate) async fn login(&self, repository: &str) -> Result<Option<Login>, GitError> {
+        match &*self.runner.credentials.get() {
+            Some(logins) => logins.find(repository).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Ends the git processes that an earlier process of this node left running, and removes the pushes that it was taking.
     pub fn clean(&self) {
         self.runner.end_orphans();
+        self.mirrors.iter().for_each(Mirrors::sweep);
     }
 
     /// Removes the caches of all other repositories than these.

@@ -5,6 +5,7 @@
 
 use super::{Git, GitError, RESOLVE, cache_names};
 use onward_statemachine::deployments::apps::SourceId;
+use onward_statemachine::deployments::pushes::Refs;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The fewest digits that stand for a commit, as git has it.
@@ -60,6 +61,22 @@ impl Git {
         })
     }
 
+    /// The commits of `HEAD`, of all branches and of all tags.
+    pub(crate) async fn refs(&self, repository: &str) -> Result<Refs, GitError> {
+        self.runner.prepare().await?;
+        let listing = self
+            .ls_remote(
+                repository,
+                &["HEAD", "refs/heads/*", "refs/tags/*"].map(str::to_owned),
+            )
+            .await?;
+        let lines = listing.lines().filter_map(|line| line.split_once('\t'));
+        // The commit of an annotated tag is listed after the tag.
+        Ok(lines
+            .filter_map(|(id, name)| Some((name.trim_end_matches("^{}").to_owned(), SourceId::parse(id)?)))
+            .collect())
+    }
+
     async fn ls_remote(&self, repository: &str, names: &[String]) -> Result<String, GitError> {
         let way = self.way_to(repository).await?;
         let mut command = self.runner.remote(repository).await?;
@@ -95,7 +112,7 @@ impl Git {
 }
 
 /// The possible full names of a ref, in order of precedence: a branch comes before a tag of its name.
-pub(super) fn full_names(reference: &str) -> Vec<String> {
+pub(crate) fn full_names(reference: &str) -> Vec<String> {
     if reference == "HEAD" || reference.starts_with("refs/") {
         return vec![reference.to_owned()];
     }

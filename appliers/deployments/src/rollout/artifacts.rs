@@ -240,6 +240,15 @@ impl Worker {
             .make(Code::of(app, &release.spec, &release.reference), &inputs)
             .await?;
         let program = self.program(&release.spec, &inputs, made).await?;
+        let is_preview = release
+            .spec
+            .delivery
+            .parent
+            .as_ref()
+            .is_some_and(|parent| parent.branch.is_some());
+        if let Err(error) = self.data.note_preview(app, is_preview) {
+            tracing::warn!(%app, %error, "it is not noted whether the data of the app go with it");
+        }
         Ok((release, program))
     }
 

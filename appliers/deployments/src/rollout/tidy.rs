@@ -2,11 +2,13 @@
 //! log needs are removed.
 
 use super::act::Worker;
+use crate::git::MIRRORS;
 use crate::logs::REQUESTS;
 use crate::passage::CACHES;
 use onward_node::Freshness;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::deployments::apps;
+use onward_statemachine::deployments::pushes;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
@@ -43,6 +45,11 @@ impl Applier for Cleanup {
         let driver = Arc::clone(&worker.driver);
         tokio::task::spawn_blocking(move || driver.maintain()).await?;
         pass.set_alarms("disks", worker.watch_room().await.into_iter());
+        if let Err(error) = remove_data_of_previews(worker, pass).await {
+            pass.failed(format_args!(
+                "the data of a preview that is gone stay until the next look: {error}"
+            ));
+        }
         if Instant::now() < self.remove_at {
             return Ok(Next::new("waits"));
         }
@@ -56,6 +63,8 @@ impl Applier for Cleanup {
         for folder in [CACHES, REQUESTS] {
             keep_those_of(&worker.folder.join(folder), &names).await;
         }
+        let pushed = pass.read(pushes::repositories).into_keys().map(|app| app.0);
+        keep_those_of(&worker.folder.join(MIRRORS), &pushed.chain(names).collect()).await;
         let repositories = apps
             .items
             .into_iter()
@@ -79,6 +88,19 @@ impl Applier for Cleanup {
         }
         Ok(Next::new("waits"))
     }
+}
+
+async fn remove_data_of_previews(worker: &Worker, pass: &Pass) -> Result<(), PassError> {
+    let is_gone = |app: &apps::Name| pass.read(|view| apps::get(view, app)).is_none();
+    for app in worker.data.previews().into_iter().filter(is_gone) {
+        // A node that was away may not know yet that it is there again.
+        worker.reader.barrier(Freshness::Linearizable).await?;
+        if is_gone(&app) {
+            let data = worker.data.clone();
+            tokio::task::spawn_blocking(move || data.remove_preview(&app)).await??;
+        }
+    }
+    Ok(())
 }
 
 /// Removes the entries of a folder that are named after none of these apps.

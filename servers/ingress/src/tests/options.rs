@@ -191,7 +191,7 @@ async fn grpc_goes_by_http2_with_its_trailers() {
     let (bed, listener) = (Bed::new().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
     bed.route(1, listener.local_addr().unwrap().port());
     tokio::spawn(async move {
-        let service = service_fn(async |request: Request<Incoming>| {
+        let service = service_fn(|request: Request<Incoming>| async move {
             let said = format!("{} {:?}", request.uri(), request.headers()["te"]);
             let status =
                 http::HeaderMap::from_iter([(http::HeaderName::from_static("grpc-status"), 0.into())]);

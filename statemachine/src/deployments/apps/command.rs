@@ -1,12 +1,12 @@
 use super::types::*;
 use super::validate::check_spec;
-use super::{Event, query};
+use super::{Event, Parent, environment_name, family, query};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::compat::app_spec;
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, Properties, Revision, Stop, View, check_label,
 };
-use crate::deployments::{builds, instances, releases};
+use crate::deployments::{builds, instances, pushes, releases};
 use crate::log::system::{self, FEATURE_LEVEL_OLDEST};
 use crate::secrets;
 use serde::{Deserialize, Serialize};
@@ -43,12 +43,14 @@ pub enum Command {
     /// Remove the row of a deleted app of which nothing is left: the last of the batch by which the applier forgets
     /// it (`builds`, `releases` and `instances` have their `Forget`).
     Remove { name: Name },
+    /// Declare the preview of a branch of an app. From feature level 10 on.
+    Preview { name: Name, branch: String },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Set { .. } => DiskEffect::Grows,
+            Command::Set { .. } | Command::Preview { .. } => DiskEffect::Grows,
             Command::Start { .. } => DiskEffect::Keeps,
             Command::Stop { .. } | Command::Delete { .. } | Command::Remove { .. } => DiskEffect::Frees,
         }
@@ -57,6 +59,7 @@ impl Properties for Command {
     fn feature_level(&self) -> u32 {
         match self {
             Command::Set { spec, .. } => app_spec::feature_level(spec),
+            Command::Preview { .. } => pushes::FEATURE_LEVEL,
             Command::Delete { .. }
             | Command::Start { .. }
             | Command::Stop { .. }
@@ -67,8 +70,25 @@ impl Properties for Command {
 
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
-        if let Command::Set { spec, .. } = self {
-            for (_, secret) in spec.secrets() {
+        if let Command::Set { name, spec, .. } = self {
+            for environment in spec.delivery.environments.keys() {
+                need(
+                    Verb::Write,
+                    Kind::App,
+                    Objects::named(&environment_name(name, environment).0),
+                );
+            }
+            if spec.delivery.previews.is_some() {
+                need(
+                    Verb::Write,
+                    Kind::App,
+                    Objects::Prefix(environment_name(name, "").0.as_bytes()),
+                );
+            }
+            if let Some(other) = spec.source.pushed_to().filter(|other| other != name) {
+                need(Verb::Read, Kind::App, Objects::named(&other.0));
+            }
+            for (_, secret) in spec.all_secrets() {
                 need(Verb::Read, Kind::Secret, Objects::named(secret));
             }
             if let Some(file) = spec.source.archive() {
@@ -80,7 +100,9 @@ impl Needs for Command {
             | Command::Delete { name, .. }
             | Command::Start { name, .. }
             | Command::Stop { name, .. } => need(Verb::Write, Kind::App, Objects::named(&name.0)),
-            Command::Remove { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
+            Command::Remove { .. } | Command::Preview { .. } => {
+                need(Verb::Write, Kind::Cluster, Objects::ONLY);
+            }
         }
     }
 }
@@ -216,9 +238,20 @@ pub enum Refusal {
     /// A secret that no app is given.
     #[error("secret `{secret}`, which `{variable}` is to have, is the servers' own: put another one")]
     SecretKept { variable: String, secret: String },
+    /// A change of an environment or a preview by itself.
+    #[error("app `{app}` is made by the declaration of `{parent}`: change its `environments` or `previews`")]
+    Derived { app: Name, parent: Name },
+    /// An environment or a preview would have the name of another app.
+    #[error("there is another app `{app}` already: give the environment or the branch another name")]
+    NameTaken { app: Name },
+    /// The declaration of an environment or a preview breaks a rule.
+    #[error("as app `{app}`: {reason}")]
+    Member { app: Name, reason: String },
+    #[error("app `{app}` has no preview for branch `{branch}`")]
+    NoPreview { app: Name, branch: String },
 }
 
-fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
+pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
     Err(Stop::Refuse(refusal))
 }
 
@@ -230,7 +263,28 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             if app.deleting {
                 return Ok(Accepted::unchanged());
             }
-            Ok(Accepted::event(Event::Deleted { name: name.clone() }))
+            if let Some(Parent {
+                app: parent,
+                branch: None,
+            }) = app.spec.delivery.parent
+            {
+                return refuse(Refusal::Derived {
+                    app: name.clone(),
+                    parent,
+                });
+            }
+            let mut events = vec![Event::Deleted { name: name.clone() }];
+            events.extend(family::release_all(view, name)?);
+            Ok(Accepted::events(events))
+        }
+        Command::Preview { name, branch } => {
+            let app = expected(view, name, None)?;
+            if app.deleting {
+                return refuse(Refusal::Deleting { app: name.clone() });
+            }
+            Ok(Accepted::events(Vec::from_iter(family::preview(
+                view, name, &app.spec, branch,
+            )?)))
         }
         Command::Start { name, expect } => decide_run(view, name, *expect, true),
         Command::Stop { name, expect } => decide_run(view, name, *expect, false),
@@ -244,17 +298,56 @@ fn decide_set(
     spec: &Spec,
     expect: Option<Revision>,
 ) -> Decision<Event, Refusal> {
-    check_label("app", &name.0).map_err(|error| Stop::Refuse(error.into()))?;
-    let level = system::gate(view)?.feature_level;
-    check_spec(name, spec, level).map_err(Stop::Refuse)?;
+    check_shape(view, name, spec)?;
     let before = query::get(view, name)?;
     check_expected(name, before.as_ref(), expect)?;
-    match &before {
-        Some(app) if app.deleting => return refuse(Refusal::Deleting { app: name.clone() }),
-        Some(app) if app.spec == *spec => return Ok(Accepted::unchanged()),
+    let mut spec = Box::new(spec.clone());
+    spec.delivery.parent = before.as_ref().and_then(|app| app.spec.delivery.parent.clone());
+    match (&before, &spec.delivery.parent) {
+        (Some(app), _) if app.deleting => return refuse(Refusal::Deleting { app: name.clone() }),
+        (Some(app), _) if app.spec == *spec => return Ok(Accepted::unchanged()),
+        // Its deploys may pause, as those of any app.
+        (Some(app), Some(parent))
+            if (Spec {
+                paused: spec.paused,
+                ..app.spec.clone()
+            }) != *spec =>
+        {
+            return refuse(Refusal::Derived {
+                app: name.clone(),
+                parent: parent.app.clone(),
+            });
+        }
         _ => {}
     }
-    for (variable, secret) in spec.secrets() {
+    check_claims(view, name, &spec)?;
+    let others = family::follow(view, name, &spec)?;
+    Ok(Accepted::events(
+        [
+            vec![Event::Set {
+                name: name.clone(),
+                spec,
+            }],
+            others,
+        ]
+        .concat(),
+    ))
+}
+
+/// Checks a declaration by itself, and beside those of other apps.
+pub(super) fn check_declaration(view: &dyn View, name: &Name, spec: &Spec) -> Result<(), Stop<Refusal>> {
+    check_shape(view, name, spec)?;
+    check_claims(view, name, spec)
+}
+
+pub(super) fn check_shape(view: &dyn View, name: &Name, spec: &Spec) -> Result<(), Stop<Refusal>> {
+    check_label("app", &name.0).map_err(|error| Stop::Refuse(error.into()))?;
+    check_spec(name, spec, system::gate(view)?.feature_level).map_err(Stop::Refuse)
+}
+
+/// Checks that an app can have its secrets, routes and ports.
+fn check_claims(view: &dyn View, name: &Name, spec: &Spec) -> Result<(), Stop<Refusal>> {
+    for (variable, secret) in spec.all_secrets() {
         if secrets::is_kept(view, secret)? {
             return refuse(Refusal::SecretKept {
                 variable: variable.to_owned(),
@@ -274,13 +367,10 @@ fn decide_set(
             return refuse(Refusal::RouteTaken { route, owner });
         }
     }
-    if let Some((port, owner)) = port_taken(view, name, spec)? {
-        return refuse(Refusal::PortTaken { port, owner });
+    match port_taken(view, name, spec)? {
+        Some((port, owner)) => refuse(Refusal::PortTaken { port, owner }),
+        None => Ok(()),
     }
-    Ok(Accepted::event(Event::Set {
-        name: name.clone(),
-        spec: Box::new(spec.clone()),
-    }))
 }
 
 /// A port of the app that another app has, and that app.

@@ -154,6 +154,7 @@ impl Spec {
             hung_after_s: declared.hung_after_s,
             log_requests: declared.log_requests,
             route_options: declared.route_options.clone(),
+            delivery: declared.delivery.clone(),
             ..self.clone()
         };
         for name in self.process_names().into_iter().filter(|name| !name.is_web()) {

@@ -11,13 +11,29 @@ pub fn list(view: &dyn View, after: Option<&Name>, limit: usize) -> Result<Page<
     APPS.page(view, Range::all(), Order::Ascending, after, limit)
 }
 
+/// The environments and previews of an app, but those that are being deleted.
+pub fn children(view: &dyn View, app: &Name) -> Result<Vec<(Name, App)>, Fault> {
+    let (first, beyond) = (Name(format!("{app}-")), Name(format!("{app}.")));
+    let mut found = APPS.list(view, &Range::all().at_least(&first).below(&beyond), usize::MAX)?;
+    found.retain(|(_, row)| {
+        !row.deleting
+            && row
+                .spec
+                .delivery
+                .parent
+                .as_ref()
+                .is_some_and(|parent| parent.app == *app)
+    });
+    Ok(found)
+}
+
 /// The app that a route is declared for.
 pub fn route_owner(view: &dyn View, route: &Route) -> Result<Option<Name>, Fault> {
     ROUTES.get(view, &(route.host.clone(), route.path.clone()))
 }
 
 /// Every declared route and its app.
-pub(crate) fn routes(view: &dyn View) -> Result<Vec<(Route, Name)>, Fault> {
+pub fn routes(view: &dyn View) -> Result<Vec<(Route, Name)>, Fault> {
     let rows = ROUTES.list(view, &Range::all(), usize::MAX)?;
     let routes = rows
         .into_iter()

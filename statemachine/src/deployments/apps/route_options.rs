@@ -16,6 +16,16 @@ pub struct RouteOptions {
     pub body_mib: Option<u32>,
     /// The most requests of one client through one node; 0 for any number.
     pub requests_per_s: Option<u32>,
+    pub https: HttpsOptions,
+}
+
+/// How clients are kept to HTTPS.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpsOptions {
+    /// Whether requests without TLS are redirected.
+    pub redirect: Option<bool>,
+    /// For how long browsers are to use nothing else (RFC 6797), in s; 0 makes them forget.
+    pub hsts_s: Option<u32>,
 }
 
 pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {

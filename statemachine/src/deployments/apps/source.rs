@@ -1,18 +1,21 @@
 //! The source of an app: a repository, an image or an archive.
 
-use super::{Refusal, archive, container, validate};
+use super::{Name, Refusal, archive, container, validate};
 use crate::compat;
 use serde::{Deserialize, Serialize};
 
 /// The ref of an image without a tag, and of the present content of an archive.
 pub(super) const LATEST: &str = "latest";
 
+/// How the URLs of the repositories begin that the cluster keeps; the name of an app follows.
+const PUSHED: &str = "onward:";
+
 /// Where the code of an app comes from. `reference` is deployed when a deploy names no other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "compat::Source", into = "compat::Source")]
 pub enum Source {
     /// A Git repository at a branch, tag, full ref name or commit. `url` is an `https://`, `ssh://`, `git://` or `file://` URL,
-    /// `user@host:path`, or an absolute path; never with a password.
+    /// `user@host:path`, an absolute path, or `onward:APP`; never with a password.
     Repository { url: String, reference: String },
     /// An image of a registry, at a tag or digest.
     Image { name: String, reference: String },
@@ -55,6 +58,27 @@ impl Source {
         }
     }
 
+    /// A branch of the repository that the cluster keeps for an app.
+    pub fn of_pushes(app: &Name, branch: &str) -> Self {
+        Source::Repository {
+            url: format!("{PUSHED}{app}"),
+            reference: branch.to_owned(),
+        }
+    }
+
+    /// The URL of the repository.
+    pub fn repository(&self) -> Option<&str> {
+        match self {
+            Source::Repository { url, .. } => Some(url),
+            _ => None,
+        }
+    }
+
+    /// The app whose repository in the cluster this is.
+    pub fn pushed_to(&self) -> Option<Name> {
+        pushed_to(self.repository()?)
+    }
+
     /// The name of the image, without its tag.
     pub fn image(&self) -> Option<&str> {
         match self {
@@ -84,4 +108,9 @@ impl Source {
             Source::Archive { .. } => archive::check_reference(reference),
         }
     }
+}
+
+/// The app whose repository in the cluster a URL names.
+pub fn pushed_to(url: &str) -> Option<Name> {
+    url.strip_prefix(PUSHED).map(|app| Name(app.to_owned()))
 }

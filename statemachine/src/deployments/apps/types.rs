@@ -1,7 +1,7 @@
 use super::container::Container;
 use super::site::Site;
 use super::source::Source;
-use super::{Backup, Lineage, Process, ProcessName, RouteOptions};
+use super::{Backup, Delivery, Lineage, Process, ProcessName, RouteOptions};
 use crate::compat::app_spec;
 use crate::core::{Fault, Generation, Key, Millis, Revision, Table, Tables};
 use crate::deployments::jobs::Job;
@@ -127,6 +127,7 @@ pub struct Spec {
     /// By host, or by an empty one for all, and path. A change needs no deploy.
     pub route_options: BTreeMap<Route, RouteOptions>,
     pub lineage: Lineage,
+    pub delivery: Box<Delivery>,
 }
 
 impl Spec {
@@ -160,6 +161,7 @@ impl Spec {
             backup: Backup::default(),
             route_options: BTreeMap::new(),
             lineage: Lineage::default(),
+            delivery: Box::default(),
         }
     }
 

@@ -18,7 +18,12 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     let with_secrets = level >= secrets::FEATURE_LEVEL;
     let source = &spec.source;
     match source {
-        Source::Repository { url, .. } => check_repository(url)?,
+        Source::Repository { url, .. } => match source.pushed_to() {
+            Some(app) if level >= deployments::pushes::FEATURE_LEVEL => {
+                check_label("app in source.repository", &app.0)?;
+            }
+            _ => check_repository(url)?,
+        },
         _ if level < deployments::FEATURE_LEVEL => {
             check_repository(&compat::Source::from(source.clone()).repository)?;
         }
@@ -48,6 +53,7 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     }
     processes::check(spec)?;
     super::route_options::check(spec)?;
+    super::delivery::check(spec)?;
     backup::check(&spec.backup)?;
     check_jobs(&spec.jobs)?;
     check_env("build_env", &spec.build_env, with_secrets)?;

@@ -4,6 +4,7 @@
 /old/NAME      the same as a server that hands out nothing but refs
 /private/NAME  the same for user `me` with password `to@ken`
 ROOT/lfs/ID    what is there is handed out by the protocol of Git LFS
+/api/...       takes the states of commits with that password as the token, and adds a line to ROOT/statuses for each
 """
 
 import base64
@@ -27,6 +28,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if kind == "private" and self.headers.get("Authorization") != LOGIN:
             return self.answer(401, b"", {"WWW-Authenticate": 'Basic realm="git"'})
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if kind == "api" and self.headers.get("Authorization") == "Bearer to@ken":
+            with open(os.path.join(ROOT, "statuses"), "a") as statuses:
+                print(self.path, json.loads(body)["state"], file=statuses)
+            return self.answer(201, b"{}", {})
         if path.endswith("/info/lfs/objects/batch"):
             return self.lfs(kind, json.loads(body))
         if path.startswith("lfs/"):

@@ -1,0 +1,261 @@
+//! The certificates in the log, as TLS presents them.
+//!
+//! A certificate is opened when a client first asks for one of its hosts, and kept until any certificate changes. So neither a
+//! handshake nor a change costs more where there are thousands.
+
+use crate::certificates::{Authority, LIFE, Purpose, provider};
+use crate::chain::{NoPair, Validity, pair};
+use crate::pem::{self, NotInFile};
+use crate::site_keys::SiteKeys;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use onward_node::{Freshness, Live};
+use onward_statemachine::certificates::{self, Challenge, Issued, Pair};
+use onward_statemachine::{Millis, Revision};
+use rcgen::{CertificateParams, CustomExtension, KeyPair};
+use rustls::ServerConfig;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+use sha2::{Digest, Sha256};
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
+use webpki::EndEntityCert;
+
+/// The protocol by which an authority asks for the answer to TLS-ALPN-01 (RFC 8737).
+pub const ACME_TLS: &[u8] = b"acme-tls/1";
+/// The most hosts that are kept: under a wildcard, clients can make up any number.
+const CACHED_MAX: usize = 20_000;
+
+/// Why files are no certificate for HTTPS.
+#[derive(Debug, thiserror::Error)]
+pub enum NotACertificate {
+    #[error("certificate: {0}")]
+    Chain(NotInFile),
+    #[error("key: {0}")]
+    Key(NotInFile),
+    #[error("certificate: {0}")]
+    Pair(#[from] NoPair),
+    #[error("certificate: it is for no DNS name: have it issued with one as `subjectAltName`")]
+    Nameless,
+    #[error("certificate: it has ended")]
+    Ended,
+    #[error("{0}")]
+    NotSealed(String),
+}
+
+/// The certificates of the site on one server.
+pub struct SiteCertificates {
+    keys: SiteKeys,
+    cache: Mutex<Cache>,
+}
+
+#[derive(Default)]
+struct Cache {
+    changed: Revision,
+    /// By host, each with the time until which it is the one.
+    stored: HashMap<String, (Arc<CertifiedKey>, Millis)>,
+    own: HashMap<String, (Arc<CertifiedKey>, Millis, Arc<Authority>)>,
+}
+
+impl SiteCertificates {
+    pub fn new(keys: SiteKeys) -> Arc<Self> {
+        Arc::new(SiteCertificates {
+            keys,
+            cache: Mutex::default(),
+        })
+    }
+
+    pub fn keys(&self) -> &SiteKeys {
+        &self.keys
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn now(&self) -> Millis {
+        self.keys.context().proposer.now()
+    }
+
+    /// Reads a chain and its key as people have them, and seals the key. `directory` is that of the authority, for ACME.
+    ///
+    /// # Errors
+    /// If they are of no use for HTTPS.
+    pub async fn seal(
+        &self,
+        chain: &[u8],
+        key: &[u8],
+        directory: Option<String>,
+    ) -> Result<(Issued, Pair), NotACertificate> {
+        let chain = pem::certificates(chain).map_err(NotACertificate::Chain)?;
+        let key = pem::private_key(key).map_err(NotACertificate::Key)?;
+        let chain = pair(chain, key.clone_key())?.cert;
+        let own = EndEntityCert::try_from(&chain[0]).map_err(NoPair::Certificate)?;
+        let hosts = Vec::from_iter(own.valid_dns_names().map(str::to_ascii_lowercase));
+        let validity = Validity::of(&chain[0]).filter(|_| !hosts.is_empty());
+        let Validity { begins, ends } = validity.ok_or(NotACertificate::Nameless)?;
+        let millis = |time: UnixTime| Millis(time.as_secs() * 1000);
+        if millis(ends) <= self.now() {
+            return Err(NotACertificate::Ended);
+        }
+        let sealed_key = self
+            .keys
+            .seal(key.secret_der())
+            .await
+            .map_err(NotACertificate::NotSealed)?;
+        let issued = Issued {
+            hosts,
+            begins: millis(begins),
+            ends: millis(ends),
+            directory,
+        };
+        Ok((
+            issued,
+            Pair {
+                chain: chain.iter().map(as_pem).collect(),
+                sealed_key,
+            },
+        ))
+    }
+
+    /// The certificate in the log that is best for a host.
+    fn stored(&self, host: &str) -> Option<Arc<CertifiedKey>> {
+        let (reader, now) = (&self.keys.context().reader, self.now());
+        let changed = reader.read(certificates::issuers).changed;
+        let mut cache = self.cache();
+        if cache.changed < changed || cache.stored.len() >= CACHED_MAX {
+            (cache.changed, cache.stored) = (changed, HashMap::new());
+        }
+        if let Some((certificate, _)) = cache.stored.get(host).filter(|(_, until)| now < *until) {
+            return Some(certificate.clone());
+        }
+        drop(cache);
+        let (pair, issued) = reader.read(|view| match certificates::best_for(view, host, now)? {
+            Some((name, issued)) => Ok(certificates::pair(view, &name)?.zip(Some(issued))),
+            None => Ok(None),
+        })?;
+        let key = PrivateKeyDer::try_from(self.keys.open(&pair.sealed_key)?.bytes).ok()?;
+        let chain = pem::certificates(pair.chain.as_bytes()).ok()?;
+        let certificate = Arc::new(CertifiedKey::new(
+            chain,
+            provider().key_provider.load_private_key(key).ok()?,
+        ));
+        let mut cache = self.cache();
+        if cache.changed == changed {
+            cache
+                .stored
+                .insert(host.to_owned(), (certificate.clone(), issued.ends));
+        }
+        Some(certificate)
+    }
+
+    /// The certificate for a host: one in the log, or else one of the cluster's authority. That signs only for hosts which
+    /// `is_served` knows, and for `localhost` in the place of all others.
+    pub async fn for_host(&self, host: &str, is_served: impl FnOnce() -> bool) -> Option<Arc<CertifiedKey>> {
+        if let Some(certificate) = self.stored(host) {
+            return Some(certificate);
+        }
+        let authority = self.keys.authority().await;
+        let authority = authority
+            .inspect_err(|error| tracing::warn!(error, "the ingress has no authority"))
+            .ok()?;
+        // The key that opens it may have come just now.
+        if let Some(certificate) = self.stored(host) {
+            return Some(certificate);
+        }
+        let (host, now) = (if is_served() { host } else { "localhost" }, self.now());
+        if let Some((certificate, until, by)) = self.cache().own.get(host)
+            && now < *until
+            && Arc::ptr_eq(by, &authority)
+        {
+            return Some(certificate.clone());
+        }
+        let certificate = Arc::new(
+            authority
+                .certify(&[host.to_owned()], Purpose::Server, SystemTime::now(), LIFE)
+                .ok()?,
+        );
+        let (mut cache, until) = (self.cache(), Millis(now.0 + LIFE.as_millis() as u64 / 2));
+        if cache.own.len() >= CACHED_MAX {
+            cache.own.clear();
+        }
+        cache
+            .own
+            .insert(host.to_owned(), (certificate.clone(), until, authority));
+        Some(certificate)
+    }
+
+    /// The challenge that an authority has for a host. It may come here before this node has applied it.
+    pub async fn challenge(&self, host: &str) -> Option<Challenge> {
+        let reader = &self.keys.context().reader;
+        // Without a leader, what this node has is the best there is.
+        let _ = reader.barrier(Freshness::Linearizable).await;
+        reader.read(|view| certificates::get(view, host))?.challenge
+    }
+
+    /// The certificate that answers TLS-ALPN-01 for a host.
+    pub async fn for_challenge(&self, host: &str) -> Option<Arc<CertifiedKey>> {
+        let digest = Sha256::digest(self.challenge(host).await?.answer);
+        let (mut params, key) = (
+            CertificateParams::new([host.to_owned()]).ok()?,
+            KeyPair::generate().ok()?,
+        );
+        params.custom_extensions = vec![CustomExtension::new_acme_identifier(&digest)];
+        let chain = vec![params.self_signed(&key).ok()?.into()];
+        Some(Arc::new(CertifiedKey::new(
+            chain,
+            provider().key_provider.load_private_key(key.into()).ok()?,
+        )))
+    }
+
+    /// As `config`, but clients that ask for one of `names` get the certificate that the log has for it.
+    pub fn before(self: &Arc<Self>, config: &ServerConfig, names: Live<Vec<String>>) -> Arc<ServerConfig> {
+        let mut config = config.clone();
+        config.cert_resolver = Arc::new(StoredFirst {
+            certificates: self.clone(),
+            names,
+            other: config.cert_resolver,
+        });
+        Arc::new(config)
+    }
+}
+
+fn as_pem(certificate: &CertificateDer<'_>) -> String {
+    let lines = certificate.chunks(48).map(|line| STANDARD.encode(line) + "\n");
+    format!(
+        "-----BEGIN CERTIFICATE-----\n{}-----END CERTIFICATE-----\n",
+        String::from_iter(lines)
+    )
+}
+
+/// As `config`, with this certificate.
+pub fn presenting(config: &ServerConfig, certificate: Arc<CertifiedKey>) -> ServerConfig {
+    let mut config = config.clone();
+    config.cert_resolver = Arc::new(rustls::sign::SingleCertAndKey::from(certificate));
+    config
+}
+
+struct StoredFirst {
+    certificates: Arc<SiteCertificates>,
+    names: Live<Vec<String>>,
+    other: Arc<dyn ResolvesServerCert>,
+}
+
+impl fmt::Debug for StoredFirst {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.other.fmt(f)
+    }
+}
+
+impl ResolvesServerCert for StoredFirst {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let name = hello
+            .server_name()
+            .filter(|name| self.names.get().iter().any(|it| it == name));
+        name.and_then(|name| self.certificates.stored(name))
+            .or_else(|| self.other.resolve(hello))
+    }
+}

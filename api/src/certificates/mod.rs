@@ -1,0 +1,143 @@
+//! `/v1/certificates`: certificates for HTTPS, whose keys no route returns.
+
+pub mod wire;
+
+use crate::areas::Subject;
+use crate::client::{self, Client, Done, Paging};
+use crate::endpoint::endpoints;
+use crate::history::AffectedObjects;
+use crate::server::answer::{Answer, page};
+use crate::server::app::App;
+use crate::server::cursor::List as Cursors;
+use crate::server::params::List;
+use crate::server::problem::{CERTIFICATE_INVALID, NO_KEYS, NOT_READY, Problem, codes};
+use crate::server::request::{Call, Fresh, Json, Params, Path};
+use onward_access::{NotACertificate, SiteCertificates};
+use onward_statemachine::Command as AnyCommand;
+use onward_statemachine::certificates::{self, Command};
+use std::collections::BTreeSet;
+pub(crate) use wire::Event;
+use wire::{Authority, Certificate, GivenCertificate};
+
+const CERTIFICATES: Cursors = Cursors("certificates");
+
+codes!(certificates::Refusal {
+    Name => 400 "certificate_name",
+    NotFound => 404 "certificate_not_found",
+    Given => 409 "certificate_given",
+    Hosts => 400 "certificate_hosts",
+});
+
+impl AffectedObjects for certificates::Event {
+    fn affected_objects(&self, _: &mut BTreeSet<Subject>) {}
+}
+
+endpoints! {
+    tag "deployments";
+
+    /// Lists the certificates for HTTPS, and the orders that have failed
+    CERTIFICATE_LIST = GET "/v1/certificates" => list,
+        All(Read, App), query<List>, list<Certificate>;
+
+    /// Gives a certificate, which every ingress presents for the hosts in it
+    CERTIFICATE_PUT = PUT "/v1/certificates/{name}" => put,
+        All(Write, Cluster), writes, body<GivenCertificate>, done;
+
+    /// Deletes a certificate
+    CERTIFICATE_REMOVE = DELETE "/v1/certificates/{name}" => remove,
+        All(Write, Cluster), writes, done;
+
+    /// Has a certificate ordered now
+    CERTIFICATE_RENEW = POST "/v1/certificates/{name}/renew" => renew,
+        All(Write, Cluster), writes, done;
+
+    /// Reads the authority that signs for hosts without a better certificate
+    INGRESS_AUTHORITY = GET "/v1/ingress/authority" => authority,
+        Any(Read), answer<Authority>;
+}
+
+/// The certificates of this node.
+pub(crate) fn of(app: &App) -> Result<&SiteCertificates, Problem> {
+    let https = app.dependencies.https.as_deref();
+    https.ok_or_else(|| NO_KEYS.because("this node has no keys for certificates and hooks"))
+}
+
+async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
+    let after = CERTIFICATES.text(which.cursor.as_deref())?;
+    let listing = app
+        .read(fresh, |view| {
+            certificates::list(view, after.as_ref(), which.limit)
+        })
+        .await?;
+    let cursor = |name: String| CERTIFICATES.cursor(name.as_bytes());
+    listing
+        .map(|listing| page(listing.items, listing.next.map(cursor), Certificate::from))
+        .answer()
+}
+
+async fn put(app: App, Path(name): Path<String>, call: Call, Json(given): Json<GivenCertificate>) -> Answer {
+    let sealed = of(&app)?
+        .seal(given.certificate.as_bytes(), given.key.as_bytes(), None)
+        .await;
+    let (issued, pair) = sealed.map_err(|error| match error {
+        NotACertificate::NotSealed(why) => NOT_READY.because(why),
+        other => CERTIFICATE_INVALID.because(other.to_string()),
+    })?;
+    app.propose(
+        call,
+        AnyCommand::Certificates(Command::Put { name, issued, pair }),
+    )
+    .await?
+    .answer()
+}
+
+async fn remove(app: App, Path(name): Path<String>, call: Call) -> Answer {
+    app.propose(call, AnyCommand::Certificates(Command::Remove { name }))
+        .await?
+        .answer()
+}
+
+async fn renew(app: App, Path(name): Path<String>, call: Call) -> Answer {
+    app.propose(call, AnyCommand::Certificates(Command::Renew { name }))
+        .await?
+        .answer()
+}
+
+async fn authority(app: App) -> Answer {
+    let certificate = of(&app)?
+        .keys()
+        .authority_pem()
+        .await
+        .map_err(|why| NOT_READY.because(why))?;
+    app.read(Fresh::default(), |_| Ok(Authority { certificate }))
+        .await?
+        .answer()
+}
+
+/// Certificates for HTTPS.
+impl Client {
+    /// Lists certificates, and the orders that have failed.
+    pub async fn certificate_list(&self, page: Paging) -> client::List<Certificate> {
+        self.read(CERTIFICATE_LIST.call().page(page)).await
+    }
+
+    /// Gives a certificate.
+    pub async fn certificate_put(&self, name: &str, given: &GivenCertificate) -> Done {
+        self.call(CERTIFICATE_PUT.with(&[&name])?.json(given)).await
+    }
+
+    /// Deletes a certificate.
+    pub async fn certificate_remove(&self, name: &str) -> Done {
+        self.call(CERTIFICATE_REMOVE.with(&[&name])?).await
+    }
+
+    /// Has a certificate ordered now.
+    pub async fn certificate_renew(&self, name: &str) -> Done {
+        self.call(CERTIFICATE_RENEW.with(&[&name])?).await
+    }
+
+    /// Reads the authority that signs for hosts without a better certificate.
+    pub async fn ingress_authority(&self) -> client::Answer<Authority> {
+        self.call(INGRESS_AUTHORITY.call()).await
+    }
+}

@@ -1,0 +1,134 @@
+//! Certificates for HTTPS as JSON, without their keys.
+
+use crate::wire::{Time, time};
+use onward_statemachine::certificates;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A certificate, or the order of one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+#[non_exhaustive]
+#[schema(as = HttpsCertificate)]
+pub struct Certificate {
+    /// The certificate's name: for one that is ordered, its host.
+    pub name: String,
+    /// The hosts that it is for; none before it is issued.
+    pub hosts: Vec<String>,
+    /// The end of its life.
+    pub ends: Option<Time>,
+    /// The directory of the authority that issued it; null for one that was given.
+    pub directory: Option<String>,
+    /// When it is next ordered, if its host still needs it then.
+    pub ordered_at: Option<Time>,
+    /// Why the last order failed.
+    pub failure: Option<String>,
+    /// The revision at which it last changed.
+    pub modified: u64,
+}
+
+impl From<(String, certificates::Certificate)> for Certificate {
+    fn from((name, row): (String, certificates::Certificate)) -> Self {
+        let renewal = row
+            .issued
+            .as_ref()
+            .filter(|it| it.directory.is_some())
+            .map(certificates::Issued::renewed_at);
+        let (hosts, ends, directory) = row
+            .issued
+            .map(|it| (it.hosts, Some(time(it.ends)), it.directory))
+            .unwrap_or_default();
+        Certificate {
+            name,
+            hosts,
+            ends,
+            directory,
+            ordered_at: row.failure.as_ref().map(|it| it.retry_at).or(renewal).map(time),
+            failure: row.failure.map(|it| it.reason),
+            modified: row.modified.0,
+        }
+    }
+}
+
+/// A certificate that is given.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct GivenCertificate {
+    /// The certificate and those of its issuers, as PEM.
+    pub certificate: String,
+    /// Its private key, as PEM.
+    pub key: String,
+}
+
+/// The authority of hosts without a better certificate.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = IngressAuthority)]
+pub struct Authority {
+    /// What a client has to trust, as PEM.
+    pub certificate: String,
+}
+
+/// An event of certificates.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "event", rename_all = "snake_case")]
+#[schema(as = CertificateEvent)]
+pub enum Event {
+    /// A certificate was issued or given.
+    Put {
+        name: String,
+        hosts: Vec<String>,
+        ends: Time,
+    },
+    Removed {
+        name: String,
+    },
+    /// A new certificate was asked for.
+    Due {
+        name: String,
+    },
+    /// Every node answers an authority's challenge.
+    Challenged {
+        name: String,
+    },
+    /// An order has failed.
+    Failed {
+        name: String,
+        reason: String,
+        retry_at: Time,
+    },
+    /// The site has an account with this authority.
+    AccountSet {
+        directory: String,
+    },
+    /// The servers of a cluster that requires no access share a new authority.
+    AuthoritySet {},
+}
+
+impl From<certificates::Event> for Event {
+    fn from(event: certificates::Event) -> Self {
+        use certificates::Event as Logged;
+        match event {
+            Logged::Put { name, issued, .. } => Event::Put {
+                name,
+                hosts: issued.hosts,
+                ends: time(issued.ends),
+            },
+            Logged::Removed { name } => Event::Removed { name },
+            Logged::Due { name } => Event::Due { name },
+            Logged::Challenged { name, .. } => Event::Challenged { name },
+            Logged::Failed {
+                name,
+                reason,
+                retry_at,
+            } => Event::Failed {
+                name,
+                reason,
+                retry_at: time(retry_at),
+            },
+            Logged::AccountSet { account } => Event::AccountSet {
+                directory: account.directory,
+            },
+            Logged::AuthoritySet { .. } => Event::AuthoritySet {},
+        }
+    }
+}

@@ -1,0 +1,298 @@
+//! The leader's loop that deploys what was pushed, makes and removes previews, and tells git servers how deploys went.
+
+mod plan;
+mod polls;
+mod status;
+
+use crate::rollout::Worker;
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_servers_ingress::deployments_changed;
+use onward_statemachine::deployments::apps::{self, App, Name};
+use onward_statemachine::deployments::instances::{self, Kind, RolloutNumber};
+use onward_statemachine::deployments::pushes::{self, Refs};
+use onward_statemachine::{Command, Fault, Millis, Outcome, Revision, View, deployments, files};
+use plan::{Step, Watcher};
+use polls::{Demand, Polls};
+use status::{State, Status};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// The default of `push.poll_s`.
+const POLL_S: u32 = 60;
+/// How long a step that was refused waits, and a status that was not taken, in ms.
+const AGAIN_MS: u64 = 30_000;
+/// For how long after its end a git server is told of a rollout, in ms.
+const TOLD_WITHIN_MS: u64 = 10 * 60 * 1000;
+
+pub(crate) struct Pushes {
+    worker: Arc<Worker>,
+    term: Term,
+}
+
+/// What a leader remembers.
+#[derive(Default)]
+struct Term {
+    applied: Revision,
+    /// As of a change to deployments.
+    snapshot: Option<(Revision, Arc<Snapshot>)>,
+    polls: Polls,
+    /// The steps that the log refused: until when they wait, and why.
+    refused: HashMap<Name, (Vec<Command>, Millis, String)>,
+    told: HashMap<(Name, RolloutNumber), State>,
+    /// By app: until when its git server is left alone, and why.
+    untold: HashMap<Name, (Millis, String)>,
+    /// One at a time, so that they arrive in their order.
+    telling: JoinSet<(RolloutNumber, Status, Result<(), String>)>,
+}
+
+/// What the log says.
+#[derive(Default)]
+struct Snapshot {
+    watchers: Vec<Watcher>,
+    /// The refs of the repositories that the cluster keeps.
+    kept: BTreeMap<Name, Refs>,
+    demands: BTreeMap<String, Demand>,
+    /// The last deploys of the apps that report them, oldest first, each with the time of its last step.
+    statuses: Vec<(RolloutNumber, Status, Millis)>,
+    /// Removes what no app needs any more.
+    leftovers: Vec<Step>,
+}
+
+impl Snapshot {
+    fn read(view: &dyn View) -> Result<Snapshot, Fault> {
+        let (leaving, apps): (Vec<_>, Vec<_>) = apps::list(view, None, usize::MAX)?
+            .items
+            .into_iter()
+            .partition(|(_, row)| row.deleting);
+        let (mut snapshot, mut watches) = (Snapshot::default(), pushes::watches(view)?);
+        for (app, row) in &apps {
+            snapshot.add_statuses(view, app, row)?;
+            let Some(url) = row.spec.source.repository().filter(|_| row.spec.watches()) else {
+                continue;
+            };
+            let watch = watches.remove(app).unwrap_or_default();
+            if row.spec.source.pushed_to().is_none() {
+                let demand = snapshot.demands.entry(url.to_owned()).or_default();
+                let own =
+                    Some(row.spec.delivery.push.poll_s.unwrap_or(POLL_S)).filter(|seconds| *seconds > 0);
+                demand.pause = own
+                    .map(|seconds| Duration::from_secs(seconds.into()))
+                    .into_iter()
+                    .chain(demand.pause)
+                    .min();
+                demand.hinted = demand.hinted.max(watch.hinted).max(row.modified);
+            }
+            let previews = apps::children(view, app)?
+                .into_iter()
+                .filter_map(|(name, row)| Some((row.spec.delivery.parent?.branch?, name)));
+            snapshot.watchers.push(Watcher {
+                app: app.clone(),
+                spec: row.spec.clone(),
+                running: row.running,
+                watch,
+                rolled_out: instances::rollouts(view, app, None, 1)?
+                    .items
+                    .pop()
+                    .and_then(|(_, last)| last.commit),
+                previews: previews.collect(),
+                leaving: leaving.iter().map(|(name, _)| name.clone()).collect(),
+            });
+        }
+        let forget = |app: Name| {
+            (
+                app.clone(),
+                vec![Command::Pushes(pushes::Command::Forget { app })],
+            )
+        };
+        snapshot.leftovers.extend(watches.into_keys().map(forget));
+        let used: BTreeSet<Name> = apps
+            .iter()
+            .flat_map(|(app, row)| row.spec.source.pushed_to().into_iter().chain([app.clone()]))
+            .collect();
+        for (app, repository) in pushes::repositories(view)? {
+            if used.contains(&app) {
+                snapshot.kept.insert(app, repository.refs);
+                continue;
+            }
+            let release = |pack| {
+                Command::Files(files::Command::Release {
+                    holder: pushes::holder(&app, pack),
+                })
+            };
+            let commands = repository
+                .packs
+                .into_iter()
+                .map(release)
+                .chain([Command::Pushes(pushes::Command::Drop { app: app.clone() })]);
+            snapshot.leftovers.push((app.clone(), commands.collect()));
+        }
+        Ok(snapshot)
+    }
+
+    fn add_statuses(&mut self, view: &dyn View, app: &Name, row: &App) -> Result<(), Fault> {
+        let (Some(forge), Some(repository)) = (row.spec.delivery.push.report, row.spec.source.repository())
+        else {
+            return Ok(());
+        };
+        for (number, rollout) in instances::rollouts(view, app, None, 3)?.items.into_iter().rev() {
+            if let (Kind::Deploy { .. }, Some(commit), Some(last)) =
+                (rollout.kind, rollout.commit, rollout.trail.last())
+            {
+                let status = Status {
+                    app: app.clone(),
+                    forge,
+                    repository: repository.to_owned(),
+                    commit,
+                    state: rollout.step.into(),
+                };
+                self.statuses.push((number, status, last.at));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Pushes {
+    pub(crate) fn new(worker: Arc<Worker>) -> Self {
+        Pushes {
+            worker,
+            term: Term::default(),
+        }
+    }
+
+    fn snapshot(&mut self, pass: &Pass) -> Arc<Snapshot> {
+        let changed = pass.read(deployments::changed);
+        let known = self.term.snapshot.take().filter(|(of, _)| *of == changed);
+        let snapshot = known.unwrap_or_else(|| (changed, Arc::new(pass.read(Snapshot::read))));
+        self.term.snapshot.insert(snapshot).1.clone()
+    }
+
+    async fn take(&mut self, pass: &Pass, steps: Vec<Step>) -> Result<(), PassError> {
+        let mut before = std::mem::take(&mut self.term.refused);
+        for (app, commands) in steps {
+            if let Some(waiting) = before
+                .remove(&app)
+                .filter(|(same, until, _)| *same == commands && pass.now() < *until)
+            {
+                self.term.refused.insert(app, waiting);
+            } else if let Outcome::Refused { refusal, .. } =
+                pass.propose(Command::Batch(commands.clone())).await?
+            {
+                let reason = match refusal {
+                    onward_statemachine::Refusal::Batch { refusal, .. } => refusal.to_string(),
+                    other => other.to_string(),
+                };
+                self.term
+                    .refused
+                    .insert(app, (commands, Millis(pass.now().0 + AGAIN_MS), reason));
+            }
+        }
+        Ok(())
+    }
+
+    /// Begins to tell a git server the next state that it does not know.
+    fn tell(&mut self, snapshot: &Snapshot, now: Millis) {
+        let Term {
+            told,
+            untold,
+            telling,
+            ..
+        } = &mut self.term;
+        let recent = Vec::from_iter(
+            snapshot
+                .statuses
+                .iter()
+                .filter(|(_, _, at)| now.since(*at) < TOLD_WITHIN_MS),
+        );
+        told.retain(|(app, number), _| {
+            recent
+                .iter()
+                .any(|(other, status, _)| (app, number) == (&status.app, other))
+        });
+        untold.retain(|app, _| recent.iter().any(|(_, status, _)| status.app == *app));
+        let due = recent.into_iter().find(|(number, status, _)| {
+            told.get(&(status.app.clone(), *number)) != Some(&status.state)
+                && untold.get(&status.app).is_none_or(|(until, _)| *until <= now)
+        });
+        if let Some((number, status, _)) = due.filter(|_| telling.is_empty()).cloned() {
+            let worker = Arc::clone(&self.worker);
+            telling.spawn(async move {
+                let sent = status.send(&worker.git).await;
+                (number, status, sent)
+            });
+        }
+    }
+}
+
+impl Applier for Pushes {
+    const NAME: &'static str = "pushes";
+    const ACTOR: &'static str = "applier:pushes";
+    const SCOPE: Scope = Scope::Leader;
+    const INTERVAL: Duration = Duration::from_secs(1);
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        self.term.applied = pass.status.applied;
+        let (snapshot, now, none) = (self.snapshot(pass), pass.now(), Refs::new());
+        self.term.polls.start(&self.worker, &snapshot.demands);
+        let mut steps = snapshot.leftovers.clone();
+        for watcher in &snapshot.watchers {
+            let refs = match watcher.spec.source.pushed_to() {
+                Some(app) => Some(snapshot.kept.get(&app).unwrap_or(&none)),
+                None => watcher
+                    .spec
+                    .source
+                    .repository()
+                    .and_then(|url| self.term.polls.refs(url)),
+            };
+            steps.extend(refs.into_iter().flat_map(|refs| plan::plan(watcher, refs, now)));
+        }
+        self.take(pass, steps).await?;
+        self.tell(&snapshot, now);
+        let Term {
+            polls,
+            refused,
+            untold,
+            ..
+        } = &self.term;
+        let refused = refused
+            .iter()
+            .map(|(app, (.., why))| format!("what was pushed is not deployed as app `{app}`: {why}"));
+        let untold = untold.iter().map(|(app, (_, why))| {
+            format!("the git server of app `{app}` is not told of its deploys: {why}")
+        });
+        pass.set_alarms(
+            "apps",
+            BTreeSet::from_iter(polls.alarms().chain(refused).chain(untold)).into_iter(),
+        );
+        Ok(Next::new("waits for pushes"))
+    }
+
+    fn step_down(&mut self) {
+        self.term = Term::default();
+    }
+
+    async fn woken(&mut self) {
+        let Term {
+            applied,
+            snapshot,
+            polls,
+            told,
+            untold,
+            telling,
+            ..
+        } = &mut self.term;
+        let Some((seen, _)) = snapshot else {
+            return std::future::pending().await;
+        };
+        tokio::select! {
+            () = polls.next() => {}
+            Some(Ok((number, Status { app, state, .. }, sent))) = telling.join_next() => match sent {
+                Ok(()) => drop((untold.remove(&app), told.insert((app, number), state))),
+                Err(why) => drop(untold.insert(app, (Millis(self.worker.proposer.now().0 + AGAIN_MS), why))),
+            },
+            () = deployments_changed(&*self.worker.reader, *applied, Some(*seen)) => {}
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! `onward https`: the certificates that the ingress presents.
+
+use crate::shell::{Cell, Failure, Result, Session, Table, Tone, commands, exact, examples, text};
+use clap::Args;
+use onward_api::wire::Time;
+use onward_api::wire::certificates::{Certificate, GivenCertificate};
+use std::path::{Path, PathBuf};
+
+commands! {
+    /// Commands on certificates.
+    Command by run {
+        /// List certificates, and the orders that have failed
+        #[command(visible_alias = "ls", after_help = examples!["https list", "https list -o wide   with hosts and reasons"])]
+        List(()) => list,
+        /// Give a certificate, which every node presents for the hosts in it; none is ordered for them until it ends
+        #[command(after_help = examples![
+            "https put shop.example --certificate fullchain.pem --key privkey.pem",
+            "https put shop.example --certificate both.pem",
+        ])]
+        Put(Put) => put,
+        /// Order a certificate now, whatever its age and its failures
+        #[command(after_help = examples!["https renew shop.example"])]
+        Renew(Name) => renew,
+        /// Remove a certificate; one that a route needs is ordered anew
+        #[command(visible_alias = "rm", after_help = examples!["https remove shop.example --yes"])]
+        Remove(Remove) => remove,
+        /// Print the cluster's own authority, which signs for hosts without a better certificate
+        #[command(after_help = examples!["https authority > ca.pem"])]
+        Authority(()) => authority,
+    }
+}
+
+/// Arguments of `https put`.
+#[derive(Debug, Args)]
+pub struct Put {
+    /// A name for the certificate, such as its first host
+    name: String,
+    /// A PEM file with the certificate, and those of its issuers
+    #[arg(long, value_name = "FILE")]
+    certificate: PathBuf,
+    /// A PEM file with the private key, if the first has none
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+}
+
+/// Arguments of `https renew`.
+#[derive(Debug, Args)]
+pub struct Name {
+    /// The name of the certificate
+    name: String,
+}
+
+/// Arguments of `https remove`.
+#[derive(Debug, Args)]
+pub struct Remove {
+    /// The name of the certificate
+    name: String,
+    /// Skip the confirmation
+    #[arg(short, long)]
+    yes: bool,
+}
+
+fn state(certificate: &Certificate, now: Time) -> Cell {
+    match (certificate.ends, &certificate.failure) {
+        (Some(ends), _) if ends <= now => Cell::toned("ended", Tone::Bad),
+        (Some(_), Some(_)) => Cell::toned("not renewed", Tone::Fair),
+        (Some(_), None) if certificate.directory.is_none() => Cell::toned("given", Tone::Good),
+        (Some(_), None) => Cell::toned("issued", Tone::Good),
+        (None, Some(_)) => Cell::toned("failed", Tone::Bad),
+        (None, None) => Cell::toned("ordered", Tone::Fair),
+    }
+}
+
+async fn list(session: &mut Session<'_>, (): ()) -> Result {
+    let now = session.now;
+    let all = session
+        .list(None, async |client, page| client.certificate_list(page).await)
+        .await?;
+    session.output.show(&all, |all| {
+        let mut table = Table::new(&["NAME", "STATE", "ENDS", "NEXT ORDER"], &["HOSTS", "FAILURE"]);
+        for it in &all.items {
+            table.push(vec![
+                Cell::from(&it.name),
+                state(it, now),
+                Cell::maybe(it.ends.map(exact)),
+                Cell::maybe(it.ordered_at.map(exact)),
+                Cell::from(it.hosts.join(",")),
+                Cell::maybe(it.failure.as_ref()),
+            ]);
+        }
+        table
+    })
+}
+
+fn pem(file: &Path) -> Result<String> {
+    let failed = |why: &dyn std::fmt::Display| Failure::usage(format!("{}: {why}", file.display()));
+    let bytes = std::fs::read(file).map_err(|error| failed(&error))?;
+    // A sequence of ASN.1, as DER and PKCS #12 begin.
+    if matches!(bytes[..], [0x30, 0x80..=0xff, ..]) {
+        return Err(failed(
+            &"it is no PEM: `openssl x509`, `openssl pkey` or `openssl pkcs12 -nodes` make that of it",
+        ));
+    }
+    text::decode(&bytes, None).map_err(|error| failed(&error))
+}
+
+async fn put(
+    session: &mut Session<'_>,
+    Put {
+        name,
+        certificate,
+        key,
+    }: Put,
+) -> Result {
+    let given = GivenCertificate {
+        key: pem(key.as_ref().unwrap_or(&certificate))?,
+        certificate: pem(&certificate)?,
+    };
+    let done = session.client.certificate_put(&name, &given).await?;
+    session.output.done(&done, |done| {
+        format!(
+            "certificate `{name}` is presented from revision {} on",
+            done.revision
+        )
+    })
+}
+
+async fn renew(session: &mut Session<'_>, Name { name }: Name) -> Result {
+    let done = session.client.certificate_renew(&name).await?;
+    session.output.done(&done, |_| {
+        format!("certificate `{name}` is being ordered: `onward https list` shows how that goes")
+    })
+}
+
+async fn remove(session: &mut Session<'_>, Remove { name, yes }: Remove) -> Result {
+    session
+        .output
+        .confirm(&format!("remove certificate `{name}`"), yes)?;
+    let done = session.client.certificate_remove(&name).await?;
+    session.output.done(&done, |done| {
+        format!("certificate `{name}` is removed at revision {}", done.revision)
+    })
+}
+
+async fn authority(session: &mut Session<'_>, (): ()) -> Result {
+    let authority = session.client.ingress_authority().await?;
+    session.output.show(&authority, |it| it.value.certificate.clone())
+}

@@ -1,0 +1,29 @@
+use super::types::*;
+use crate::core::{Fault, Range, View, Violation};
+use std::collections::BTreeSet;
+
+/// Exactly the certificates that were issued have a pair, and the index has exactly their hosts.
+pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
+    let (mut names, mut hosts) = (Vec::new(), BTreeSet::new());
+    for (name, row) in CERTIFICATES.list(view, &Range::all(), usize::MAX)? {
+        if let Some(issued) = row.issued {
+            hosts.extend(issued.hosts.into_iter().map(|host| (host, name.clone())));
+            names.push(name);
+        }
+    }
+    let pairs = PAIRS.list(view, &Range::all(), usize::MAX)?;
+    if !pairs.iter().map(|(name, _)| name).eq(&names) {
+        violations.push(Violation::new(
+            "certificates",
+            format!("those with a key are not {names:?}"),
+        ));
+    }
+    let indexed = HOSTS.list(view, &Range::all(), usize::MAX)?;
+    if !indexed.iter().map(|(key, ())| key).eq(&hosts) {
+        violations.push(Violation::new(
+            "certificates",
+            format!("the index of hosts is not {hosts:?}"),
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,111 @@
+use super::query::{get, issuers};
+use super::types::*;
+use crate::core::{Context, Fault, Millis, Txn};
+use serde::{Deserialize, Serialize};
+
+/// Events of certificates.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Event {
+    Put {
+        name: String,
+        issued: Issued,
+        pair: Pair,
+    },
+    Removed {
+        name: String,
+    },
+    /// A new certificate was asked for.
+    Due {
+        name: String,
+    },
+    Challenged {
+        name: String,
+        challenge: Challenge,
+    },
+    Failed {
+        name: String,
+        reason: String,
+        retry_at: Millis,
+    },
+    AccountSet {
+        account: Account,
+    },
+    AuthoritySet {
+        certificate: String,
+    },
+}
+
+pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
+    match event.clone() {
+        Event::Put { name, issued, pair } => {
+            remove(txn, ctx, &name)?;
+            for host in &issued.hosts {
+                HOSTS.put(txn, &(host.clone(), name.clone()), &());
+            }
+            PAIRS.put(txn, &name, &pair);
+            change(txn, ctx, &name, |row| row.issued = Some(issued))
+        }
+        Event::Removed { name } => remove(txn, ctx, &name),
+        Event::Due { name } => change(txn, ctx, &name, |row| {
+            row.is_due = true;
+            row.failure
+                .iter_mut()
+                .for_each(|failure| failure.retry_at = ctx.now);
+        }),
+        Event::Challenged { name, challenge } => {
+            change(txn, ctx, &name, |row| row.challenge = Some(challenge))
+        }
+        Event::Failed {
+            name,
+            reason,
+            retry_at,
+        } => change(txn, ctx, &name, |row| {
+            let count = row
+                .failure
+                .as_ref()
+                .map_or(1, |last| last.count.saturating_add(1));
+            (row.challenge, row.failure) = (
+                None,
+                Some(Failure {
+                    count,
+                    reason,
+                    retry_at,
+                }),
+            );
+        }),
+        Event::AccountSet { account } => change_issuers(txn, |row| row.account = Some(account)),
+        Event::AuthoritySet { certificate } => change_issuers(txn, |row| {
+            (row.authority, row.changed) = (Some(certificate), ctx.revision);
+        }),
+    }
+}
+
+fn remove(txn: &mut Txn<'_>, ctx: &Context, name: &String) -> Result<(), Fault> {
+    let issued = get(txn, name)?.and_then(|row| row.issued);
+    for host in issued.into_iter().flat_map(|issued| issued.hosts) {
+        HOSTS.delete(txn, &(host, name.clone()));
+    }
+    PAIRS.delete(txn, name);
+    CERTIFICATES.delete(txn, name);
+    change_issuers(txn, |row| row.changed = ctx.revision)
+}
+
+fn change(
+    txn: &mut Txn<'_>,
+    ctx: &Context,
+    name: &String,
+    with: impl FnOnce(&mut Certificate),
+) -> Result<(), Fault> {
+    let mut row = get(txn, name)?.unwrap_or_default();
+    with(&mut row);
+    row.modified = ctx.revision;
+    CERTIFICATES.put(txn, name, &row);
+    Ok(())
+}
+
+fn change_issuers(txn: &mut Txn<'_>, with: impl FnOnce(&mut Issuers)) -> Result<(), Fault> {
+    let mut row = issuers(txn)?;
+    with(&mut row);
+    ISSUERS.put(txn, &(), &row);
+    Ok(())
+}

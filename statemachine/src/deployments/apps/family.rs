@@ -1,0 +1,122 @@
+//! The apps that one declaration makes: decided together, so that all of them change or none.
+
+use super::command::{Refusal, check_declaration, check_shape, refuse};
+use super::{App, Event, Name, Spec, environment_name, preview_name, query};
+use crate::core::{Fault, Stop, View};
+use std::collections::BTreeMap;
+
+/// The events that make the environments and previews of an app follow its new declaration.
+pub(super) fn follow(view: &dyn View, app: &Name, spec: &Spec) -> Result<Vec<Event>, Stop<Refusal>> {
+    let environments = spec.delivery.environments.iter();
+    let mut declared: BTreeMap<Name, Spec> = environments
+        .map(|(name, it)| (environment_name(app, name), spec.environment(app, it)))
+        .collect();
+    let mut events = Vec::new();
+    for (name, row) in query::children(view, app)? {
+        let preview = branch_of(&row).filter(|branch| spec.previews(branch));
+        match preview.and_then(|branch| spec.preview(app, branch)) {
+            _ if declared.contains_key(&name) => {}
+            Some(preview) => drop(declared.insert(name, preview)),
+            None => events.push(release(name, row)),
+        }
+    }
+    // A declaration that no preview could have is refused now, and not when a branch comes.
+    if let Some(example) = spec.preview(app, "branch") {
+        let name = preview_name(app, "branch");
+        check_shape(view, &name, &example).map_err(within(&name))?;
+    }
+    let mut routes = BTreeMap::from_iter(spec.routes.iter().map(|route| (route, app)));
+    for (name, member) in &declared {
+        for route in &member.routes {
+            if let Some(owner) = routes.insert(route, name) {
+                return refuse(Refusal::RouteTaken {
+                    route: route.clone(),
+                    owner: owner.clone(),
+                });
+            }
+        }
+        events.extend(declare(view, name, member.clone())?);
+    }
+    Ok(events)
+}
+
+/// The event that makes the preview of a branch.
+pub(super) fn preview(
+    view: &dyn View,
+    app: &Name,
+    parent: &Spec,
+    branch: &str,
+) -> Result<Option<Event>, Stop<Refusal>> {
+    match parent.preview(app, branch).filter(|_| parent.previews(branch)) {
+        Some(spec) => declare(view, &preview_name(app, branch), spec),
+        None => refuse(Refusal::NoPreview {
+            app: app.clone(),
+            branch: branch.to_owned(),
+        }),
+    }
+}
+
+/// The events for the environments and previews of an app that is deleted.
+pub(super) fn release_all(view: &dyn View, app: &Name) -> Result<Vec<Event>, Fault> {
+    let children = query::children(view, app)?.into_iter();
+    Ok(children.map(|(name, row)| release(name, row)).collect())
+}
+
+/// A preview is deleted. An environment goes on as an app of its own, since its data may be worth keeping.
+fn release(name: Name, mut row: App) -> Event {
+    if branch_of(&row).is_some() {
+        return Event::Deleted { name };
+    }
+    row.spec.delivery.parent = None;
+    Event::Set {
+        name,
+        spec: Box::new(row.spec),
+    }
+}
+
+fn branch_of(row: &App) -> Option<&str> {
+    row.spec.delivery.parent.as_ref()?.branch.as_deref()
+}
+
+fn declare(view: &dyn View, name: &Name, mut spec: Spec) -> Result<Option<Event>, Stop<Refusal>> {
+    if let Some(before) = query::get(view, name)? {
+        let (was, is) = (&before.spec.delivery.parent, &spec.delivery.parent);
+        let may_take = match (was, is) {
+            (Some(was), Some(is)) => was.app == is.app && (is.branch.is_none() || was == is),
+            // An environment that was taken out of the declaration can be put back.
+            (None, Some(is)) => {
+                is.branch.is_none()
+                    && before.spec.source.has_commits_of(&spec.source)
+                    && before.spec.delivery.environments.is_empty()
+                    && before.spec.delivery.previews.is_none()
+            }
+            _ => false,
+        };
+        if before.deleting {
+            return refuse(Refusal::Deleting { app: name.clone() });
+        }
+        if !may_take {
+            return refuse(Refusal::NameTaken { app: name.clone() });
+        }
+        spec.paused = before.spec.paused;
+        if before.spec == spec {
+            return Ok(None);
+        }
+    }
+    check_declaration(view, name, &spec).map_err(within(name))?;
+    Ok(Some(Event::Set {
+        name: name.clone(),
+        spec: Box::new(spec),
+    }))
+}
+
+/// Names the member of the family that a refusal is about.
+fn within(name: &Name) -> impl Fn(Stop<Refusal>) -> Stop<Refusal> {
+    move |stop| match stop {
+        Stop::Refuse(refusal) => Stop::Refuse(Refusal::Member {
+            app: name.clone(),
+            reason: refusal.to_string(),
+        }),
+        fault => fault,
+    }
+}

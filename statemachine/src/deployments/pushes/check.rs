@@ -1,0 +1,21 @@
+use super::types::*;
+use crate::core::{Fault, View, Violation};
+use std::collections::BTreeSet;
+
+/// Rows keep to their limits, and no pack stands twice.
+pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
+    let mut broken = |what: String| violations.push(Violation::new("pushes", what));
+    for (app, row) in watches(view)? {
+        if row.deliveries.len() > DELIVERIES_KEPT || row.requested.len() > REFS_MAX {
+            broken(format!("app `{app}` remembers too many hooks"));
+        }
+    }
+    for (app, row) in repositories(view)? {
+        if row.refs.len() > REFS_MAX || BTreeSet::from_iter(&row.packs).len() < row.packs.len() {
+            broken(format!(
+                "the repository of `{app}` has too many refs, or a pack twice"
+            ));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,113 @@
+use super::types::*;
+use crate::core::{Context, Fault, Txn};
+use crate::deployments::apps::{Name, SourceId};
+use crate::files::Digest;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Events of pushes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Event {
+    Hinted {
+        app: Name,
+        delivery: String,
+        request: Option<PullRequest>,
+    },
+    Noted {
+        app: Name,
+        heads: BTreeMap<String, Option<SourceId>>,
+    },
+    Forgotten {
+        app: Name,
+    },
+    Stored {
+        app: Name,
+        digest: Digest,
+        instead_of: Vec<Digest>,
+    },
+    Moved {
+        app: Name,
+        reference: String,
+        to: Option<SourceId>,
+    },
+    Dropped {
+        app: Name,
+    },
+}
+
+impl Event {
+    /// The app that it happened to.
+    pub fn app(&self) -> &Name {
+        let (Event::Hinted { app, .. }
+        | Event::Noted { app, .. }
+        | Event::Forgotten { app }
+        | Event::Stored { app, .. }
+        | Event::Moved { app, .. }
+        | Event::Dropped { app }) = self;
+        app
+    }
+}
+
+pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
+    crate::deployments::touch(txn, ctx);
+    match event.clone() {
+        Event::Hinted {
+            app,
+            delivery,
+            request,
+        } => {
+            let mut row = watch(txn, &app)?;
+            row.hinted = ctx.revision;
+            row.deliveries.push(delivery);
+            row.deliveries
+                .drain(..row.deliveries.len().saturating_sub(DELIVERIES_KEPT));
+            match request {
+                Some(PullRequest {
+                    branch,
+                    is_open: true,
+                }) => drop(row.requested.insert(branch)),
+                Some(PullRequest { branch, .. }) => drop(row.requested.remove(&branch)),
+                None => {}
+            }
+            WATCHES.put(txn, &app, &row);
+        }
+        Event::Noted { app, heads } => {
+            let mut row = watch(txn, &app)?;
+            for (name, commit) in heads {
+                match commit {
+                    Some(commit) => row.heads.insert(
+                        name,
+                        Head {
+                            commit,
+                            since: ctx.now,
+                        },
+                    ),
+                    None => row.heads.remove(&name),
+                };
+            }
+            WATCHES.put(txn, &app, &row);
+        }
+        Event::Forgotten { app } => WATCHES.delete(txn, &app),
+        Event::Stored {
+            app,
+            digest,
+            instead_of,
+        } => {
+            let mut row = repository(txn, &app)?;
+            row.packs
+                .retain(|pack| *pack != digest && !instead_of.contains(pack));
+            row.packs.push(digest);
+            REPOSITORIES.put(txn, &app, &row);
+        }
+        Event::Moved { app, reference, to } => {
+            let mut row = repository(txn, &app)?;
+            match to {
+                Some(commit) => row.refs.insert(reference, commit),
+                None => row.refs.remove(&reference),
+            };
+            REPOSITORIES.put(txn, &app, &row);
+        }
+        Event::Dropped { app } => REPOSITORIES.delete(txn, &app),
+    }
+    Ok(())
+}

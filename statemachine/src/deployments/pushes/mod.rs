@@ -1,0 +1,21 @@
+//! Pushes: the commits that an app's repository has, and the repositories that the cluster keeps itself.
+//!
+//! An app that follows its repository has a [`Watch`]: the commit that each ref had when the leader last acted on it. A commit is
+//! thus deployed once, and a rollback stays until the next one. A hook is only a hint to look again; nothing in it is deployed.
+//!
+//! A [`Repository`] is its refs, and the digests of packs among the cluster's [files](crate::files). An object that was pushed
+//! stays for as long as the repository does, so that every release finds its commit.
+//!
+//! Owns the tables `push watches` and `pushed repositories`. Limits: [`REFS_MAX`], [`DELIVERIES_KEPT`].
+
+mod check;
+mod command;
+mod event;
+mod types;
+
+pub(crate) use check::check;
+pub use command::{Command, Refusal, decide};
+pub use event::Event;
+pub(crate) use event::evolve;
+pub(crate) use types::TABLES;
+pub use types::*;
