@@ -6,6 +6,7 @@ SHELL := /bin/bash
 .NOTPARALLEL:
 
 cargo := scripts/cargo
+prettier := node "$$(scripts/install-npm prettier)/bin/prettier.cjs" --print-width 130 --log-level warn servers/console/page
 
 .PHONY: help
 help: ## This list.
@@ -37,6 +38,7 @@ verify: fmt-check shellcheck clippy doc deny ## Format, lints, documentation, li
 .PHONY: fmt-check
 fmt-check:
 	$(cargo) fmt --all --check
+	$(prettier) --check
 
 .PHONY: shellcheck
 shellcheck:
@@ -61,6 +63,7 @@ fix: ## What verify asks for, done: formats, and applies the lints that apply th
 	$(cargo) fmt --all
 	$(cargo) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	$(cargo) fmt --all
+	$(prettier) --write
 
 .PHONY: build
 build: ## The workspace, for development.
@@ -85,6 +88,11 @@ bench: ## Speed beside etcd, growth, restart, rest; into docs/benchmarks.md. ONL
 	@. scripts/env; etcd=$$(scripts/install-etcd || true); \
 		"$$target/release/onward-bench" --onward "$$target/release/onward" $${etcd:+--etcd "$$etcd"} \
 		$(if $(QUICK),--quick,--write docs/benchmarks.md) $(if $(ONLY),--only $(ONLY))
+
+.PHONY: pictures
+pictures: ## The pictures of the console in the README, taken anew.
+	@scripts/install-deps test
+	ONWARD_PICTURES=docs/pictures $(cargo) test --workspace --locked --test e2e -- --ignored console::pictures
 
 .PHONY: jepsen
 jepsen: ## Fault testing, the part that CI runs: three runs under faults, 120 seeds of the simulator.

@@ -251,6 +251,9 @@ fn announce(announcement: &Announcement<'_>, json: bool) -> anyhow::Result<()> {
     }
     let nodes = announcement.nodes.iter();
     let servers: Vec<&str> = nodes.map(|node| node.listens["http"].as_str()).collect();
+    if let Some(first) = servers.first() {
+        println!("\nconsole: {first}/ui/");
+    }
     print!("\nexport ONWARD_SERVER={}", servers.join(","));
     match &announcement.access {
         None => println!(),

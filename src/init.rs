@@ -183,6 +183,8 @@ fn text(made: &InitOutput, serves: bool) -> String {
          Make a token for its administrator, on this machine, and sign in with it, on any:\n  \
          onward --server unix:{data_dir}/onward.sock token create admin --role admin\n  \
          onward login {server} --authority {authority}\n\n\
+         The console is at {server}/ui/; this opens it, signed in:\n  \
+         onward console\n\n\
          For each further server, print the line to paste there:\n  \
          onward --server unix:{data_dir}/onward.sock cluster invite\n\n\
          See how the site is and what to do first, and choose what it serves, for all servers at once:\n  \

@@ -6,6 +6,7 @@ mod assets;
 mod backup;
 mod bad_input;
 mod commands;
+mod console;
 mod containers;
 mod contract;
 mod copies;

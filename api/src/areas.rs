@@ -8,12 +8,12 @@
 use crate::deployments::{apps, builds, data, instances, jobs, releases};
 use crate::dispatch::{areas, commands, kinds, subjects};
 use crate::dns::zones;
-use crate::machines::{assets, boots, ipam, netboot, power, progress, reboots, registry};
+use crate::machines::{assets, boots, inventory, ipam, netboot, power, progress, reboots, registry};
 use crate::server::routes::Routes;
 use crate::services::{catalog, kv};
 use crate::wire::Expect;
 use crate::{
-    access, batch, cluster, compat, deployments, files, history, journal, manifest, objects, secrets,
+    access, batch, cluster, compat, deployments, files, history, journal, manifest, objects, search, secrets,
     settings, summary, system,
 };
 use onward_statemachine as log;
@@ -71,7 +71,7 @@ areas! {
 }
 
 /// The routes that belong to no area of the log, or to several.
-const OTHER_ROUTES: [fn(Routes) -> Routes; 16] = [
+const OTHER_ROUTES: [fn(Routes) -> Routes; 18] = [
     cluster::backups::routes,
     cluster::members::routes,
     cluster::status::routes,
@@ -86,7 +86,9 @@ const OTHER_ROUTES: [fn(Routes) -> Routes; 16] = [
     batch::routes,
     history::routes,
     journal::routes,
+    inventory::routes,
     manifest::routes,
+    search::routes,
     summary::routes,
 ];
 

@@ -33,6 +33,7 @@ mod machines;
 mod manifest;
 mod objects;
 mod router;
+mod search;
 mod secrets;
 mod server;
 mod services;

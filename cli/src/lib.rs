@@ -22,6 +22,7 @@ mod site;
 #[cfg(test)]
 mod tests;
 
+pub use machines::inventory::read_inventory;
 pub use shell::{Consistency, EXIT_CODES, Format, Global, shown_where_heeded, text};
 
 use access::{login, role, secret, token};
@@ -43,6 +44,12 @@ commands! {
         /// Show how the whole site is, the worst first
         #[command(after_help = examples!["status", "status -o wide   every alarm and pool", "status --at 1200 -o json"])]
         Status(()) => site::status::status,
+        /// Open the console in a browser, signed in
+        #[command(after_help = examples!["console", "console --no-open   only print the link"])]
+        Console(site::console::Console) => site::console::run,
+        /// Find objects of all kinds by a part of a name or an address
+        #[command(after_help = examples!["search 10.0.3.7", "search shop", "search 02:4f:29:02:00:01 -o json"])]
+        Search(site::search::Search) => site::search::run,
         /// Show, explain and change the settings of the site
         #[command(after_help = examples![
             "settings",
@@ -192,6 +199,13 @@ commands! {
         Diff(history::Diff) => history::diff,
         /// Show which events led to the state of an object: when, by whom, and what changed
         Why(history::Why) => history::why,
+        /// Declare objects as they were at an earlier revision, after showing what that changes
+        #[command(after_help = examples![
+            "revert 1200 --dry-run",
+            "revert 1200 zone/example.org kv/site/name",
+            "revert 1200 --area kv --yes",
+        ])]
+        Revert(history::revert::Revert) => history::revert::run,
         /// Apply manifests, in one atomic batch
         #[command(
             after_help = examples!["apply -f site/", "apply -f app.yaml -f settings.yaml --yes", "apply -f - < site.yaml"],

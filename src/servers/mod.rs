@@ -32,6 +32,7 @@ use onward_appliers_services::Expiry;
 use onward_node::applier::{self, Applier};
 use onward_node::{Backups, FileStore, Listener, Live, Members, NodeContext};
 use onward_servers_boot as boot;
+use onward_servers_console as console;
 use onward_servers_dhcp as dhcp;
 use onward_servers_dns as dns;
 use onward_servers_ingress::Drain;
@@ -229,6 +230,7 @@ impl Bound {
             check_settings: settings::check,
             try_boot_template: boot::try_template,
             boot_document: boot::document,
+            read_inventory: onward_cli::read_inventory,
             limits: onward_api::Limits::default(),
             shutdown: node.stop.clone(),
         };
@@ -236,9 +238,16 @@ impl Bound {
         let https = self.https.map(|tls| Https {
             tls,
             required: node.required.clone(),
-            open: open.clone().fallback(onward_api::problem::https_required),
+            open: open
+                .clone()
+                .merge(console::to_https())
+                .fallback(onward_api::problem::https_required),
         });
-        node.start_http(self.http, onward_api::router(api).merge(open), https)?;
+        node.start_http(
+            self.http,
+            onward_api::router(api).merge(open).merge(console::router()),
+            https,
+        )?;
         Ok(drain)
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod endings;
 mod join;
 mod renewal;
 mod routes;
+mod sessions;
 pub mod wire;
 
 use crate::areas::Subject;
@@ -41,7 +42,7 @@ codes!(access::Refusal {
 });
 
 pub(crate) fn routes(routes: Routes) -> Routes {
-    renewal::routes(join::routes(routes::routes(routes)))
+    sessions::routes(renewal::routes(join::routes(routes::routes(routes))))
 }
 
 impl AffectedObjects for Happening {

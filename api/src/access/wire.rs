@@ -333,3 +333,27 @@ impl From<access::Event> for Event {
         }
     }
 }
+
+/// A stand-in for a token, with its rights.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Session {
+    /// What is sent in place of the token, to any node.
+    pub secret: String,
+    /// When the session ends, unless its token is revoked before.
+    pub ends: Time,
+}
+
+/// The claim to one session.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Ticket {
+    /// Good once, for a minute, at the node that made it.
+    pub ticket: String,
+}
+
+/// What a site asks of its callers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = AccessPolicy)]
+pub struct Policy {
+    /// Whether every request needs a token.
+    pub required: bool,
+}

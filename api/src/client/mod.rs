@@ -28,7 +28,7 @@ pub use crate::deployments::commands::{Command, CommandInput, CommandOutput, Whi
 pub use crate::deployments::logs::{LogFilter, Logs, WhichLogs};
 pub use crate::deployments::pushes::GitAnswer;
 pub use crate::files::{Download as FileDownload, Progress};
-pub use crate::history::client::{JournalFilter, JournalRange};
+pub use crate::history::client::{JournalFilter, JournalRange, Topic};
 pub use crate::objects::storages::Export;
 pub use authority::authority;
 pub use connect::Trust;
@@ -210,6 +210,11 @@ impl Client {
     /// The server at an index of the list.
     pub(crate) fn server(&self, index: usize) -> String {
         self.servers[index].to_string()
+    }
+
+    /// The server that answered last; the first before any did.
+    pub fn last_server(&self) -> &Url {
+        self.answered_by().unwrap_or(&self.servers[0])
     }
 
     /// The server that answered last, where there are several.

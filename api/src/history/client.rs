@@ -1,12 +1,15 @@
 //! Calls that span all areas: the journal, batches, differences, manifests.
 
+use super::revert::{REVERT, REVERT_PLAN};
 use super::{DIFF, WHY};
 use crate::batch::BATCH;
 use crate::client::{Answer, Client, Error, Paging, Stream};
+use crate::journal::timeline::{JOURNAL_COUNTS, TIMELINE};
 use crate::journal::{EVENTS, JOURNAL};
 use crate::manifest::routes::{APPLY, EXPORT, PLAN};
-use crate::wire::history::{Diff, Why};
+use crate::wire::history::{Diff, Reversal, Revert, Why};
 use crate::wire::manifest::{Exported, Manifest, Plan};
+use crate::wire::timeline::{BriefEntry, Counts, Timeline};
 use crate::wire::{Batch, Entry, JournalPage, Results, Time};
 
 /// A range of the journal.
@@ -29,6 +32,24 @@ pub struct JournalFilter {
     pub since: Option<Time>,
     /// Only events of actors whose name contains this.
     pub actor: Option<String>,
+}
+
+/// The events that a timeline is about.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Topic {
+    /// Only these areas; all if empty.
+    pub areas: Vec<String>,
+    /// Only this object: `machine/S1001`.
+    pub object: Option<String>,
+}
+
+impl Topic {
+    fn query(&self) -> Vec<(&'static str, String)> {
+        let areas = self.areas.iter().map(|area| ("area", area.clone()));
+        areas
+            .chain(self.object.clone().map(|object| ("object", object)))
+            .collect()
+    }
 }
 
 impl Client {
@@ -94,6 +115,44 @@ impl Client {
     pub async fn events(&self, after: Option<u64>, areas: &[String]) -> Result<Stream<Entry>, Error> {
         let areas = areas.iter().map(|area| ("area", area.clone())).collect();
         Stream::open(self, EVENTS.path, areas, after).await
+    }
+
+    /// Follows the journal in short, after `after`, from now on without it.
+    pub async fn brief_events(&self, after: Option<u64>, topic: &Topic) -> Result<Stream<BriefEntry>, Error> {
+        let query = [topic.query(), vec![("brief", "true".to_owned())]].concat();
+        Stream::open(self, EVENTS.path, query, after).await
+    }
+
+    /// A page of the journal in short, the newest first.
+    pub async fn timeline(&self, topic: &Topic, before: Option<u64>, limit: usize) -> Answer<Timeline> {
+        let call = TIMELINE
+            .call()
+            .maybe("before", before)
+            .query("limit", limit.to_string());
+        let call = topic
+            .query()
+            .into_iter()
+            .fold(call, |call, (name, value)| call.query(name, value));
+        self.read_present(call).await
+    }
+
+    /// The revisions of each area in equal spans of time, from `since` or the beginning of the journal until now.
+    pub async fn journal_counts(&self, since: Option<Time>, spans: u64) -> Answer<Counts> {
+        let call = JOURNAL_COUNTS
+            .call()
+            .maybe("since", since.map(|since| since.0.to_rfc3339()));
+        self.read_present(call.query("spans", spans.to_string()).query("by_area", "true"))
+            .await
+    }
+
+    /// What it would take to have objects declared as they were at a revision.
+    pub async fn revert_plan(&self, revert: &Revert) -> Answer<Reversal> {
+        self.call(REVERT_PLAN.call().read_only().json(revert)).await
+    }
+
+    /// Declares objects as they were at a revision, in one revision or not at all.
+    pub async fn revert(&self, revert: &Revert) -> Answer<Reversal> {
+        self.call(REVERT.call().json(revert)).await
     }
 
     /// The changes that applying `manifest` would make.

@@ -1,6 +1,7 @@
 //! `/v1/diff`, `/v1/why`: the changes between revisions, and the events behind an object's state.
 
 pub(crate) mod client;
+mod revert;
 
 use crate::areas::{Subject, affected_objects};
 use crate::endpoint::endpoints;
@@ -106,7 +107,7 @@ pub(crate) fn shown<T: serde::Serialize>(value: &T) -> Value {
 }
 
 /// The object that a request names.
-fn subject(text: &[u8]) -> Result<Subject, Problem> {
+pub(crate) fn subject(text: &[u8]) -> Result<Subject, Problem> {
     Subject::parse(text)?.ok_or_else(|| {
         let forms = Subject::FORMS.iter().filter(|form| !form.is_empty());
         let forms: Vec<_> = forms.map(|form| format!("`{form}`")).collect();
@@ -130,7 +131,7 @@ const SUBJECTS_MAX: usize = 200_000;
 const COMPARED_MAX: usize = 20_000;
 
 endpoints! {
-    tag "history";
+    tag "history", and revert::routes;
 
     /// Lists the changes between two revisions, object by object
     DIFF = GET "/v1/diff" => diff,

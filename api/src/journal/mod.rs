@@ -1,9 +1,11 @@
 //! `/v1/events` and `/v1/journal`: everything that happened, as a stream and by the page.
 
 pub(crate) mod stream;
+pub(crate) mod timeline;
 
+use crate::areas::Subject;
 use crate::endpoint::endpoints;
-use crate::history::{shows, visible};
+use crate::history::{shows, subject, visible};
 use crate::journal::stream::{Lens, compacted, follow};
 use crate::server::answer::Answer;
 use crate::server::app::App;
@@ -20,7 +22,7 @@ use onward_statemachine::{Event, Millis, Revision, history};
 const SCAN_MAX: usize = 20_000;
 
 endpoints! {
-    tag "events";
+    tag "events", and timeline::routes;
 
     /// Streams the journal, one message a revision
     EVENTS = GET "/v1/events" => stream,
@@ -37,6 +39,10 @@ query! {
         after: Option<Revision>,
         /// Only of this area; may be there several times.
         area: Many<String>,
+        /// Only of this object, as `/v1/why` names it.
+        object: Option<Vec<u8>>,
+        /// In short, as `/v1/timeline` has entries.
+        brief: Option<bool>,
     }
 }
 query! {
@@ -59,8 +65,11 @@ query! {
     }
 }
 
-/// A filter for the events of some areas.
-pub(super) struct Areas(Vec<String>);
+/// A filter for the events of some areas, and maybe of one object.
+pub(super) struct Areas {
+    names: Vec<String>,
+    object: Option<Subject>,
+}
 
 impl Areas {
     pub(super) fn of(areas: Many<String>) -> Result<Self, Problem> {
@@ -69,13 +78,26 @@ impl Areas {
             .iter()
             .find(|area| !wire::Event::AREAS.contains(&area.as_str()))
         {
-            None => Ok(Areas(areas.0)),
+            None => Ok(Areas {
+                names: areas.0,
+                object: None,
+            }),
             Some(area) => Err(QUERY_INVALID.because(format!(
                 "query parameter `area` is `{area}`; it takes one of {}",
                 wire::Event::AREAS.join(", ")
             ))),
         }
     }
+
+    fn about(self, app: &App, object: Option<&[u8]>) -> Result<Self, Problem> {
+        let stored = |subject: Subject| app.dependencies.reader.read(|view| subject.stored(view));
+        let object = object.map(subject).transpose()?.map(stored);
+        Ok(Areas { object, ..self })
+    }
+}
+
+fn millis(time: wire::Time) -> Millis {
+    Millis(time.0.timestamp_millis().max(0) as u64)
 }
 
 impl Lens for Areas {
@@ -83,7 +105,13 @@ impl Lens for Areas {
     type Message = wire::Entry;
 
     fn wants(&self, event: &Event) -> bool {
-        self.0.is_empty() || self.0.iter().any(|area| area == wire::Event::area(event))
+        let is_of_area =
+            self.names.is_empty() || self.names.iter().any(|area| area == wire::Event::area(event));
+        is_of_area
+            && self
+                .object
+                .as_ref()
+                .is_none_or(|object| object.is_affected_by(event))
     }
 
     fn message(&self, revision: Revision, mut record: Record) -> wire::Entry {
@@ -93,8 +121,11 @@ impl Lens for Areas {
 }
 
 async fn stream(app: App, Params(query): Params<Following>, headers: HeaderMap) -> Result<Response, Problem> {
-    let lens = Areas::of(query.area)?;
-    follow(&app, &headers, query.after, lens)
+    let lens = Areas::of(query.area)?.about(&app, query.object.as_deref())?;
+    match query.brief == Some(true) {
+        true => follow(&app, &headers, query.after, timeline::Brief(lens)),
+        false => follow(&app, &headers, query.after, lens),
+    }
 }
 
 async fn list(app: App, Params(query): Params<Reading>) -> Answer {
@@ -106,9 +137,7 @@ async fn list(app: App, Params(query): Params<Reading>) -> Answer {
     }
     let (limit, newest) = (query.page.limit, query.newest.unwrap_or(false));
     let before = query.before.unwrap_or(Revision(u64::MAX));
-    let since = query
-        .since
-        .map(|time| Millis(time.0.timestamp_millis().max(0) as u64));
+    let since = query.since.map(millis);
     let actor = query.actor.map(|actor| actor.to_lowercase());
     let seen = app
         .read(query.fresh.0, |view| {

@@ -2,6 +2,7 @@
 
 pub(crate) mod assets;
 pub(crate) mod boots;
+pub(crate) mod inventory;
 pub(crate) mod ipam;
 pub(crate) mod leases;
 pub(crate) mod netboot;

@@ -1,13 +1,14 @@
 //! Access control of routes. A request is authenticated and authorized before its body is read.
 
-use crate::server::app::App;
+use crate::server::app::{App, Dependencies};
 use crate::server::members::MEMBER;
-use crate::server::problem::{CERTIFICATE_FOREIGN, NOT_SIGNED_IN, Problem, TOKEN_UNKNOWN};
+use crate::server::problem::{CERTIFICATE_FOREIGN, NOT_SIGNED_IN, Problem, SESSION_ENDED, TOKEN_UNKNOWN};
 use crate::server::request::Peer;
+use crate::server::sessions::{Claim, is_session};
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::{HeaderValue, Method, StatusCode, header};
 use onward_access::{Caller, Name, Need, Session, hash};
 pub(crate) use onward_statemachine::access::{Kind, Verb};
@@ -26,6 +27,9 @@ const REFUSED_SIGN_IN_TIME: Duration = Duration::from_millis(200);
 /// The routes that git asks, which sends a token as the password of `Basic`. No other route takes that: a browser would send it
 /// by itself.
 const GIT: &str = "/git/";
+
+/// The WebSocket subprotocol that a browser offers beside `bearer.TOKEN`, since it can set no header.
+pub(crate) const SUBPROTOCOL: &str = "onward";
 
 /// The least time between two log messages about refused sign-ins.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -214,6 +218,9 @@ impl Gate {
 
     /// The token with this secret. One that was made just now at another node is waited for.
     async fn signed_in(&self, secret: &str, peer: Option<&Peer>) -> Result<String, Problem> {
+        if is_session(secret) {
+            return self.resumed(secret, peer).await;
+        }
         let hash = hash(secret);
         let found = self.app.look_up(|view| Ok(token_of(view, &hash)?.ok_or(())));
         if let Ok(name) = found.await? {
@@ -222,6 +229,37 @@ impl Gate {
         self.app.metrics.refused_sign_ins.add(peer).await;
         Err(TOKEN_UNKNOWN.because("no token has this secret: it was revoked, or is mistyped"))
     }
+
+    /// The token that a session stands in for.
+    async fn resumed(&self, secret: &str, peer: Option<&Peer>) -> Result<String, Problem> {
+        let Dependencies { keys, proposer, .. } = &self.app.dependencies;
+        let claim = keys
+            .as_ref()
+            .and_then(|keys| Claim::verified(secret, &keys.vault()));
+        if let Some(claim) = claim.filter(|claim| claim.ends > proposer.now()) {
+            let held = self
+                .app
+                .look_up(|view| Ok(claim.holds(view)?.then_some(()).ok_or(())));
+            if held.await?.is_ok() {
+                return Ok(claim.token);
+            }
+        }
+        self.app.metrics.refused_sign_ins.add(peer).await;
+        Err(SESSION_ENDED.because("the session has ended, or its token was revoked: sign in again"))
+    }
+}
+
+/// The token among the subprotocols of a WebSocket, as `bearer.` and its base64url.
+fn subprotocol_token(request: &Request) -> Option<String> {
+    let offered = request
+        .headers()
+        .get(header::SEC_WEBSOCKET_PROTOCOL)?
+        .to_str()
+        .ok()?;
+    let token = offered
+        .split(',')
+        .find_map(|name| name.trim().strip_prefix("bearer."))?;
+    String::from_utf8(URL_SAFE_NO_PAD.decode(token).ok()?).ok()
 }
 
 /// The credentials that a request carries.
@@ -246,6 +284,9 @@ fn proof(request: &Request, takes_basic: bool) -> Result<Proof, Problem> {
             Some((MEMBER, pass)) if request.method() == Method::GET => Ok(Proof::Member(pass.to_owned())),
             _ => Err(NOT_SIGNED_IN.because("`Authorization` takes `Bearer TOKEN`")),
         };
+    }
+    if let Some(secret) = subprotocol_token(request) {
+        return Ok(Proof::Secret(secret));
     }
     match peer.and_then(Peer::certificate) {
         Some(Ok(name)) => Ok(Proof::Certificate(name.to_owned())),

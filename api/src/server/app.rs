@@ -8,6 +8,8 @@ use crate::server::metrics::Metrics;
 use crate::server::problem::{self, CONTENT_INVALID, Problem};
 use crate::server::receiving::Receiving;
 use crate::server::request::{Call, Fresh};
+use crate::server::sessions::Tickets;
+use crate::wire::inventory::{Inventory, InventoryFile};
 use axum::extract::FromRequestParts;
 use http::request::Parts;
 use onward_access::{
@@ -82,6 +84,8 @@ pub struct Dependencies {
     pub try_boot_template: fn(&dyn View, &str) -> Result<Option<String>, Fault>,
     /// The document that a machine would get now, or why it would get none.
     pub boot_document: BootDocument,
+    /// The machines of an inventory, or what is wrong with it.
+    pub read_inventory: fn(&InventoryFile) -> Result<Inventory, String>,
     /// The limits in force.
     pub limits: Limits,
     /// Ends the streams, which a graceful shutdown would otherwise wait for.
@@ -121,6 +125,7 @@ impl Dependencies {
             check_settings: |_| Ok(()),
             try_boot_template: |_, _| Ok(None),
             boot_document: |_, _, _| Ok(Ok(String::new())),
+            read_inventory: |_| Err("this node reads no inventories".to_owned()),
             limits: Limits::default(),
             shutdown: CancellationToken::new(),
         }
@@ -185,6 +190,7 @@ pub(crate) struct Inner {
     pub(crate) receiving: Receiving,
     pub(crate) members: Members,
     pub(crate) questions: Questions,
+    pub(crate) tickets: Tickets,
     rules: Rules,
     streams: Arc<Semaphore>,
 }
@@ -232,6 +238,7 @@ impl App {
                 receiving,
                 members,
                 questions: Questions::default(),
+                tickets: Tickets::default(),
                 rules,
                 streams,
             }),

@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod answer;
 pub(crate) mod app;
+mod compression;
 pub(crate) mod cursor;
 pub(crate) mod hosts;
 mod lookup;
@@ -13,3 +14,4 @@ pub mod problem;
 mod receiving;
 pub(crate) mod request;
 pub(crate) mod routes;
+pub(crate) mod sessions;

@@ -102,6 +102,12 @@ edge_codes! {
     NOT_SIGNED_IN = 401 "not_signed_in";
     /// No token has this secret.
     TOKEN_UNKNOWN = 401 "token_secret_unknown";
+    /// A session or a ticket that has ended, or that no server made.
+    SESSION_ENDED = 401 "session_ended";
+    /// Only a token opens a session.
+    SESSION_NEEDS_TOKEN = 409 "session_needs_token";
+    /// An inventory cannot be read.
+    INVENTORY_INVALID = 400 "inventory_invalid";
     /// A certificate of another authority.
     CERTIFICATE_FOREIGN = 401 "certificate_foreign";
     /// The request comes from a web page of another site.

@@ -108,6 +108,24 @@ impl<T: DeserializeOwned> FromRequest<App> for BytesOr<T> {
     }
 }
 
+/// The bytes of a file, whatever their type.
+pub(crate) struct LargeBytes(pub Bytes);
+
+impl FromRequest<App> for LargeBytes {
+    type Rejection = Problem;
+    async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
+        let (parts, body) = request.into_parts();
+        not_wrapped(&parts.headers)?;
+        let bytes = read_body(
+            &parts.headers,
+            body,
+            app,
+            app.dependencies.limits.large_body_bytes,
+        );
+        bytes.await.map(LargeBytes)
+    }
+}
+
 /// Text as it is, or JSON that has it: a large file is sent as it is.
 pub(crate) enum TextOr<T> {
     Text(String),

@@ -4,6 +4,7 @@
 use crate::endpoint::Endpoint;
 use crate::server::access::{Allow, Gate};
 use crate::server::app::App;
+use crate::server::compression::{compress, is_accepted};
 use crate::server::metrics::RouteStats;
 use crate::server::params::{Param, Query};
 use axum::Router;
@@ -392,13 +393,17 @@ where
         let Enter { stats, gate } = &self.enter;
         let span = stats.span(request.uri().path());
         let stats = Arc::clone(stats);
+        let takes_gzip = is_accepted(request.headers());
+        let finish = async move |mut response: Response| {
+            if takes_gzip {
+                response = Box::pin(compress(response)).await;
+            }
+            stats.count(response.status(), began.elapsed());
+            Ok(response)
+        };
         if gate.opens(&mut request) {
             let answer = span.in_scope(|| self.inner.call(request)).instrument(span);
-            return Box::pin(async move {
-                let response = answer.await?;
-                stats.count(response.status(), began.elapsed());
-                Ok(response)
-            });
+            return Box::pin(async move { finish(answer.await?).await });
         }
         // The service that is ready is the one to be called.
         let next = self.inner.clone();
@@ -409,11 +414,7 @@ where
                 Err(problem) => Ok(gate.refuse(problem)),
             }
         };
-        Box::pin(async move {
-            let response = answer.instrument(span).await?;
-            stats.count(response.status(), began.elapsed());
-            Ok(response)
-        })
+        Box::pin(async move { finish(answer.instrument(span).await?).await })
     }
 }
 

@@ -52,11 +52,12 @@ async fn every_route_is_closed_to_those_who_may_not() {
     let site = Site::closed().await;
     site.role("nothing", &[]).await;
     site.token("small", "onward_small", "nothing").await;
-    let open = ["/healthz", "/readyz", "/v1/openapi.json"];
+    let open = ["/healthz", "/readyz", "/v1/openapi.json", "/v1/access"];
     let document = routes().openapi();
     let mut asked = 0;
     for (path, methods) in document["paths"].as_object().expect("paths") {
-        if open.contains(&path.as_str()) {
+        // A ticket is its own proof.
+        if open.contains(&path.as_str()) || path == "/v1/tickets/redeem" {
             continue;
         }
         let at = path.replace(['{', '}'], "");

@@ -76,7 +76,9 @@ async fn every_read_takes_a_revision() {
             "/v1/cluster/backup",
             "/v1/diff",
             "/v1/journal",
+            "/v1/journal/counts",
             "/v1/journal/retention",
+            "/v1/timeline",
             "/v1/whoami",
             "/v1/why"
         ]

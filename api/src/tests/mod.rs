@@ -14,12 +14,16 @@ mod history;
 mod lists;
 mod logs;
 mod manifests;
+mod revert;
 mod roles;
 mod routes;
+mod search;
+mod sessions;
 mod settings;
 mod strangers;
 mod streams;
 mod summary;
+mod timeline;
 mod writes;
 
 use crate::{Dependencies, Limits, router};

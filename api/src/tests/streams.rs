@@ -16,13 +16,13 @@ use std::time::Duration;
 use tower::ServiceExt;
 
 /// The end of a stream as a client sees it.
-struct Reading {
+pub(super) struct Reading {
     body: Body,
     text: String,
 }
 
 impl Reading {
-    fn of(response: Response) -> Self {
+    pub(super) fn of(response: Response) -> Self {
         assert_eq!(response.headers()["content-type"], "text/event-stream");
         Reading {
             body: response.into_body(),
@@ -31,7 +31,7 @@ impl Reading {
     }
 
     /// The next message: its name, its id and its data. `None` at the end of the stream.
-    async fn next(&mut self) -> Option<(String, String, Value)> {
+    pub(super) async fn next(&mut self) -> Option<(String, String, Value)> {
         loop {
             if let Some((message, rest)) = self.text.split_once("\n\n") {
                 let field = |name: &str| {

@@ -1,6 +1,7 @@
 //! History as JSON: differences between revisions, and the events behind an object's state.
 
-use super::{Entry, manifest::Difference};
+use super::Entry;
+use super::manifest::{Difference, Plan};
 pub use crate::system::wire::{Compact, JournalState, Retention};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -64,4 +65,32 @@ pub struct Why {
     pub next_before: Option<u64>,
     /// Where earlier events may have been compacted: the oldest revision after which they are kept.
     pub compacted: Option<u64>,
+}
+
+/// Declares objects as they were at an earlier revision.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Revert {
+    /// The earlier revision.
+    pub to: u64,
+    /// Only these objects, as `machine/S1001`; all that changed since if there is none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub objects: Vec<String>,
+    /// Only objects that events of these areas changed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub areas: Vec<String>,
+    /// Only if nothing that it changes was modified after this revision: that of the plan that was looked at.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expect_revision: Option<u64>,
+}
+
+/// The way back to an earlier revision.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Reversal {
+    /// The objects that are declared as they were.
+    pub plan: Plan,
+    /// The objects that came since, and are removed.
+    pub remove: Vec<String>,
+    /// What is not brought back, and why.
+    pub stays: Vec<String>,
 }

@@ -11,6 +11,7 @@ pub mod history;
 pub(crate) mod known;
 pub mod manifest;
 pub(crate) mod text;
+pub mod timeline;
 
 pub use crate::access::wire as access;
 pub use crate::areas::{Command, Event};
@@ -22,11 +23,13 @@ pub use crate::deployments::pushes::wire as pushes;
 pub use crate::dns::zones::wire as zones;
 pub use crate::files::wire as files;
 pub use crate::machines::{
-    assets::wire as assets, boots::wire as boots, ipam::wire as ipam, leases::wire as leases,
-    netboot::wire as netboot, power::wire as power, progress::wire as progress, reboots::wire as reboots,
+    assets::wire as assets, boots::wire as boots, inventory::wire as inventory, ipam::wire as ipam,
+    leases::wire as leases, netboot::wire as netboot, power::wire as power, progress::wire as progress,
+    reboots::wire as reboots,
 };
 pub use crate::objects::storages::wire as storages;
 pub use crate::objects::wire as objects;
+pub use crate::search::wire as search;
 pub use crate::secrets::wire as secrets;
 pub use crate::services::{catalog::wire as catalog, kv::wire as kv};
 pub use crate::settings::wire as settings;

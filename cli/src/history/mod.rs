@@ -1,6 +1,7 @@
 //! `onward diff` and `onward why`: the changes between two revisions, and the events behind an object's state.
 
 pub(crate) mod event;
+pub(crate) mod revert;
 
 use crate::manifest::diff;
 use crate::shell::{Result, Session, Tone, count, examples, printable};

@@ -7,6 +7,7 @@ pub(crate) mod wire;
 
 use crate::deployments::missing;
 use crate::endpoint::endpoints;
+use crate::server::access::SUBPROTOCOL;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::params::query;
@@ -81,7 +82,9 @@ async fn upgrade(app: &App, request: Request) -> Result<WebSocketUpgrade, Proble
             "this route speaks WebSocket, and the request asks for none: `onward exec APP -- COMMAND` does",
         )
     })?;
-    Ok(upgrade.max_message_size(serve::MESSAGE_MAX))
+    Ok(upgrade
+        .protocols([SUBPROTOCOL])
+        .max_message_size(serve::MESSAGE_MAX))
 }
 
 /// Where a command is to run.

@@ -1,12 +1,13 @@
 //! Relays a command to another node: both connections are joined, and this node does not read the messages.
 
+use crate::server::access::SUBPROTOCOL;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::problem::{HEADER_INVALID, NODE_SILENT};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use http::{HeaderMap, HeaderName, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use hyper_util::rt::TokioIo;
 use onward_node::Within;
 use onward_statemachine::NodeId;
@@ -44,6 +45,10 @@ pub(super) async fn to(
         if let Some(value) = request.headers().get(&name) {
             headers.insert(name, value.clone());
         }
+    }
+    if let Some(offered) = headers.get_mut(header::SEC_WEBSOCKET_PROTOCOL) {
+        // The caller's token goes no further than this node.
+        *offered = HeaderValue::from_static(SUBPROTOCOL);
     }
     let Some(client) = request.extensions_mut().remove::<hyper::upgrade::OnUpgrade>() else {
         return Err(HEADER_INVALID.because("this route speaks WebSocket over HTTP/1.1"));

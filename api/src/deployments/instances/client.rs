@@ -2,7 +2,7 @@
 
 use super::routes::{
     APP_CANCEL, APP_DEPLOY, APP_FAILURES, APP_INSTANCES, APP_RELEASE, APP_RESTART, APP_ROLLBACK,
-    INSTANCE_LIST, ROLLOUT_GET, ROLLOUT_LIST,
+    INSTANCE_LIST, ROLLOUT_GET, ROLLOUT_LIST, ROLLOUTS_UNDER_WAY,
 };
 use super::wire::{Deploy, Failure, Instance, NewRelease, Queued, Restart, Rollback, Rollout};
 use crate::client::{Answer, Client, List, Paging};
@@ -60,6 +60,11 @@ impl Client {
     /// Lists the rollouts of an app, newest first.
     pub async fn rollout_list(&self, app: &str, page: Paging) -> List<Rollout> {
         self.read(ROLLOUT_LIST.with(&[&app])?.page(page)).await
+    }
+
+    /// Lists the rollouts that are under way, of all apps.
+    pub async fn rollouts_under_way(&self, page: Paging) -> List<Rollout> {
+        self.read(ROLLOUTS_UNDER_WAY.call().page(page)).await
     }
 
     /// Reads a rollout.

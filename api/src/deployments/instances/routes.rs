@@ -3,6 +3,7 @@
 use super::wire::{Deploy, Failure, Instance, NewRelease, Queued, Restart, Rollback, Rollout};
 use crate::deployments::{list_of, missing, one_of};
 use crate::endpoint::endpoints;
+use crate::manifest::PAGE_ROWS;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, Done, page};
 use crate::server::app::App;
@@ -12,10 +13,11 @@ use crate::server::request::{Call, Fresh, MaybeJson, Params, Path};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances::{self, RolloutNumber};
 use onward_statemachine::deployments::releases;
-use onward_statemachine::{Command as AnyCommand, Reply};
+use onward_statemachine::{Command as AnyCommand, Reply, every};
 use std::borrow::Cow;
 
 const ROLLOUTS: Cursors = Cursors("rollouts");
+const UNDER_WAY: Cursors = Cursors("rollouts under way");
 const FAILURES: Cursors = Cursors("failures");
 const INSTANCES: Cursors = Cursors("instances");
 
@@ -45,6 +47,10 @@ endpoints! {
     /// Lists rollouts, newest first
     ROLLOUT_LIST = GET "/v1/apps/{app}/rollouts" => rollouts_of,
         Named(Read, App), query<List>, list<Rollout>;
+
+    /// Lists the rollouts that are under way, of all apps
+    ROLLOUTS_UNDER_WAY = GET "/v1/rollouts" => under_way,
+        Some(Read, App), query<List>, list<Rollout>;
 
     /// Reads a rollout
     ROLLOUT_GET = GET "/v1/apps/{app}/rollouts/{number}" => rollout,
@@ -148,6 +154,31 @@ async fn rollouts_of(app: App, Path(name): Path<String>, Params(which): Params<L
         Ok((rows.collect(), listing.next.map(|number| number.0)))
     })
     .await
+}
+
+async fn under_way(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
+    let after = UNDER_WAY.text(which.cursor.as_deref())?;
+    let listing = app.read(fresh, |view| {
+        let (mut rollouts, mut next) = (Vec::<Rollout>::new(), None);
+        let after = after.map(Name);
+        for app in every(|later| instances::serving_page(view, later.or(after.as_ref()), PAGE_ROWS)) {
+            let (name, serving) = app?;
+            let Some(number) = serving
+                .rollout
+                .filter(|_| view.may_read(Kind::App, name.0.as_bytes()))
+            else {
+                continue;
+            };
+            if rollouts.len() == which.limit {
+                next = rollouts.last().map(|last| UNDER_WAY.cursor(last.app.as_bytes()));
+                break;
+            }
+            rollouts
+                .extend(instances::rollout(view, &name, number)?.map(|row| Rollout::new(&name, number, row)));
+        }
+        Ok(page(rollouts, next, |rollout| rollout))
+    });
+    listing.await?.answer()
 }
 
 async fn failures_of(app: App, Path(name): Path<String>, Params(which): Params<List>) -> Answer {

@@ -59,7 +59,7 @@ impl AffectedObjects for Happening {
 
 /// A zone, by its name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Zone(Name);
+pub(crate) struct Zone(pub(crate) Name);
 
 impl HistoryObject for Zone {
     const FORM: &'static str = "zone/NAME";

@@ -8,9 +8,9 @@ use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{self, List as Cursors, visible};
-use crate::server::params::{List, Read, query};
+use crate::server::params::{self, List, Read, query};
 use crate::server::problem::{Coded, Problem, ZONE_RESERVED};
-use crate::server::request::{Conditional, Json, LargeJson, Params, Path, TextOr};
+use crate::server::request::{Conditional, Fresh, Json, LargeJson, Params, Path, TextOr};
 use crate::wire::Invalid;
 use onward_statemachine::dns::zones::{self, Command, Content, Name, Node, RrsetKey, Set, kind};
 use onward_statemachine::{Command as AnyCommand, Fault, Page, View, every};
@@ -47,7 +47,7 @@ endpoints! {
 
     /// Lists the records of a zone, without its start of authority
     ZONE_RECORDS = GET "/v1/zones/{zone}/records" => list_records,
-        Named(Read, Zone), query<List>, list<Records>;
+        Named(Read, Zone), query<WhichRecords>, list<Records>;
 
     /// Changes records of a zone
     ZONE_CHANGE = POST "/v1/zones/{zone}/records" => change,
@@ -91,12 +91,18 @@ async fn get(app: App, Path(zone): Path<String>, Params(read): Params<Read>) -> 
         .answer()
 }
 
-async fn list_records(
-    app: App,
-    Path(zone): Path<String>,
-    Params(List { fresh, page: which }): Params<List>,
-) -> Answer {
-    let zone = name(&zone)?;
+query! {
+    WhichRecords {
+        /// only those of this whole name, all at once
+        name: Option<String>,
+        fresh: Fresh,
+        page: params::Page,
+    }
+}
+
+async fn list_records(app: App, Path(zone): Path<String>, Params(query): Params<WhichRecords>) -> Answer {
+    let (zone, fresh, which) = (name(&zone)?, query.fresh, query.page);
+    let only = query.name.as_deref().map(name).transpose()?;
     // The last type and name of the previous page.
     let after = RECORDS.text(which.cursor.as_deref())?;
     let after = after.and_then(|after| {
@@ -107,7 +113,10 @@ async fn list_records(
         .read(fresh, |view| match zones::get(view, &zone)? {
             Some(found) => {
                 let content = found.content(&zone);
-                sets(view, &content, after, which.limit).map(Some)
+                match &only {
+                    Some(name) => sets_of(view, &content, name).map(Some),
+                    None => sets(view, &content, after, which.limit).map(Some),
+                }
             }
             None => Ok(None),
         })
@@ -120,6 +129,21 @@ async fn list_records(
             page(listing.items, next, Records::from)
         })
         .answer()
+}
+
+fn sets_of(
+    view: &dyn View,
+    content: &Content,
+    name: &Name,
+) -> Result<Page<(RrsetKey, Set), RrsetKey>, Fault> {
+    let items = match zones::node(view, content, name)? {
+        Node::Sets(sets) => sets
+            .into_iter()
+            .map(|(kind, set)| ((name.clone(), kind), set))
+            .collect(),
+        Node::None | Node::Empty => Vec::new(),
+    };
+    Ok(Page { items, next: None })
 }
 
 /// At most `limit` RRsets of a zone, after a given one.

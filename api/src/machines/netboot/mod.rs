@@ -50,7 +50,7 @@ impl AffectedObjects for netboot::Event {
 
 /// The name of a template.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Name(String);
+pub(crate) struct Name(pub(crate) String);
 
 impl HistoryObject for Name {
     const FORM: &'static str = "boot_template/NAME";

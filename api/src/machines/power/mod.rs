@@ -8,7 +8,7 @@ use crate::endpoint::endpoints;
 use crate::history::AffectedObjects;
 use crate::server::answer::Answer;
 use crate::server::app::App;
-use crate::server::params::Read;
+use crate::server::params::query;
 use crate::server::problem::{CONTROLLER_SILENT, NOT_FOUND, NOT_READY, codes};
 use crate::server::request::{Call, Fresh, Json, Params, Path};
 use onward_statemachine::Command;
@@ -40,7 +40,7 @@ endpoints! {
 
     /// Reads the last power order and the power state of a machine
     POWER_GET = GET "/v1/machines/{serial}/power" => get,
-        Named(Read, Machine), query<Read>, answer<Power>;
+        Named(Read, Machine), query<PowerQuery>, answer<Power>;
 
     /// Switches a machine on or off through its management controller
     POWER_ORDER = POST "/v1/machines/{serial}/power" => order,
@@ -62,7 +62,15 @@ async fn hardware(app: App, Path(serial): Path<String>) -> Answer {
     }
 }
 
-async fn get(app: App, Path(serial): Path<String>, Params(read): Params<Read>) -> Answer {
+query! {
+    PowerQuery {
+        /// where nothing was ordered yet, answer with the revision alone instead of 404
+        optional: Option<bool>,
+        fresh: Fresh,
+    }
+}
+
+async fn get(app: App, Path(serial): Path<String>, Params(read): Params<PowerQuery>) -> Answer {
     let wanted = Serial::unpadded(&serial);
     let found = app
         .read(read.fresh, |view| {
@@ -73,6 +81,9 @@ async fn get(app: App, Path(serial): Path<String>, Params(read): Params<Read>) -
             Ok(power.filter(|power| power.order.at >= machine.registered_at))
         })
         .await?;
+    if read.optional == Some(true) {
+        return found.map(|power| power.map(Power::from)).answer();
+    }
     let what = || format!("nobody asked for anything of the power of machine `{serial}` yet");
     found
         .or_else(|| NOT_FOUND.because(what()))?

@@ -1,6 +1,7 @@
 //! Machines.
 
 mod client;
+mod columns;
 mod manifest;
 mod routes;
 pub mod wire;

@@ -1,5 +1,6 @@
 //! `/v1/machines`.
 
+use super::columns::Columns;
 use super::wire::{
     Labels, Machine, Placement, Placements, Reason, Register, Rehearsal, Spec, StateChange, declarations,
 };
@@ -75,6 +76,8 @@ query! {
         address: Option<String>,
         /// the machine with this host name
         name: Option<String>,
+        /// only these fields of each machine, as `serial,rack,index,state`
+        show: Option<String>,
         fresh: Fresh,
         page: Page,
     }
@@ -123,13 +126,27 @@ async fn list(app: App, Params(which): Params<Which>) -> Answer {
             next: None,
         })
     };
+    let cursor = |serial: Serial| MACHINES.cursor(serial.0.as_bytes());
+    if let Some(show) = &which.show {
+        let columns = Columns::named(show)?;
+        let read = |view: &AuthorizedView<'_>| {
+            let listing = find(view)?;
+            let rows = listing.items.iter().map(|machine| columns.of(view, machine));
+            Ok(page(
+                rows.collect::<Result<_, _>>()?,
+                listing.next.map(cursor),
+                |row| row,
+            ))
+        };
+        return app.read(which.fresh, read).await?.answer();
+    }
     let read = |view: &AuthorizedView<'_>| {
         let listing = find(view)?;
         let machines = listing
             .items
             .into_iter()
             .map(|machine| Machine::with_progress(view, machine));
-        let next = listing.next.map(|serial| MACHINES.cursor(serial.0.as_bytes()));
+        let next = listing.next.map(cursor);
         Ok(page(machines.collect::<Result<_, _>>()?, next, |machine| machine))
     };
     app.read(which.fresh, read).await?.answer()

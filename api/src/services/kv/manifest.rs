@@ -29,7 +29,7 @@ pub struct Pair {
 }
 
 impl Pair {
-    fn new(key: Key, value: Vec<u8>) -> Self {
+    pub(crate) fn new(key: Key, value: Vec<u8>) -> Self {
         let put = Put::new(key.0, value);
         Pair {
             key: put.key,

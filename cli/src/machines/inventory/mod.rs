@@ -24,6 +24,7 @@ mod tests;
 use crate::shell::{Failure, Result, text};
 use encoding_rs::Encoding;
 pub(crate) use names::is_name;
+use onward_api::wire::inventory as wire;
 use onward_api::wire::ipam::AddressPlan;
 use onward_api::wire::latest::machines::Spec;
 pub(crate) use places::PlaceBy;
@@ -128,6 +129,28 @@ pub(crate) fn parse(name: &str, bytes: &[u8], defaults: &Defaults) -> Result<Inv
     }
     errors.extend(report.remedy);
     Err(Failure::usage(errors.join("\n")))
+}
+
+/// Reads an inventory for a client of the API, which has only the file.
+///
+/// # Errors
+/// The faults of the file, by line.
+pub fn read_inventory(file: &wire::InventoryFile) -> std::result::Result<wire::Inventory, String> {
+    let defaults = Defaults {
+        role: file.role.clone(),
+        bmc_kind: file.bmc_kind.clone(),
+        rack: file.rack,
+        plan: file.plan.clone(),
+        encoding: file.encoding.as_deref().map(text::encoding).transpose()?,
+        ..Defaults::default()
+    };
+    let Inventory { machines, warnings } =
+        parse(&file.name, &file.bytes, &defaults).map_err(|failure| failure.to_string())?;
+    if machines.is_empty() {
+        return Err(format!("{}: no machine in it", file.name));
+    }
+    let machines = machines.into_iter().map(|machine| machine.spec).collect();
+    Ok(wire::Inventory { machines, warnings })
 }
 
 /// Tells the format of a text, and lists its machines.

@@ -1,0 +1,133 @@
+//! `/v1/access`, `/v1/sessions`, `/v1/tickets`: how a browser signs in.
+
+use super::wire::{Policy, Session, Ticket};
+use crate::client::{self, Client};
+use crate::endpoint::endpoints;
+use crate::server::access::own_token;
+use crate::server::answer::{Answer, ReadResult};
+use crate::server::app::App;
+use crate::server::params::Nothing;
+use crate::server::problem::{Problem, SESSION_ENDED, SESSION_NEEDS_TOKEN};
+use crate::server::request::{Fresh, Json, Params};
+use crate::server::sessions::{Claim, is_session};
+use crate::wire::time;
+use http::{HeaderMap, header};
+use onward_statemachine::Revision;
+
+endpoints! {
+    tag "access";
+
+    /// Tells whether requests need a token
+    ACCESS_GET = GET "/v1/access" => policy,
+        Anybody, answer<Policy>;
+
+    /// Opens a session: a secret with the rights of the caller's token, for 12 hours
+    SESSION_OPEN = POST "/v1/sessions" => open,
+        Any(Read), answer<Session>;
+
+    /// Makes a ticket, for which this node gives one session within a minute
+    TICKET_ISSUE = POST "/v1/tickets" => issue,
+        Any(Read), answer<Ticket>;
+
+    /// Exchanges a ticket for its session
+    TICKET_REDEEM = POST "/v1/tickets/redeem" => redeem,
+        Anybody, body<Ticket>, answer<Session>;
+}
+
+async fn policy(app: App, Params(Nothing): Params<Nothing>) -> Answer {
+    let required = app.dependencies.required.get();
+    // Strangers do not learn how much happens here.
+    ReadResult {
+        value: Policy { required },
+        revision: Revision(0),
+        age_ms: None,
+    }
+    .answer()
+}
+
+async fn open(app: App, headers: HeaderMap) -> Answer {
+    session(&app, claim(&app, &headers).await?)
+}
+
+async fn issue(app: App, headers: HeaderMap) -> Answer {
+    let claim = claim(&app, &headers).await?;
+    claim
+        .map(|claim| Ticket {
+            ticket: app.tickets.issue(claim),
+        })
+        .answer()
+}
+
+async fn redeem(app: App, Json(Ticket { ticket }): Json<Ticket>) -> Answer {
+    let value = app.tickets.redeem(&ticket).ok_or_else(|| {
+        SESSION_ENDED.because("the ticket was used, is older than a minute, or is that of another node: `onward console` makes a new one")
+    })?;
+    let revision = app.dependencies.reader.stamp().applied;
+    session(
+        &app,
+        ReadResult {
+            value,
+            revision,
+            age_ms: None,
+        },
+    )
+}
+
+fn needs_token() -> Problem {
+    SESSION_NEEDS_TOKEN
+        .because("a session stands in for a token, and this request came with none: `onward login` keeps one")
+}
+
+/// A new session of the caller. A session opens no other, or it would never end.
+async fn claim(app: &App, headers: &HeaderMap) -> Result<ReadResult<Claim>, Problem> {
+    let proof = headers
+        .get(header::AUTHORIZATION)
+        .and_then(|value| value.to_str().ok());
+    let is_resumed = proof.is_some_and(|proof| proof.split_whitespace().any(is_session));
+    let token = own_token(&app.session)
+        .filter(|_| !is_resumed)
+        .ok_or_else(needs_token)?;
+    // People sign in when there is no majority, too: to see why.
+    let (local, now) = (
+        Fresh {
+            local: true,
+            ..Fresh::default()
+        },
+        app.dependencies.proposer.now(),
+    );
+    app.read(local, |view| Claim::new(view, token, now))
+        .await?
+        .or_else(needs_token)
+}
+
+fn session(app: &App, claim: ReadResult<Claim>) -> Answer {
+    let vault = app.dependencies.keys.as_ref().ok_or_else(needs_token)?.vault();
+    let session = claim.map(|claim| Session {
+        secret: claim.signed(&vault),
+        ends: time(claim.ends),
+    });
+    session.answer()
+}
+
+/// Sessions.
+impl Client {
+    /// Whether requests need a token.
+    pub async fn access_policy(&self) -> client::Answer<Policy> {
+        self.call(ACCESS_GET.call()).await
+    }
+
+    /// Opens a session with the rights of this client's token.
+    pub async fn session_open(&self) -> client::Answer<Session> {
+        self.call(SESSION_OPEN.call().read_only()).await
+    }
+
+    /// Makes a ticket for a session, at the server that [`Client::last_server`] then names.
+    pub async fn ticket_issue(&self) -> client::Answer<Ticket> {
+        self.call(TICKET_ISSUE.call().read_only()).await
+    }
+
+    /// Exchanges a ticket for its session, at the server that made it.
+    pub async fn ticket_redeem(&self, ticket: &Ticket) -> client::Answer<Session> {
+        self.call(TICKET_REDEEM.call().read_only().json(ticket)).await
+    }
+}

@@ -1,0 +1,72 @@
+//! `/v1/inventories`: reads what `onward machine import` reads, for clients that have only the file.
+
+pub mod wire;
+
+use crate::client::{self, Client};
+use crate::endpoint::endpoints;
+use crate::server::answer::Answer;
+use crate::server::app::App;
+use crate::server::params::query;
+use crate::server::problem::{INVENTORY_INVALID, QUERY_INVALID};
+use crate::server::request::{Fresh, LargeBytes, Params};
+use onward_statemachine::machines::ipam;
+use wire::{Inventory, InventoryFile};
+
+endpoints! {
+    tag "machines";
+
+    /// Reads the machines out of a table or the file of another tool, and changes nothing
+    INVENTORY_READ = POST "/v1/inventories" => read,
+        Some(Write, Machine), query<Defaults>, body_bytes, answer<Inventory>;
+}
+
+query! {
+    Defaults {
+        /// the name of the file, for messages
+        name: Option<String>,
+        /// the encoding of a file that is neither UTF-8 nor UTF-16, as `windows-1252`
+        encoding: Option<String>,
+        /// the role of machines that have none in the file
+        role: Option<String>,
+        /// the rack of machines that have none in the file
+        rack: Option<u64>,
+        /// the kind of the management controller of machines that have none in the file
+        bmc_kind: Option<String>,
+    }
+}
+
+async fn read(app: App, Params(defaults): Params<Defaults>, LargeBytes(bytes): LargeBytes) -> Answer {
+    let rack = defaults.rack.map(u32::try_from).transpose();
+    let rack = rack.map_err(|_| QUERY_INVALID.because("query parameter `rack` is too large for a rack"))?;
+    let plan = app.read(Fresh::default(), |view| ipam::plan(view)).await?;
+    let file = InventoryFile {
+        name: defaults.name.unwrap_or_else(|| "the inventory".to_owned()),
+        bytes: bytes.into(),
+        encoding: defaults.encoding,
+        role: defaults.role,
+        rack,
+        bmc_kind: defaults.bmc_kind,
+        plan: plan.value.clone().map(|stored| stored.plan.into()),
+    };
+    let read_inventory = app.dependencies.read_inventory;
+    let inventory = tokio::task::spawn_blocking(move || read_inventory(&file)).await;
+    let inventory = inventory.unwrap_or_else(|error| Err(error.to_string()));
+    let inventory = inventory.map_err(|why| INVENTORY_INVALID.because(why))?;
+    plan.map(|_| inventory).answer()
+}
+
+impl Client {
+    /// Has the cluster read the machines out of a file.
+    pub async fn inventory_read(&self, file: InventoryFile) -> client::Answer<Inventory> {
+        let call = INVENTORY_READ
+            .call()
+            .read_only()
+            .query("name", file.name)
+            .maybe("encoding", file.encoding);
+        let call = call
+            .maybe("role", file.role)
+            .maybe("rack", file.rack)
+            .maybe("bmc_kind", file.bmc_kind);
+        self.call(call.bytes(file.bytes)).await
+    }
+}

@@ -1,0 +1,86 @@
+//! `onward revert`: declares objects as they were at an earlier revision.
+
+use crate::manifest::diff;
+use crate::shell::{Failure, Result, Session, Tone, printable};
+use clap::Args;
+use onward_api::wire::Event;
+use onward_api::wire::history::{self as wire, Reversal};
+
+/// Arguments of `revert`.
+#[derive(Debug, Args)]
+pub struct Revert {
+    /// The earlier revision
+    revision: u64,
+    /// Only these objects, as `onward diff` names them; by default all that changed since
+    objects: Vec<String>,
+    /// Only objects that events of this area changed; may be repeated
+    #[arg(long, value_parser = Event::AREAS)]
+    area: Vec<String>,
+    /// Show what would change, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask
+    #[arg(short, long)]
+    yes: bool,
+}
+
+pub(crate) async fn run(session: &mut Session<'_>, arguments: Revert) -> Result {
+    let mut revert = wire::Revert {
+        to: arguments.revision,
+        objects: arguments.objects,
+        areas: arguments.area,
+        expect_revision: None,
+    };
+    let planned = session.client.revert_plan(&revert).await?;
+    let (reversal, color) = (&planned.value, session.output.color());
+    if !session.output.structured() {
+        session.output.bytes(steps(reversal, color).as_bytes())?;
+    }
+    if let Some(problem) = &reversal.plan.refused {
+        return Err(Failure::Refused(format!(
+            "the cluster would refuse it: {}",
+            problem.detail
+        )));
+    }
+    if arguments.dry_run || (reversal.plan.steps.is_empty() && reversal.remove.is_empty()) {
+        return session.output.show(&planned, |_| {
+            format!("{}; nothing was changed\n", summary(reversal))
+        });
+    }
+    session
+        .output
+        .confirm(&format!("{}; revert", summary(reversal)), arguments.yes)?;
+    revert.expect_revision = Some(planned.revision);
+    let done = session.client.revert(&revert).await?;
+    session.output.show(&done, |done| {
+        format!(
+            "{}; reverted at revision {}\n",
+            summary(&done.value),
+            done.revision
+        )
+    })?;
+    for step in done.value.plan.steps.iter().filter(|step| step.needs_deploy) {
+        let app = &step.name;
+        session.output.message(&format!(
+            "app `{app}` takes a deploy to run as declared: `onward deploy {app}`"
+        ));
+    }
+    Ok(())
+}
+
+fn steps(reversal: &Reversal, color: bool) -> String {
+    let line =
+        |sign: &str, tone: Tone, text: &String| format!("{} {}\n", tone.paint(sign, color), printable(text));
+    let removed = reversal.remove.iter().map(|object| line("-", Tone::Bad, object));
+    let staying = reversal.stays.iter().map(|why| line("=", Tone::Dim, why));
+    diff::steps(&reversal.plan, color) + &removed.chain(staying).collect::<String>()
+}
+
+fn summary(Reversal { plan, remove, .. }: &Reversal) -> String {
+    format!(
+        "{} to create, {} to update, {} to remove",
+        plan.create,
+        plan.update,
+        remove.len()
+    )
+}

@@ -1,0 +1,105 @@
+// Who is signed in, and what they may do. The browser keeps a session, never the token, and only while a tab is open: a new tab
+// asks the others. There are no cookies, which would also go to the apps on other ports of the node.
+
+import { connection, pause, readPresent, send } from "./api.js";
+import { past } from "./place.js";
+
+const STORED = "onward.session";
+const tabs = new BroadcastChannel(STORED);
+
+export const session = {
+  /** The answer of `/v1/whoami`; null while nobody is signed in. */
+  who: null,
+  /** Why nobody is. */
+  trouble: "",
+  /** Called when another tab signs in or out, and when the session ends. */
+  onchange() {},
+};
+
+function keep(secret) {
+  connection.secret = secret;
+  if (secret) sessionStorage.setItem(STORED, secret);
+  else sessionStorage.removeItem(STORED);
+}
+
+function end(trouble = "") {
+  keep(null);
+  Object.assign(session, { who: null, trouble });
+  session.onchange();
+}
+
+connection.onrefused = (problem) => end(problem.message);
+
+tabs.onmessage = async ({ data }) => {
+  if (data.asks && connection.secret) tabs.postMessage({ secret: connection.secret });
+  if (data.signedOut) end();
+  if (data.secret && !connection.secret) {
+    keep(data.secret);
+    await identify();
+    session.onchange();
+  }
+};
+
+/** Asks the node who the caller is. */
+export async function identify() {
+  try {
+    const isStranger = !connection.secret && !session.who && (await send("GET", "access")).required;
+    if (!isStranger) session.who = await readPresent("whoami");
+  } catch (problem) {
+    if (!session.who) session.trouble = problem.message;
+  }
+}
+
+async function begin(opening) {
+  try {
+    const { secret } = await opening;
+    keep(secret);
+    tabs.postMessage({ secret });
+  } catch (problem) {
+    session.trouble = problem.message;
+  }
+}
+
+/** Takes up the session of the link, of this tab, or of another one. */
+export async function resume() {
+  const ticket = location.hash.match(/^#ticket=(.+)/)?.[1];
+  connection.secret = sessionStorage.getItem(STORED);
+  if (ticket) {
+    history.replaceState(null, "", "#/");
+    await begin(send("POST", "tickets/redeem", { body: { ticket }, secret: null }));
+  } else if (!connection.secret) {
+    tabs.postMessage({ asks: true });
+    // Another tab answers within a few milliseconds. Only a site with TLS has sessions.
+    if (location.protocol === "https:") await pause(100);
+  }
+  await identify();
+}
+
+export async function signIn(token) {
+  session.trouble = /^[!-~]+$/.test(token) ? "" : "a token is one word of letters, digits and signs";
+  if (!session.trouble) await begin(send("POST", "sessions", { secret: token }));
+  if (connection.secret) await identify();
+  session.onchange();
+}
+
+export function signOut() {
+  tabs.postMessage({ signedOut: true });
+  end();
+}
+
+/** Whether a rule has the verb for the object; without a name, for some of the kind. The node decides all the same. */
+function allows(verb, kind, name) {
+  return session.who.rules.some((rule) => {
+    const [, verbs, ruleKind, pattern = "*"] = rule.match(/^(\S+) ([^/]+)(?:\/(.*))?$/s);
+    const isNamed = name == null || (pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern);
+    return verbs.split(",").includes(verb) && (ruleKind === "*" || !kind || ruleKind === kind) && isNamed;
+  });
+}
+
+export const mayRead = (kind, name) => allows("read", kind, name);
+
+/** Nobody writes in the past. */
+export const mayWrite = (kind, name) => !past() && allows("write", kind, name);
+
+/** Bringing back is a write in the present, that is asked for from the past. */
+export const mayRevert = (kind, name) => allows("write", kind, name);

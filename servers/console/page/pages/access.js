@@ -1,0 +1,132 @@
+// Tokens, roles and secrets.
+
+import { base64url, hex, now, path, readAll, write } from "../core/api.js";
+import { h } from "../core/dom.js";
+import { mayRead, mayWrite, session } from "../core/session.js";
+import { linesOf, number, shortened } from "../core/words.js";
+import { ask } from "../parts/dialog.js";
+import { AREAS } from "../parts/events.js";
+import { button, heading, link, name, paged, prose, quiet, rowButton, section, state, table, when } from "../parts/widgets.js";
+
+const ROWS = 20;
+
+export const access = {
+  section: "access",
+  title: () => "Access",
+  topic: () => ({ area: AREAS.access }),
+
+  async load() {
+    const [tokens, roles, secrets] = await Promise.all(
+      ["token", "role", "secret"].map((kind) => mayRead(kind) && readAll(`${kind}s`)),
+    );
+    return { tokens, roles, secrets };
+  },
+
+  view({ tokens, roles, secrets }) {
+    // Without access, only the socket of a server sets it up.
+    const may = (kind, name) => session.who.token && mayWrite(kind, name);
+    const tokenCells = {
+      token: (one) => link("token", one.name),
+      roles: (one) => one.roles.join(", "),
+      "ends?": (one) => (one.expired ? state("expired", "bad") : (when(one.expires) ?? "never")),
+      "used?": (one) => when(one.last_used),
+      actions:
+        may("token") &&
+        ((one) => may("token", one.name) && removal("Revoke", "token", one, "Its requests, streams and sessions end at once.")),
+    };
+    const roleCells = {
+      role: (one) => (one.built_in ? one.name : link("role", one.name)),
+      rules: (one) => rules(one.rules),
+      actions:
+        may("role") &&
+        ((one) =>
+          !one.built_in &&
+          may("role", one.name) && [rowButton("Edit", one.name, () => setRole(one)), removal("Delete", "role", one)]),
+    };
+    const secretCells = {
+      secret: (one) => link("secret", one.name),
+      "revision#": (one) => number(one.modified),
+      actions:
+        may("secret") &&
+        ((one) => may("secret", one.name) && removal("Remove", "secret", one, "Its value cannot be brought back.")),
+    };
+    const list = (key, items, cells) => paged(key, items, (some) => table(some, cells), ROWS);
+    return [
+      heading("Access", !session.who.token && quiet(prose("This site asks nobody for a token. `onward secure` changes that."))),
+      tokens &&
+        section(
+          "Tokens",
+          list("tokens", tokens, tokenCells),
+          may("token") && roles && button("New token", () => createToken(roles)),
+        ),
+      roles && section("Roles", list("roles", roles, roleCells), may("role") && button("New role", () => setRole())),
+      secrets && section("Secrets", list("secrets", secrets, secretCells), may("secret") && button("Put a secret", putSecret)),
+    ];
+  },
+};
+
+/** A line for each set of verbs. */
+function rules(all) {
+  const byVerbs = Map.groupBy(all, (rule) => rule.split(" ")[0]);
+  const objects = (verbs, some) => some.map((rule) => rule.slice(verbs.length + 1).replace(/^(\w+)\/\*$/, "$1")).join(", ");
+  return [...byVerbs].map(([verbs, some]) => h("div", quiet(`${verbs} `), name(shortened(objects(verbs, some), 400))));
+}
+
+function removal(verb, kind, { name }, about) {
+  const apply = () => write("DELETE", `${kind}s/${encodeURIComponent(name)}`);
+  return rowButton(verb, name, () => ask({ title: `${verb} ${kind} ${name}`, about, verb, danger: true, apply }));
+}
+
+/** The secret is made here, and only its hash is sent. */
+function createToken(roles) {
+  ask({
+    title: "New token",
+    fields: {
+      name: { label: "Name", hint: "Of the person or the program; the journal shows it" },
+      role: { label: "Role", options: roles.map((role) => role.name), value: "reader" },
+      days: {
+        label: "Days until it ends",
+        type: "number",
+        min: 1,
+        value: 90,
+        optional: true,
+        hint: "Without any, it never does",
+      },
+    },
+    verb: "Create",
+    async apply({ name, role, days }) {
+      const secret = `onward_${base64url(crypto.getRandomValues(new Uint8Array(32)))}`;
+      const hash = hex(new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(secret))));
+      await write("POST", "tokens", { name, hash, roles: [role], expires: days && new Date(now() + days * 86_400_000) });
+      return {
+        result: [h("p", prose(`Token \`${name}\` is good from now on. It is not shown again:`)), h("pre.secret", secret)],
+      };
+    },
+  });
+}
+
+function setRole(role) {
+  const rules = {
+    label: "Rules",
+    type: "text area",
+    value: role?.rules.join("\n"),
+    hint: "A line for each, as `read,write app/shop*`",
+  };
+  ask({
+    title: role ? `Edit role ${role.name}` : "New role",
+    fields: { ...(!role && { name: { label: "Name" } }), rules },
+    verb: "Set",
+    apply: ({ name = role.name, rules }) =>
+      write("PUT", path`roles/${name}`, { rules: linesOf(rules) }, { expect: role?.modified ?? 0 }),
+  });
+}
+
+function putSecret() {
+  ask({
+    title: "Put a secret",
+    about: "Apps are given it, and nobody is shown it. It replaces a secret of that name.",
+    fields: { name: { label: "Name" }, value: { label: "Value", type: "password", autocomplete: "new-password" } },
+    verb: "Put",
+    apply: ({ name, value }) => write("PUT", path`secrets/${name}`, { value }),
+  });
+}

@@ -1,0 +1,175 @@
+// One machine: its state, why it is so, and its power.
+
+import { optional, path, read, send, write } from "../core/api.js";
+import { h } from "../core/dom.js";
+import { past, to } from "../core/place.js";
+import { mayWrite } from "../core/session.js";
+import { linesOf } from "../core/words.js";
+import { reviewManifest } from "../parts/changes.js";
+import { ask } from "../parts/dialog.js";
+import { readWhy, revertButton, why } from "../parts/events.js";
+import { TONES } from "../parts/racks.js";
+import { button, columns, facts, heading, name, quiet, section, state, table, when } from "../parts/widgets.js";
+import { absent } from "./timeline.js";
+
+/** The states that people choose, by the state that a machine is in. */
+const NEXT = {
+  uninitialized: ["healthy"],
+  healthy: ["unhealthy", "unreachable", "updating"],
+  unhealthy: ["healthy", "unreachable", "updating"],
+  unreachable: ["healthy", "unhealthy", "updating"],
+  updating: ["uninitialized"],
+  retiring: ["retired"],
+  retired: ["uninitialized"],
+};
+
+export const machine = {
+  section: "machines",
+  title: ({ name }) => name,
+  topic: () => ({ area: ["machines", "progress", "power"] }),
+
+  async load({ name }) {
+    const machine = await optional(read(path`machines/${name}`));
+    const serial = machine?.serial ?? name;
+    const [power, story] = await Promise.all([
+      machine?.bmc && read(path`machines/${serial}/power`, { optional: true }),
+      readWhy(`machine/${serial}`),
+    ]);
+    return { machine, power, story };
+  },
+
+  view({ machine, power, story }, at) {
+    if (!machine) return absent(at, story);
+    const { serial, status } = machine;
+    const condition = [
+      state(machine.state, TONES[machine.state]),
+      quiet("since ", when(status.since), status.reason && [": ", name(status.reason)]),
+    ];
+    const side = [section("Place", place(machine)), machine.bmc && controller(machine, power), notes(machine)];
+    return [
+      heading(name(serial), condition, mayWrite("machine", serial) && actions(machine), revertButton("machine", serial)),
+      columns(why(`machine/${serial}`, story), side),
+    ];
+  },
+};
+
+const lines = (values) => values.map((value) => h("div", value));
+const labelLines = (labels) => Object.entries(labels).map(([key, value]) => `${key}=${value}`);
+
+function place(machine) {
+  const { progress } = machine;
+  return facts({
+    name: machine.name,
+    rack: [h("a", { href: to("machines", { rack: machine.rack }) }, machine.rack), `, index ${machine.index}`],
+    role: machine.role,
+    addresses: lines(machine.addresses.map(({ ip, mask_bits }) => `${ip}/${mask_bits}`)),
+    "hardware addresses": lines(machine.macs),
+    "switch port": machine.switch_port,
+    labels: lines(labelLines(machine.labels)),
+    "last boot": progress && [
+      state(progress.text || progress.stage, { ready: "well", failed: "bad" }[progress.stage] ?? "fair"),
+      " ",
+      when(progress.at),
+    ],
+    registered: when(machine.registered_at),
+  });
+}
+
+const notes = ({ notes = {} }) => Object.keys(notes).length > 0 && section("Notes", facts(notes));
+
+function controller({ serial, bmc }, power) {
+  const order =
+    power?.state &&
+    power.state !== "done" &&
+    state(`${power.action}: ${power.failure ?? power.state}`, power.failure ? "bad" : "fair");
+  const known = facts({
+    kind: bmc.kind,
+    address: bmc.address,
+    power: power?.on != null && [power.on ? "on" : "off", quiet(" at ", when(power.seen_at))],
+    order,
+  });
+  return section("Controller", known, !past() && button("Hardware", () => hardware(serial), { class: "plain" }));
+}
+
+/** Controllers are slow, so they are only asked on demand. */
+function hardware(serial) {
+  async function review() {
+    const { identity, firmware, sensors } = await send("GET", path`machines/${serial}/hardware`);
+    const named = Object.fromEntries([...identity, ...firmware].map(({ name, value }) => [name, value]));
+    return {
+      view: [
+        facts(named),
+        table(sensors, { sensor: (one) => one.name, reading: (one) => one.reading, health: (one) => one.health }, "No sensors."),
+      ],
+    };
+  }
+  ask({ title: `Hardware of ${serial}`, about: "As its controller tells it now.", review });
+}
+
+function actions(machine) {
+  const { serial, modified: expect } = machine;
+  const route = path`machines/${serial}`;
+  const reason = { label: "Reason", optional: true };
+  const act = (text, form) => button(text, () => ask({ title: `${text}: ${serial}`, verb: text, ...form }));
+  const power = {
+    label: "Order",
+    options: { cycle: "reboot", on: "switch on", shutdown: "shut down", off: "switch off at once" },
+  };
+  const boot = {
+    label: "Boot from",
+    optional: true,
+    options: { "": "as it is set", pxe: "the network", disk: "its disk", setup: "its firmware's setup" },
+  };
+  return [
+    machine.bmc &&
+      act("Power", {
+        fields: { action: power, boot, reason },
+        verb: "Give the order",
+        danger: true,
+        apply: (order) => write("POST", `${route}/power`, { ...order, boot: order.boot || undefined }),
+      }),
+    act("Set state", {
+      fields: { state: { label: `From ${machine.state} to`, options: NEXT[machine.state] }, reason },
+      apply: (change) => write("POST", `${route}/state`, change, { expect }),
+    }),
+    act("Edit", edit(machine)),
+    !machine.state.startsWith("retir") &&
+      act("Retire", {
+        about: "The machine goes out of service, and is switched off.",
+        fields: { reason },
+        danger: true,
+        apply: (body) => write("POST", `${route}/retire`, body, { expect }),
+      }),
+    machine.state === "retired" &&
+      act("Delete", {
+        about: "Its place and its addresses are free again.",
+        danger: true,
+        apply: () => write("DELETE", route, undefined, { expect }),
+      }),
+  ];
+}
+
+function edit({ serial, rack, index, role, labels, macs, bmc, name }) {
+  return {
+    fields: {
+      role: { label: "Role", value: role },
+      name: { label: "Host name", value: name, optional: !name },
+      labels: {
+        label: "Labels",
+        type: "text area",
+        value: labelLines(labels).join("\n"),
+        optional: true,
+        hint: "A line for each, as `zone=east`",
+      },
+    },
+    verb: "Apply",
+    review(values) {
+      const pairs = linesOf(values.labels)
+        .map((line) => line.split(/\s*=\s*(.*)/, 2))
+        .map(([key, value = ""]) => [key, value]);
+      const controller = bmc ? { kind: bmc.kind, address: bmc.planned ? undefined : bmc.address } : undefined;
+      const changed = { role: values.role, name: values.name || undefined, labels: Object.fromEntries(pairs) };
+      return reviewManifest([{ kind: "machine", serial, rack, index, macs, bmc: controller, ...changed }]);
+    },
+  };
+}

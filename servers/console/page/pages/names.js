@@ -1,0 +1,249 @@
+// Names: zones with their records, services with their instances, and why a question gets its answer.
+
+import { optional, path, read, readAll, send, write } from "../core/api.js";
+import { h } from "../core/dom.js";
+import { past } from "../core/place.js";
+import { mayRead, mayWrite } from "../core/session.js";
+import { count, linesOf, number, shortened } from "../core/words.js";
+import { changeList, reviewManifest } from "../parts/changes.js";
+import { ask } from "../parts/dialog.js";
+import { AREAS, readWhy, revertButton, why } from "../parts/events.js";
+import {
+  button,
+  columns,
+  facts,
+  filter,
+  heading,
+  link,
+  name,
+  paged,
+  pager,
+  prose,
+  quiet,
+  rowButton,
+  section,
+  state,
+  table,
+  when,
+} from "../parts/widgets.js";
+import { absent } from "./timeline.js";
+
+const ROWS = 40;
+const TYPES = ["A", "AAAA", "CNAME", "MX", "TXT", "SRV", "NS", "PTR", "CAA"];
+
+const serving = ({ serving, instances }) =>
+  state(`${serving} of ${instances} serving`, serving === instances ? "well" : serving ? "fair" : "bad");
+
+export const names = {
+  section: "names",
+  title: () => "Names",
+  topic: () => ({ area: AREAS.names }),
+
+  async load() {
+    const [zones, services] = await Promise.all([mayRead("zone") && readAll("zones"), mayRead("service") && readAll("services")]);
+    return { zones, services: services && services.sort((a, b) => Boolean(a.serving) - Boolean(b.serving)) };
+  },
+
+  view({ zones, services }) {
+    const zoneCells = {
+      zone: (one) => link("zone", one.name),
+      "records#": (one) => number(one.records),
+      "serial#?": (one) => one.serial,
+      "signed?": (one) => one.signing && "yes",
+    };
+    const serviceCells = { service: (one) => link("service", one.name), state: serving };
+    return [
+      heading(
+        "Names",
+        null,
+        !past() && mayRead("zone", "") && button("Ask", question),
+        mayWrite("zone") && button("Import a zone", importZone),
+      ),
+      h(
+        "div.halves",
+        zones &&
+          section(
+            "Zones",
+            paged("zones", zones, (some) => table(some, zoneCells, "No zone yet."), ROWS),
+          ),
+        services &&
+          section(
+            "Services",
+            paged("services", services, (some) => table(some, serviceCells, "No service is registered."), ROWS),
+          ),
+      ),
+    ];
+  },
+};
+
+const recordCells = {
+  name: (set) => name(set.name),
+  type: (set) => set.type,
+  "ttl#?": (set) => set.ttl,
+  data: (set) => h("code.lines", shortened(set.data.join("\n"), 400)),
+};
+
+function question() {
+  ask({
+    title: "Ask the name server",
+    fields: { name: { label: "Name" }, type: { label: "Type", options: [...TYPES, "SOA"] } },
+    step: "Ask",
+    async review(body) {
+      const { code, answers, steps } = await send("POST", "dns/query", { body });
+      const outcome = h("p", state(code, code === "NOERROR" ? "well" : "fair"));
+      return { view: [outcome, table(answers, recordCells, "No records."), steps.map((step) => h("p.quiet", prose(step)))] };
+    },
+  });
+}
+
+function importZone() {
+  ask({
+    title: "Import a zone",
+    about: "The file replaces all records of a zone of that name.",
+    fields: { name: { label: "Zone" }, file: { label: "Master file", type: "file" } },
+    verb: "Import",
+    review: async ({ name, file }) => reviewManifest([{ kind: "zone", name, text: await textOf(file) }]),
+  });
+}
+
+/** Windows writes UTF-16, and says so by a mark. */
+async function textOf(file) {
+  const bytes = new Uint8Array(await file.arrayBuffer());
+  const encoding = { "255,254": "utf-16le", "254,255": "utf-16be" }[bytes.slice(0, 2)] ?? "utf-8";
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch {
+    throw new Error(`${file.name} is neither UTF-8 nor UTF-16: save it as UTF-8`);
+  }
+}
+
+export const zone = {
+  section: "names",
+  title: ({ name }) => name,
+  topic: ({ name }) => ({ object: `zone/${name}` }),
+
+  async load({ name, query: { cursor, q } }) {
+    const [zone, story] = await Promise.all([optional(read(path`zones/${name}`)), readWhy(`zone/${name}`, 5)]);
+    return {
+      zone,
+      story,
+      records: zone && (await read(path`zones/${name}/records`, { cursor, limit: ROWS, name: q && wholeName(q, zone.name) })),
+    };
+  },
+
+  view({ zone, records, story }, at) {
+    if (!zone) return absent(at, story);
+    const may = mayWrite("zone", zone.name);
+    const change = (set) => set.type !== "SOA" && rowButton("Edit", `${set.name} ${set.type}`, () => setRecords(zone, set));
+    const { signing } = zone;
+    const side = facts({
+      serial: zone.serial,
+      authority: h("code", zone.soa),
+      "signed until": when(signing?.valid_until),
+      "DS for the parent": signing?.keys.map((key) => h("div", h("code", key.ds))),
+    });
+    return [
+      heading(
+        name(zone.name),
+        quiet(count(zone.records, "record")),
+        may && button("Set a record", () => setRecords(zone)),
+        revertButton("zone", zone.name),
+      ),
+      columns(
+        [
+          section(
+            "Records",
+            [table(records.items, { ...recordCells, actions: may && change }), pager(records.next)],
+            filter("q", "Only this name"),
+          ),
+          why(`zone/${zone.name}`, story),
+        ],
+        section("Zone", side),
+      ),
+    ];
+  },
+};
+
+/** A name as people type it: `www`, `www.example.org` with or without the last dot, or `@`. */
+function wholeName(typed, zone) {
+  const bare = typed.toLowerCase().replace(/\.$/, "");
+  if (bare === "@") return zone;
+  return typed.endsWith(".") || `.${bare}`.endsWith(`.${zone}`) ? bare : `${bare}.${zone}`;
+}
+
+function setRecords(zone, old) {
+  ask({
+    title: `Set records of ${zone.name}`,
+    about: "These take the place of all records of that name and type.",
+    fields: {
+      name: { label: "Name", value: old?.name, hint: "As `www`; `@` is the zone itself" },
+      type: { label: "Type", options: [...new Set([...TYPES, old?.type ?? "A"])], value: old?.type },
+      ttl: { label: "Time to live, in seconds", type: "number", min: 0, value: old?.ttl ?? 3600 },
+      data: {
+        label: "Data",
+        type: "text area",
+        rows: 3,
+        value: old?.data.join("\n"),
+        optional: true,
+        hint: "A line for each record; none removes them",
+      },
+    },
+    verb: "Set",
+    async review(values) {
+      const set = { ...values, data: linesOf(values.data) };
+      const whole = wholeName(set.name, zone.name);
+      const present = await read(path`zones/${zone.name}/records`, { name: whole });
+      const before = present.items.find((one) => one.type === set.type);
+      const fields = ["data", "ttl"].map((field) => ({
+        field,
+        from: before && String(before[field]),
+        to: set.data.length ? String(set[field]) : null,
+      }));
+      const how = set.data.length ? (before ? "changed" : "added") : "removed";
+      const view = changeList([
+        { how, title: name(`${whole} ${set.type}`), fields: fields.filter(({ from, to }) => from != to) },
+      ]);
+      return { view, apply: () => write("POST", path`zones/${zone.name}/records`, { records: [set] }) };
+    },
+  });
+}
+
+export const service = {
+  section: "names",
+  title: ({ name }) => name,
+  topic: () => ({ area: "catalog" }),
+
+  async load(at) {
+    const [name] = at.name.split("/");
+    const [service, story] = await Promise.all([optional(read(path`services/${name}`)), readWhy(`service/${name}`)]);
+    return {
+      service,
+      story,
+      instances: service && (await read(path`services/${name}/instances`, { cursor: at.query.cursor, limit: ROWS })),
+    };
+  },
+
+  view({ service, instances, story }, at) {
+    if (!service) return absent(at, story);
+    function maintain({ instance, maintenance }) {
+      const verb = maintenance ? "Put back" : "Take out";
+      const apply = () => write("POST", path`services/${service.name}/instances/${instance}/maintenance`, { on: !maintenance });
+      const about = maintenance
+        ? "It is in the answers again while it is well."
+        : "It is left out of the answers until it is put back.";
+      return rowButton(verb, instance, () => ask({ title: `${verb} ${instance}`, about, verb, apply }));
+    }
+    const list = table(instances.items, {
+      instance: (one) => name(one.instance),
+      state: (one) => (one.maintenance ? state("maintenance", "fair") : state(one.health, one.serving ? "well" : "bad")),
+      address: (one) => `${one.spec.address}:${one.spec.port}`,
+      "tags?": (one) => one.spec.tags?.join(", "),
+      actions: mayWrite("service", service.name) && maintain,
+    });
+    return [
+      heading(name(service.name), serving(service)),
+      section("Instances", [list, pager(instances.next)]),
+      why(`service/${service.name}`, story),
+    ];
+  },
+};

@@ -1,0 +1,129 @@
+// The whole site: what is wrong, how much there is, and what happened last.
+
+import { read } from "../core/api.js";
+import { h } from "../core/dom.js";
+import { past, to } from "../core/place.js";
+import { mayRead } from "../core/session.js";
+import { count, duration, number, size, sum } from "../core/words.js";
+import { AREAS, entries, readBack } from "../parts/events.js";
+import { TONES } from "../parts/racks.js";
+import { code, columns, facts, heading, link, notice, prose, quiet, section, state, table } from "../parts/widgets.js";
+
+/** From when on the alarms call a member silent. */
+const SILENCE_MS = 5000;
+
+export const overview = {
+  section: "",
+  title: () => "Overview",
+  // Programs may write thousands of keys and objects a second: the clock is enough for those.
+  topic: () => ({ area: [AREAS.machines, AREAS.apps, AREAS.names, AREAS.access, AREAS.settings].flat() }),
+  everyMs: 3000,
+
+  async load() {
+    const [summary, rollouts, lately] = await Promise.all([
+      mayRead("cluster") && read("summary"),
+      mayRead("app") && read("rollouts"),
+      readBack("timeline", { limit: 100 }, 1),
+    ]);
+    // The steps that nodes take by themselves would hide what people asked for.
+    const asked = lately.items.filter(({ actor }) => !/^(applier|node|raft):/.test(actor));
+    return { summary, rollouts: rollouts?.items ?? [], lately: (asked.length ? asked : lately.items).slice(0, 12) };
+  },
+
+  view({ summary, rollouts, lately }) {
+    const history = section("Lately", entries(lately), h("a", { href: to("timeline") }, "timeline"));
+    if (!summary) return [heading("Overview", quiet("This token sees a part of the site.")), history];
+    const { alarms, first_steps, servers } = summary;
+    return [
+      heading(
+        "Overview",
+        alarms.length
+          ? state(count(alarms.length, "alarm"), "bad")
+          : state(past() ? "no alarm in the log" : "all is well", "well"),
+      ),
+      alarms.length > 0 &&
+        h(
+          "div.alarms",
+          alarms.map((alarm) => notice("bad", prose(alarm.text))),
+        ),
+      first_steps.length > 0 ? firstSteps(first_steps) : figures(summary, rollouts),
+      columns(history, [
+        rollouts.length > 0 &&
+          section(
+            "Rolling out",
+            table(rollouts.slice(0, 8), { app: (one) => link("app", one.app), step: (one) => state(one.step, "fair") }),
+          ),
+        servers && nodes(servers),
+        summary.pools.length > 0 && pools(summary.pools),
+        summary.notes.length + summary.left_out.length > 0 &&
+          section(
+            "Notes",
+            [summary.notes, summary.left_out.map((what) => `Left out: ${what}`)].flat().map((note) => h("p.quiet", prose(note))),
+          ),
+      ]),
+    ];
+  },
+};
+
+function firstSteps(steps) {
+  const step = ({ about, command }) => h("li", h("span", about), code(command));
+  const drop = h("p.quiet", "An inventory of machines can also be dropped onto this page.");
+  return section("This site is empty. What to do first:", [h("ol.steps", steps.map(step)), drop]);
+}
+
+function figures({ machines, apps, zones, services, storages, files }, rollouts) {
+  const figure = (path, amount, noun, ...details) =>
+    h("div.figure", h("a", { href: to(path) }, h("strong", amount), " ", noun), h("div", details));
+  const counted = (path, amount, noun, ...details) => figure(path, number(amount), amount === 1 ? noun : `${noun}s`, details);
+  const detail = (amount, text, tone, href) => amount > 0 && h("a", { href }, state(`${number(amount)} ${text}`, tone));
+  const byState = Object.entries(TONES).map(([name, tone]) =>
+    detail(machines[name], name, tone, to("machines", { selector: `state=${name}` })),
+  );
+  const stored = Object.values(storages);
+  return h(
+    "div.figures",
+    counted("machines", sum(Object.values(machines)), "machine", byState),
+    counted(
+      "apps",
+      apps.count,
+      "app",
+      detail(apps.failing, "in trouble", "bad", to("apps")),
+      detail(rollouts.length, "rolling out", "fair", to("apps")),
+    ),
+    counted("names", zones.count, "zone", detail(zones.failing, "in trouble", "bad", to("names"))),
+    counted("names", services.count, "service", detail(services.failing, "not serving", "bad", to("names"))),
+    counted("objects", stored.length, "storage", stored.length > 0 && quiet(size(sum(stored.map((space) => space.bytes))))),
+    figure("objects", size(files.bytes), "of files"),
+  );
+}
+
+function nodes({ members, leader, backups }) {
+  function condition(member) {
+    if (member.healthy === false || member.last_contact_ms > SILENCE_MS) return state("down", "bad");
+    return state(
+      member.id === leader ? "leads" : member.voter ? "follows" : "learns",
+      member.disk?.nearly_full ? "fair" : "well",
+    );
+  }
+  const list = table(members, {
+    node: (member) => member.id,
+    state: condition,
+    address: (member) => member.http_url.replace(/^\w+:\/\//, ""),
+    "free#": (member) => member.disk && size(member.disk.free_bytes),
+  });
+  const age = backups?.newest_age_ms;
+  return section("Nodes", [
+    list,
+    facts({ "last backup": backups ? (age == null ? "none yet" : `${duration(age)} ago`) : "none is scheduled" }),
+  ]);
+}
+
+function pools(all) {
+  return section(
+    "Pools of DHCP",
+    table(all.slice(0, 5), {
+      range: (pool) => pool.range,
+      "used#": (pool) => `${number(pool.used)} of ${number(pool.addresses)}`,
+    }),
+  );
+}

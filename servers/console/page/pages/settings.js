@@ -1,0 +1,84 @@
+// The settings of the site, a section at a time.
+
+import { read, write } from "../core/api.js";
+import { h } from "../core/dom.js";
+import { mayWrite } from "../core/session.js";
+import { shortened } from "../core/words.js";
+import { changeList } from "../parts/changes.js";
+import { ask } from "../parts/dialog.js";
+import { readWhy, revertButton, why } from "../parts/events.js";
+import { heading, notice, prose, quiet, rowButton, table, tabs } from "../parts/widgets.js";
+
+const sectionOf = ({ name }) => name.split(".")[0];
+const text = (value) => (typeof value === "string" ? value : JSON.stringify(value));
+
+export const settings = {
+  section: "settings",
+  title: () => "Settings",
+  topic: () => ({ area: "settings" }),
+
+  async load() {
+    const [site, story] = await Promise.all([read("settings"), readWhy("settings", 5)]);
+    return { site, story };
+  },
+
+  view({ site, story }, { query }) {
+    const all = site.settings.filter((setting) => setting.lives === "site");
+    const sections = Object.fromEntries(all.map((setting) => [sectionOf(setting), sectionOf(setting)]));
+    const shown = all.filter((setting) => (query.section ? sectionOf(setting) === query.section : setting.value != null));
+    const overriding = ({ name }) =>
+      site.servers.filter((server) => Object.hasOwn(server.overrides, name)).map((server) => server.node);
+    const cells = {
+      setting: (one) => h("span.word", one.name),
+      value: (one) =>
+        h("div.value", [
+          one.value == null
+            ? quiet(one.default == null ? (one.unset ?? "none") : text(one.default))
+            : h("code", shortened(text(one.value), 300)),
+          overriding(one).length > 0 && h("div.quiet", `the file of node ${overriding(one).join(", ")} says otherwise`),
+        ]),
+      "meaning?": (one) => quiet(prose(about(one))),
+      actions: mayWrite("settings") && ((one) => rowButton("Change", one.name, () => change(one, site))),
+    };
+    return [
+      heading("Settings", quiet("For all nodes at once"), revertButton("settings")),
+      site.alarms.map((alarm) => notice("bad", prose(alarm))),
+      h("div.tools", tabs("section", { "": "changed", ...sections })),
+      table(shown, cells, "All settings are at their defaults. Choose a section to see them."),
+      why("settings", story),
+    ];
+  },
+};
+
+/** Without the targets of Markdown's links, which are pages of the manual. */
+const about = (setting) => setting.about.replace(/\[([^\]]+)\]\([^)]*\)/g, "$1");
+
+function change(setting, site) {
+  const { name, kind, value } = setting;
+  const hint = { list: 'JSON, as `["a", "b"]`', table: "JSON", boolean: "`true` or `false`", number: "A number" }[kind];
+  const field = {
+    label: "Value",
+    value: value == null ? "" : text(value),
+    optional: true,
+    hint: [hint, "Nothing brings back the default"].filter(Boolean).join(". "),
+  };
+  ask({
+    title: name,
+    about: about(setting),
+    fields: { typed: { ...field, type: ["list", "table"].includes(kind) ? "text area" : "text" } },
+    verb: "Apply",
+    review({ typed }) {
+      const to = typed.trim() === "" ? null : kind === "text" ? typed : parsed(typed, `\`${name}\` takes this: ${hint}`);
+      const apply = () => write("POST", "settings", { set: { [name]: to }, expect_revision: site.modified });
+      return { view: changeList([{ how: "changed", title: "settings", fields: [{ field: name, from: value, to }] }]), apply };
+    },
+  });
+}
+
+function parsed(json, rule) {
+  try {
+    return JSON.parse(json);
+  } catch {
+    throw new Error(rule);
+  }
+}

@@ -1,0 +1,116 @@
+// Time: who did what, the difference of two moments, and the story of any object.
+
+import { readPresent } from "../core/api.js";
+import { h } from "../core/dom.js";
+import { here, past, to } from "../core/place.js";
+import { mayRevert } from "../core/session.js";
+import { moment, number, sum, words } from "../core/words.js";
+import { bringBack, changeList, veiled } from "../parts/changes.js";
+import { AREAS, entries, readBack, readWhy, revertButton, why } from "../parts/events.js";
+import { bars } from "../parts/time.js";
+import { button, empty, filter, heading, link, name, pager, quiet, tabs } from "../parts/widgets.js";
+
+const ROWS = 50;
+/** The kinds that manifests declare, and that can so be brought back. */
+const DECLARED = ["machine", "boot_template", "zone", "kv", "app"];
+
+const areasOf = (group) => (Object.hasOwn(AREAS, group) ? AREAS[group] : []);
+const groups = () => tabs("area", { "": "all", ...Object.fromEntries(Object.keys(AREAS).map((group) => [group, group])) });
+
+export const timeline = {
+  section: "timeline",
+  title: () => "Timeline",
+  topic: ({ query }) => ({ area: areasOf(query.area), object: query.object }),
+
+  async load({ query: { area, actor, object, before } }) {
+    const [page, counts] = await Promise.all([
+      readBack("timeline", { area: areasOf(area), actor, object, before, limit: ROWS }, 5),
+      !object && readPresent("journal/counts", { spans: 80, by_area: true }),
+    ]);
+    return { ...page, spans: counts?.spans ?? [] };
+  },
+
+  view({ items, next, spans }, { query }) {
+    const lane = ([group, areas]) => {
+      const amounts = spans.map((span) => sum(areas.map((area) => span.areas?.[area] ?? 0)));
+      return sum(amounts) > 0 && [quiet(group), bars(amounts)];
+    };
+    const ends = spans.length > 0 && h("div.ends.quiet", h("span", moment(spans[0].since)), h("span", "now"));
+    const span =
+      items.length > 1 && to("difference", { from: items.at(-1).revision - 1, to: items[0].revision, area: query.area });
+    return [
+      heading(
+        "Timeline",
+        query.object && [name(query.object), h("a", { href: here({ object: null }) }, "everything")],
+        filter("actor", "Who"),
+      ),
+      spans.length > 0 && h("div.lanes", Object.entries(AREAS).map(lane), ends),
+      h("div.tools", groups(), span && h("a", { href: span }, "difference over these")),
+      entries(items, { nothing: next ? "Nothing of that lately; there may be before." : "Nothing of that in the journal." }),
+      pager(next, "before"),
+    ];
+  },
+};
+
+/** The later revision of a difference, if not the present. */
+const end = (query) => query.to ?? query.at;
+
+export const difference = {
+  section: "timeline",
+  title: () => "Difference",
+  // Two revisions always differ in the same way: only a difference from the present moves.
+  topic: ({ query }) => ({ area: end(query) ? "system" : areasOf(query.area) }),
+  load: ({ query }) =>
+    readPresent("diff", { from: query.from ?? 0, to: end(query), area: areasOf(query.area), cursor: query.cursor, limit: 40 }),
+
+  view({ from, to: until, items, next }, { query }) {
+    const revision = (at) => h("a", { href: to("", { at }) }, number(at));
+    const change = ({ object, became, fields }) => {
+      const [kind, id] = object.split(/\/(.*)/s);
+      const isPart = ["build", "release", "rollout", "instance"].includes(kind);
+      const title =
+        id == null ? words(kind) : [quiet(`${words(kind)} `), isPart ? link("app", id.split("/")[0], id) : link(kind, id)];
+      return { how: became, title, fields: veiled(fields) };
+    };
+    // What the page shows is what is brought back, unless it shows only a part.
+    const objects =
+      end(query) && !next && !query.cursor
+        ? items.map(({ object }) => object).filter((object) => !/^(build|release|rollout|instance)\//.test(object))
+        : null;
+    const canGoBack = mayRevert() && items.length > 0 && (!end(query) || objects?.length > 0);
+    return [
+      heading(
+        "Difference",
+        h("span", "from revision ", revision(from), " to ", end(query) ? revision(until) : "now"),
+        canGoBack &&
+          button("Bring back how it was", () => bringBack(from, { objects: objects ?? [], areas: areasOf(query.area) })),
+      ),
+      h("div.tools", groups(), filter("from", "From revision"), filter("to", "To revision", "To now")),
+      items.length ? changeList(items.map(change)) : empty("No object differs."),
+      pager(next),
+    ];
+  },
+};
+
+/** The page of an object that has no other: how it came to be. */
+export const story = {
+  title: ({ kind, name }) => name || kind,
+  topic: () => ({ area: [AREAS.machines, AREAS.access, "files"].flat() }),
+
+  async load({ kind, name }) {
+    const missing = (problem) =>
+      Promise.reject(problem.code === "query_invalid" ? new Error("The console has no such page.") : problem);
+    return readWhy(name ? `${kind}/${name}` : kind, 30).catch(missing);
+  },
+
+  view: (told, at) => [
+    heading(name(at.name || words(at.kind)), quiet(words(at.kind)), DECLARED.includes(at.kind) && revertButton(at.kind, at.name)),
+    why(`${at.kind}/${at.name}`, told),
+  ],
+};
+
+/** The page of an object that does not exist at the moment that is shown. */
+export function absent(at, told) {
+  const about = quiet(past() ? `There was no such ${words(at.kind)} then.` : `There is no such ${words(at.kind)}.`);
+  return [heading(name(at.name), about), why(`${at.kind}/${at.name}`, told)];
+}

@@ -1,0 +1,156 @@
+// The journal as sentences: who did what, and why an object is as it is.
+
+import { optional, readPresent } from "../core/api.js";
+import { h } from "../core/dom.js";
+import { here, past, to } from "../core/place.js";
+import { mayRevert } from "../core/session.js";
+import { commit, number, shortened, size, words } from "../core/words.js";
+import { bringBack } from "./changes.js";
+import { button, empty, link, name, quiet, section, when } from "./widgets.js";
+
+/** The areas of the journal, by the part of the console that shows them. */
+export const AREAS = {
+  machines: ["machines", "address_plan", "boot_templates", "boots", "progress", "power", "reboots", "leases", "assets"],
+  apps: ["apps", "builds", "releases", "rollouts", "pushes", "certificates"],
+  names: ["zones", "catalog"],
+  objects: ["objects", "files"],
+  keys: ["kv"],
+  access: ["access", "secrets"],
+  settings: ["settings", "system"],
+};
+
+const NAMED = { boot_templates: "boot_template", secrets: "secret", files: "file", assets: "asset" };
+
+/** The kind and the name of the object that an event is about, if any. */
+function subject(event) {
+  if (event.serial && event.area !== "zones") return ["machine", event.serial];
+  const kind = ["app", "zone", "service"].find((kind) => event[kind]);
+  if (kind) return [kind, event[kind]];
+  if (event.area === "kv" && event.key) return ["kv", event.key];
+  if (event.area === "access" && event.name) return [event.event.split("_")[0], event.name];
+  return event.name && NAMED[event.area] ? [NAMED[event.area], event.name] : null;
+}
+
+const because = (reason) => (reason ? `: ${shortened(reason, 160)}` : "");
+const pairs = (map) =>
+  shortened(
+    Object.entries(map)
+      .map(([key, value]) => `${key}=${JSON.stringify(value).replace(/^"|"$/g, "")}`)
+      .join(" "),
+  );
+const sets = (records, zone) => records.map(({ name, type }) => `${name.slice(0, -zone.length - 2) || "@"} ${type}`).join(", ");
+
+/** By area, or by area and event. */
+const SENTENCES = {
+  "machines.registered": (e) => `registered in rack ${e.rack} as ${e.role}`,
+  "machines.state_changed": (e) => `${e.from} → ${e.to}${because(e.reason)}`,
+  "machines.relabelled": (e) => `labels: ${pairs(e.labels) || "none"}`,
+  "machines.named": (e) => (e.name ? `named ${e.name}` : "has no name"),
+  "progress.progressed": (e) => `boot: ${e.progress.text || e.progress.stage}`,
+  "power.ordered": (e) => `power ${e.action}${because(e.reason)}`,
+  "kv.put": (e) => (e.value ? `set to ${shortened(e.value)}` : "set"),
+  "apps.set": () => "declared",
+  "apps.node_offer_reported": (e) => `node ${e.node} reported what it can run`,
+  "address_plan.plan_set": () => "address plan set",
+  "boot_templates.template_set": (e) => `set, for ${e.selector || "all machines"}`,
+  "files.put": (e) => `put, ${size(e.size)}`,
+  "zones.changed": (e) =>
+    shortened(
+      [e.records.length && `set ${sets(e.records, e.zone)}`, e.removed.length && `removed ${sets(e.removed, e.zone)}`]
+        .filter(Boolean)
+        .join("; "),
+    ) || "changed",
+  "catalog.health_changed": (e) => `${e.instance} is ${e.health}`,
+  "catalog.maintenance_set": (e) => `${e.instance} ${e.on ? "goes into" : "leaves"} maintenance`,
+  "releases.created": (e) => `release ${e.release} of ${commit(e.commit)}`,
+  "rollouts.queued": (e) => `rollout ${e.rollout} queued: ${e.what.kind}`,
+  "settings.changed": (e) => `settings: ${pairs(e.set)}`,
+  "settings.reported": (e) => `node ${e.node} reported its settings`,
+  "access.token_created": (e) => `created as ${e.roles.join(", ")}`,
+  "access.token_revoked": () => "revoked",
+  "access.required": () => "access is required from now on",
+  "system.feature_level_raised": (e) => `feature level ${e.level}`,
+  catalog: (e) => `${e.instance} ${words(e.event)}`,
+  builds: (e) => e.build && `build ${e.build} ${e.event}${because(e.reason)}`,
+  reboots: (e) => `reboots, round ${e.round}: ${e.event}${because(e.reason ?? e.failure)}`,
+  rollouts: (e) =>
+    (e.rollout ?? e.instance) && `${e.rollout ? `rollout ${e.rollout}` : `copy ${e.instance}`} ${e.event}${because(e.reason)}`,
+};
+
+/** An event without a sentence, as one of a later release, is told by its name and its short fields. */
+function sentence(event) {
+  const own = (SENTENCES[`${event.area}.${event.event}`] ?? SENTENCES[event.area])?.(event);
+  if (own) return own;
+  const [, named] = subject(event) ?? [];
+  const isTold = ([field, value]) =>
+    !["area", "event"].includes(field) &&
+    value !== named &&
+    ["string", "number"].includes(typeof value) &&
+    /^.{1,40}$/.test(value);
+  const details = Object.entries(event)
+    .filter(isTold)
+    .slice(0, 3)
+    .map(([field, value]) => `${words(field)} ${value}`);
+  return `${named ? "" : `${words(event.area)}: `}${words(event.event)}${details.length ? `, ${details.join(", ")}` : ""}`;
+}
+
+function what({ events, events_total = events.length }, isOfOne) {
+  const [first] = events;
+  if (!first) return quiet("an event of a later release");
+  const about = !isOfOne && subject(first);
+  const others = isOfOne ? [] : events.filter((event) => String(subject(event)) !== String(subject(first)));
+  const told = [...new Set(events.filter((event) => !others.includes(event)).map(sentence))].slice(0, 3);
+  const more = events_total - events.length + others.length;
+  return [
+    about && [quiet(`${about[0] === "kv" ? "key" : words(about[0])} `), link(...about), " "],
+    name(told.join("; ")),
+    more > 0 && quiet(` and ${number(more)} more`),
+  ];
+}
+
+/** Entries of the journal, each with links to its difference and to the site as it was then. */
+export function entries(items, { isOfOne = false, nothing = "Nothing has happened yet." } = {}) {
+  const entry = (entry) =>
+    h(
+      "li",
+      { key: entry.revision },
+      h("a.when", { href: here({ at: entry.revision, before: null }), title: "Show this page as of then" }, when(entry.at)),
+      h("span.what", what(entry, isOfOne)),
+      h("bdi.who", entry.actor),
+      h(
+        "a.revision",
+        { href: to("difference", { from: entry.revision - 1, to: entry.revision }), title: "What changed" },
+        number(entry.revision),
+      ),
+    );
+  return items.length ? h("ol.entries", items.map(entry)) : empty(nothing);
+}
+
+/** The `before` of what had happened at the moment that the page shows. */
+export const until = () => past() && Number(past()) + 1;
+
+/** Reads pages backwards until there are enough entries: a page looks at so many revisions, and may have none. */
+export async function readBack(route, query, pagesMax = 10) {
+  const found = { items: [], next: query.before ?? until() };
+  for (let page = 0; page < pagesMax; page++) {
+    const answer = await readPresent(route, { ...query, limit: query.limit - found.items.length, before: found.next });
+    found.items.push(...answer.items.sort((a, b) => b.revision - a.revision));
+    found.next = answer.next_before;
+    if (!found.next || found.items.length === query.limit) break;
+  }
+  return found;
+}
+
+export const readWhy = (object, limit = 8) => optional(readBack("why", { object, limit, all: true }));
+
+/** Why an object is as it is. */
+export function why(object, story) {
+  const more = story?.next && h("a", { href: to("timeline", { object }) }, "all of it");
+  return section("Why", entries(story?.items ?? [], { isOfOne: true, nothing: "The journal has nothing of it." }), more);
+}
+
+/** In the past: the button that declares an object as it was then. */
+export function revertButton(kind, id) {
+  const objects = [id == null ? kind : `${kind}/${id}`];
+  return past() && mayRevert(kind, id) && button("Bring back", () => bringBack(past(), { objects }), { class: "primary" });
+}

@@ -1,0 +1,101 @@
+// What is around every page, and the page of who is not signed in.
+
+import { h } from "../core/dom.js";
+import { live } from "../core/live.js";
+import { to } from "../core/place.js";
+import { mayRead, session, signIn, signOut } from "../core/session.js";
+import { moment, number } from "../core/words.js";
+import { search } from "./search.js";
+import { timeBar } from "./time.js";
+import { button, code, notice, prose, state } from "./widgets.js";
+
+/** Path, title, and the kinds of which a person has to see one. */
+const SECTIONS = [
+  ["", "Overview"],
+  ["machines", "Machines", "machine"],
+  ["apps", "Apps", "app"],
+  ["names", "Names", "zone", "service"],
+  ["objects", "Objects", "storage", "file"],
+  ["keys", "Keys", "kv"],
+  ["access", "Access", "token", "role", "secret"],
+  ["settings", "Settings", "settings"],
+  ["timeline", "Timeline"],
+];
+
+const sections = () => SECTIONS.filter(([, , ...kinds]) => !kinds.length || kinds.some((kind) => mayRead(kind)));
+
+addEventListener("keydown", (event) => {
+  const isTyping = event.target.matches("input:not([type=range]), textarea, select");
+  const isCalled = (event.key === "/" && !isTyping) || (event.key === "k" && (event.ctrlKey || event.metaKey));
+  if (!isCalled || !session.who) return;
+  event.preventDefault();
+  search(sections());
+});
+
+/** `others` are the addresses of the other nodes, for when this one is gone. */
+export function frame({ section, content, isLoading, others, redraw }) {
+  const tab = ([path, title]) => h("a", { href: to(path), "aria-current": path === section && "page" }, title);
+  const { token } = session.who;
+  const isLost = live.lostAt != null;
+  const elsewhere = others.map((url) => [" ", h("a", { href: `${url}/ui/${location.hash}` }, new URL(url).host)]);
+  return [
+    h(
+      "header",
+      button("Skip to the page", () => document.querySelector("h1")?.focus(), { class: "skip" }),
+      h(
+        "div.top",
+        h("a.brand", { href: to("") }, "onward"),
+        h("nav", { "aria-label": "Pages" }, sections().map(tab)),
+        h(
+          "button.find",
+          { type: "button", onclick: () => search(sections()) },
+          "Go to anything",
+          h("kbd", { "aria-hidden": "true" }, "/"),
+        ),
+        token && h("span.person", h("bdi", token.name), button("sign out", signOut, { class: "plain" })),
+        h(
+          "span.live",
+          isLost ? state(`not live since ${moment(live.lostAt)}`, "bad") : state(`live at ${number(live.revision)}`, "well"),
+        ),
+      ),
+      timeBar(redraw),
+      h(
+        "div.lost",
+        { role: "status" },
+        isLost &&
+          notice(
+            "bad",
+            "This node is out of reach, or hears no leader: the page may be out of date.",
+            others.length > 0 && [" Other nodes:", elsewhere],
+          ),
+      ),
+    ),
+    h("main", { "aria-busy": String(isLoading) }, content),
+  ];
+}
+
+export function signInPage() {
+  const onsubmit = (event) => {
+    event.preventDefault();
+    signIn(event.target.elements.token.value.trim());
+  };
+  const token = {
+    name: "token",
+    type: "password",
+    required: true,
+    autocomplete: "current-password",
+    mount: (input) => input.focus(),
+  };
+  return h(
+    "main.gate",
+    h(
+      "form",
+      { onsubmit },
+      h("h1", "onward"),
+      h("label", h("span", "Token"), h("input", token)),
+      session.trouble && h("div", { role: "alert" }, notice("bad", prose(session.trouble))),
+      h("button.primary", "Sign in"),
+      h("p.quiet", "Where you are logged in on the command line, ", code("onward console"), " opens this page signed in."),
+    ),
+  );
+}

@@ -1,0 +1,153 @@
+//! The console: the files of `page/`, served at `/ui/` as they are written.
+//!
+//! The page is a client of the API as any other, and has no rights of its own; so anybody may load it. It is plain modules
+//! without a build step (decision 0033). `page/main.js` is where to start reading.
+
+use axum::Router;
+use axum::extract::Path;
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, HeaderName, StatusCode, header};
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::get;
+use sha2::{Digest, Sha256};
+use std::sync::LazyLock;
+
+macro_rules! files {
+    ($($name:literal)*) => {
+        &[$(($name, include_str!(concat!("../page/", $name)))),*]
+    };
+}
+
+const FILES: &[(&str, &str)] = files! {
+    "index.html" "icon.svg" "style.css" "main.js"
+    "core/api.js" "core/dom.js" "core/live.js" "core/place.js" "core/session.js" "core/words.js"
+    "parts/changes.js" "parts/dialog.js" "parts/events.js" "parts/folder.js" "parts/frame.js" "parts/inventory.js"
+    "parts/output.js" "parts/racks.js" "parts/search.js" "parts/time.js" "parts/widgets.js"
+    "pages/access.js" "pages/app.js" "pages/apps.js" "pages/keys.js" "pages/machine.js" "pages/machines.js" "pages/names.js"
+    "pages/objects.js" "pages/overview.js" "pages/settings.js" "pages/timeline.js"
+};
+
+/// Only the page's own files run, it talks to its own node alone, and no text ever becomes markup.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; \
+                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
+                      trusted-types 'none'";
+
+const GUARDS: [(HeaderName, &str); 4] = [
+    (header::CONTENT_SECURITY_POLICY, POLICY),
+    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    (header::REFERRER_POLICY, "no-referrer"),
+    // Asked for at each load, so that a page of one release never meets the API of another.
+    (header::CACHE_CONTROL, "no-cache"),
+];
+
+/// One tag for all files: they change together.
+static TAG: LazyLock<String> = LazyLock::new(|| {
+    let digest = FILES
+        .iter()
+        .fold(Sha256::new(), |digest, (_, text)| digest.chain_update(text));
+    let [a, b, c, d, e, f, g, h, ..] = <[u8; 32]>::from(digest.finalize());
+    format!("\"{:016x}\"", u64::from_be_bytes([a, b, c, d, e, f, g, h]))
+});
+
+/// The console, and the way to it from `/`.
+pub fn router() -> Router {
+    // Relative, so that it holds behind a proxy that has the node below a path.
+    let to_console = || async { Redirect::temporary("ui/") };
+    let index = |headers: HeaderMap| async move { file("index.html", &headers) };
+    let named = |Path(name): Path<String>, headers: HeaderMap| async move { file(&name, &headers) };
+    Router::new()
+        .route("/", get(to_console))
+        .route("/ui", get(to_console))
+        .route("/ui/", get(index))
+        .route("/ui/{*name}", get(named))
+}
+
+/// For a port that requires TLS and is asked without: people type addresses without `https://`.
+pub fn to_https() -> Router {
+    let redirect = |headers: HeaderMap| async move {
+        let host = headers
+            .get(header::HOST)
+            .and_then(|host| Authority::try_from(host.as_bytes()).ok());
+        let host = host.ok_or((
+            StatusCode::BAD_REQUEST,
+            "the console is at https://THIS-NODE/ui/\n",
+        ));
+        host.map(|host| Redirect::temporary(&format!("https://{host}/ui/")))
+    };
+    Router::new()
+        .route("/", get(redirect))
+        .route("/ui", get(redirect))
+        .route("/ui/", get(redirect))
+}
+
+fn file(name: &str, headers: &HeaderMap) -> Response {
+    let Some((_, text)) = FILES.iter().find(|(known, _)| *known == name) else {
+        return (
+            StatusCode::NOT_FOUND,
+            GUARDS,
+            "the console has no such file; it is at /ui/\n",
+        )
+            .into_response();
+    };
+    let kind = match name.rsplit('.').next() {
+        Some("js") => "text/javascript; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/html; charset=utf-8",
+    };
+    let about = [(header::CONTENT_TYPE, kind), (header::ETAG, TAG.as_str())];
+    let known = headers
+        .get(header::IF_NONE_MATCH)
+        .and_then(|tags| tags.to_str().ok());
+    match known.is_some_and(|tags| tags.contains(TAG.as_str())) {
+        true => (StatusCode::NOT_MODIFIED, GUARDS, about).into_response(),
+        false => (GUARDS, about, *text).into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::body::Body;
+    use axum::http::Request;
+    use std::collections::BTreeSet;
+    use tower::ServiceExt;
+
+    async fn ask(router: Router, path: &str, (name, value): (HeaderName, &str)) -> Response {
+        let request = Request::get(path).header(name, value).body(Body::empty());
+        router
+            .oneshot(request.expect("a request"))
+            .await
+            .expect("an answer")
+    }
+
+    #[test]
+    fn every_file_of_the_page_is_served() {
+        let mut found = BTreeSet::new();
+        for folder in ["", "core/", "parts/", "pages/"] {
+            for entry in std::fs::read_dir(format!("page/{folder}")).expect("a folder") {
+                let entry = entry.expect("readable");
+                if entry.path().is_file() {
+                    found.insert(format!("{folder}{}", entry.file_name().display()));
+                }
+            }
+        }
+        assert_eq!(found, FILES.iter().map(|(name, _)| (*name).to_owned()).collect());
+    }
+
+    #[tokio::test]
+    async fn a_file_is_guarded_and_sent_once() {
+        let first = ask(router(), "/ui/main.js", (header::IF_NONE_MATCH, "\"older\"")).await;
+        assert_eq!(first.status(), StatusCode::OK);
+        assert_eq!(first.headers()[header::CONTENT_SECURITY_POLICY], POLICY);
+        let tag = first.headers()[header::ETAG].to_str().expect("text");
+        let again = ask(router(), "/ui/main.js", (header::IF_NONE_MATCH, tag)).await;
+        assert_eq!(again.status(), StatusCode::NOT_MODIFIED);
+    }
+
+    #[tokio::test]
+    async fn plain_text_is_led_to_tls() {
+        let answer = ask(to_https(), "/", (header::HOST, "10.0.0.1:7400")).await;
+        assert_eq!(answer.headers()[header::LOCATION], "https://10.0.0.1:7400/ui/");
+    }
+}

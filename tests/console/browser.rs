@@ -1,0 +1,280 @@
+//! Chromium, driven by WebDriver as a person would: by the words on buttons, links and labels.
+
+use crate::support::{Process, TIMEOUT, eventually, free_ports, http_client};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use reqwest::Method;
+use serde_json::{Value, json};
+use std::process::{Command, Stdio};
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
+
+/// The key by which WebDriver names an element.
+const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
+pub const ENTER: &str = "\u{e007}";
+
+static AXE: LazyLock<String> = LazyLock::new(|| {
+    let found = Command::new("scripts/install-npm")
+        .arg("axe-core")
+        .output()
+        .expect("it runs");
+    assert!(
+        found.status.success(),
+        "{}",
+        String::from_utf8_lossy(&found.stderr)
+    );
+    std::fs::read_to_string(format!(
+        "{}/axe.min.js",
+        String::from_utf8_lossy(&found.stdout).trim()
+    ))
+    .expect("readable")
+});
+
+pub struct Browser {
+    http: reqwest::blocking::Client,
+    session: String,
+    _driver: Process,
+    _folder: tempfile::TempDir,
+}
+
+impl Browser {
+    pub fn start() -> Browser {
+        let ([address], folder) = (free_ports(), tempfile::tempdir().expect("a folder"));
+        let driver = Command::new("chromedriver")
+            .arg(format!("--port={}", address.port()))
+            .env("TMPDIR", folder.path())
+            .stdout(Stdio::null())
+            .spawn();
+        let driver = Process::of(driver.expect("the package chromium-driver is installed"));
+        let http = http_client();
+        eventually("chromedriver listens", || {
+            http.get(format!("http://{address}/status")).send().is_ok()
+        });
+        let arguments = [
+            "--headless",
+            "--no-sandbox",
+            "--disable-gpu",
+            "--hide-scrollbars",
+            "--disable-dev-shm-usage",
+            "--disable-background-networking",
+            "--disable-component-update",
+            "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+            "--window-size=1280,900",
+            "--js-flags=--expose-gc",
+            "--enable-precise-memory-info",
+        ];
+        let wanted = json!({"capabilities": {"alwaysMatch": {
+            "acceptInsecureCerts": true,
+            "goog:chromeOptions": {"args": arguments},
+            "goog:loggingPrefs": {"browser": "ALL"},
+        }}});
+        let answer = http
+            .post(format!("http://{address}/session"))
+            .json(&wanted)
+            .timeout(TIMEOUT)
+            .send();
+        let answer: Value = answer
+            .and_then(reqwest::blocking::Response::json)
+            .expect("an answer");
+        let id = answer["value"]["sessionId"]
+            .as_str()
+            .unwrap_or_else(|| panic!("no browser: {answer}"));
+        Browser {
+            http,
+            session: format!("http://{address}/session/{id}"),
+            _driver: driver,
+            _folder: folder,
+        }
+    }
+
+    fn try_send(&self, method: Method, path: &str, body: &Value) -> Result<Value, Value> {
+        let request = self.http.request(method, format!("{}/{path}", self.session));
+        let answer = request
+            .json(body)
+            .timeout(TIMEOUT)
+            .send()
+            .expect("chromedriver answers");
+        let is_done = answer.status().is_success();
+        let value = answer.json::<Value>().expect("JSON")["value"].take();
+        if is_done { Ok(value) } else { Err(value) }
+    }
+
+    fn post(&self, path: &str, body: &Value) -> Value {
+        let answer = self.try_send(Method::POST, path, body);
+        answer.unwrap_or_else(|error| panic!("{path}: {}", error["message"]))
+    }
+
+    /// The value of the body of a function; a promise is waited for.
+    pub fn run(&self, script: &str, arguments: &[&str]) -> Value {
+        self.post("execute/sync", &json!({"script": script, "args": arguments}))
+    }
+
+    pub fn open(&self, url: &str) {
+        self.post("url", &json!({"url": url}));
+    }
+
+    /// Goes to a page of the console that is open, and waits until it is shown.
+    pub fn go(&self, page: &str) {
+        let script =
+            "const changed = new Promise((done) => addEventListener('hashchange', done, { once: true }));
+            const before = location.hash;
+            location.hash = arguments[0];
+            return location.hash === before || changed.then(() => new Promise(requestAnimationFrame));";
+        self.run(script, &[&format!("#/{page}")]);
+        self.until(
+            page,
+            "return document.querySelector('main[aria-busy=false] h1') != null",
+        );
+    }
+
+    pub fn new_tab(&self) -> String {
+        let tab = self.post("window/new", &json!({"type": "tab"}));
+        let tab = tab["handle"].as_str().expect("a handle");
+        self.switch_to(tab);
+        tab.to_owned()
+    }
+
+    pub fn switch_to(&self, tab: &str) {
+        self.post("window", &json!({"handle": tab}));
+    }
+
+    /// Shows pages as on a screen of this width, in `light` or `dark`.
+    pub fn emulate(&self, width: u32, colours: &str) {
+        let cdp = |cmd, params| self.post("goog/cdp/execute", &json!({"cmd": cmd, "params": params}));
+        let screen = json!({"width": width, "height": 760, "deviceScaleFactor": 1, "mobile": false});
+        cdp("Emulation.setDeviceMetricsOverride", screen);
+        let features = json!({"features": [{"name": "prefers-color-scheme", "value": colours}]});
+        cdp("Emulation.setEmulatedMedia", features);
+    }
+
+    pub fn text(&self) -> String {
+        let text = self.run("return document.body.innerText", &[]);
+        text.as_str().expect("text").to_owned()
+    }
+
+    #[track_caller]
+    fn wait<T>(&self, what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            if let Some(found) = attempt() {
+                return found;
+            }
+            assert!(
+                Instant::now() < deadline,
+                "not so: {what}\n{}\n{:?}",
+                self.text(),
+                self.errors()
+            );
+            std::thread::sleep(Duration::from_millis(40));
+        }
+    }
+
+    #[track_caller]
+    pub fn until(&self, what: &str, script: &str) {
+        self.wait(what, || (self.run(script, &[]) == true).then_some(()));
+    }
+
+    /// Waits until the page has this text.
+    #[track_caller]
+    pub fn shows(&self, text: &str) {
+        self.wait(text, || self.text().contains(text).then_some(()));
+    }
+
+    /// Does something to the element with these words, within the dialog if one is open. Pages are drawn anew at any time.
+    #[track_caller]
+    fn act(&self, selector: &str, words: &str, action: &str, body: &Value) {
+        let find = "const [selector, words] = arguments;
+            const all = (document.querySelector('dialog') ?? document).querySelectorAll(selector);
+            const nameOf = (one) => one.ariaLabel ?? (one.closest('label')?.firstChild ?? one).textContent;
+            const found = [...all].find((one) => one.checkVisibility() && !one.ariaDisabled && nameOf(one) === words);
+            found?.scrollIntoView({ block: 'center' });
+            return found;";
+        self.wait(&format!("there is `{words}`"), || {
+            let found = self.run(find, &[selector, words]);
+            let path = format!("element/{}/{action}", found[ELEMENT].as_str()?);
+            self.try_send(Method::POST, &path, body).ok()
+        });
+    }
+
+    #[track_caller]
+    pub fn press(&self, words: &str) {
+        self.act("button, a", words, "click", &json!({}));
+    }
+
+    /// Types into a field, in the place of what it has; into that of a file, its path.
+    #[track_caller]
+    pub fn fill(&self, label: &str, text: &str) {
+        self.act("input, textarea", label, "clear", &json!({}));
+        self.act("input, textarea", label, "value", &json!({"text": text}));
+    }
+
+    /// Presses keys, wherever the focus is.
+    pub fn keys(&self, keys: &str) {
+        let stroke = |key: char| ["keyDown", "keyUp"].map(|kind| json!({"type": kind, "value": key}));
+        let actions: Vec<Value> = keys.chars().flat_map(stroke).collect();
+        self.post(
+            "actions",
+            &json!({"actions": [{"type": "key", "id": "keyboard", "actions": actions}]}),
+        );
+    }
+
+    /// Presses the last button of a dialog, and waits until the dialog has closed.
+    #[track_caller]
+    pub fn confirm(&self, words: &str) {
+        self.press(words);
+        self.until("the dialog closes", "return !document.querySelector('dialog')");
+    }
+
+    /// What is on the screen, as PNG.
+    pub fn picture(&self) -> Vec<u8> {
+        let taken = self.post(
+            "goog/cdp/execute",
+            &json!({"cmd": "Page.captureScreenshot", "params": {}}),
+        );
+        STANDARD
+            .decode(taken["data"].as_str().expect("text"))
+            .expect("base64")
+    }
+
+    pub fn elements(&self) -> u64 {
+        let count = self.run("return document.querySelectorAll('*').length", &[]);
+        count.as_u64().expect("a number")
+    }
+
+    /// What the browser's console has had since this was last asked.
+    pub fn errors(&self) -> Vec<String> {
+        let entries = self.post("se/log", &json!({"type": "browser"}));
+        let entries = entries.as_array().expect("a list").iter();
+        let grave = entries.filter(|entry| entry["level"] == "SEVERE" || entry["level"] == "WARNING");
+        grave.map(|entry| entry["message"].to_string()).collect()
+    }
+
+    /// There was no error, and no request to another site.
+    #[track_caller]
+    pub fn assert_clean(&self) {
+        assert_eq!(self.errors(), Vec::<String>::new());
+        let script = "return performance.getEntriesByType('resource').map(({ name }) => name)
+            .filter((name) => new URL(name).origin !== location.origin)";
+        assert_eq!(self.run(script, &[]), json!([]));
+    }
+
+    /// What axe finds on the page, and whether that is wider than the screen.
+    pub fn barriers(&self) -> Vec<String> {
+        if self.run("return !window.axe", &[]) == true {
+            self.run(&AXE, &[]);
+        }
+        let script = "const { scrollWidth, clientWidth } = document.documentElement;
+            return axe.run({ preload: false, resultTypes: ['violations'] }).then(({ violations }) => [
+                ...violations.map(({ id, nodes: [node] }) => `${id}: ${node.html} ${node.failureSummary}`),
+                ...(scrollWidth > clientWidth ? [`${scrollWidth} px wide`] : []),
+            ]);";
+        serde_json::from_value(self.run(script, &[])).expect("texts")
+    }
+}
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        // Ends Chromium, which would outlive its driver.
+        let _ = self.http.delete(&self.session).send();
+    }
+}

@@ -1,0 +1,164 @@
+//! Every page, with the worst names that the API takes.
+
+use super::{console_of, post};
+use crate::support::Cluster;
+use serde_json::json;
+
+const MARKUP: &str = "<img src=x onerror=\"document.title='taken'\">'&amp;";
+const RIGHT_TO_LEFT: &str = "שלום \u{202e}مرحبا";
+
+#[test]
+fn names_stay_text_and_no_page_has_a_barrier() {
+    let cluster = Cluster::start(1);
+    let (long, text) = ("w".repeat(63), format!("{MARKUP} {RIGHT_TO_LEFT}"));
+    let (key, zone) = (format!("{text}/{text}#?%"), format!("{long}.example"));
+    let records =
+        format!("@ 60 SOA ns admin 1 60 60 600 60\n@ 60 NS ns.other.\n{long} 60 TXT \"<b>bold</b>\"\n");
+    let objects = json!([
+        {"kind": "machine", "serial": long, "name": long, "rack": 1, "role": long, "labels": {&long: long}, "notes": {"note": text}},
+        {"kind": "kv", "key": key, "value": text},
+        {"kind": "kv", "key": "watch", "value": "no stream"},
+        {"kind": "zone", "name": zone, "text": records},
+        {"kind": "service_instance", "service": long, "instance": long, "spec": {"address": "10.0.0.1", "port": 80}},
+        {"kind": "boot_template", "name": long, "makes": "ipxe", "body": format!("#!ipxe\necho {MARKUP}\n")},
+        {"kind": "app", "name": long, "spec": {"image": "nginx", "run": text, "env": {"NOTE": text}, "routes": [{"host": zone}]}},
+    ]);
+    let declared = post(&cluster, "apply", &json!({"objects": objects}));
+    cluster.ok(&[
+        "file",
+        "put",
+        &format!("{long}/{RIGHT_TO_LEFT}<b>"),
+        &cluster.file("content", MARKUP),
+    ]);
+    let change = cluster
+        .http
+        .post(format!("{}/v1/machines/{long}/state", cluster.nodes[0].http));
+    let change = change
+        .header("Onward-Actor", MARKUP)
+        .json(&json!({"state": "healthy", "reason": text}));
+    assert!(change.send().expect("an answer").status().is_success());
+
+    let browser = console_of(&cluster.nodes[0]);
+    let encoded = |text: &str| {
+        browser
+            .run("return encodeURIComponent(arguments[0])", &[text])
+            .as_str()
+            .expect("text")
+            .to_owned()
+    };
+    let pages = [
+        (String::new(), text.as_str()),
+        ("machines".to_owned(), &long),
+        (format!("machine/{long}"), &text),
+        ("apps".to_owned(), &long),
+        (format!("app/{long}"), &text),
+        ("names".to_owned(), &zone),
+        (format!("zone/{zone}"), "<b>bold</b>"),
+        (format!("service/{long}"), "10.0.0.1:80"),
+        (format!("objects?prefix={long}/"), RIGHT_TO_LEFT),
+        ("keys".to_owned(), &text),
+        (format!("kv/{}", encoded(&key)), &key),
+        ("kv/watch".to_owned(), "no stream"),
+        ("access".to_owned(), "developer"),
+        ("settings?section=dhcp".to_owned(), "dhcp.pools"),
+        ("timeline".to_owned(), MARKUP),
+        (format!("difference?from={}", declared - 1), &key),
+        (format!("boot_template/{long}?at={declared}"), "Bring back"),
+    ];
+    for (width, colours) in [(1280, "light"), (390, "dark")] {
+        browser.emulate(width, colours);
+        for (page, expected) in &pages {
+            browser.go(page);
+            browser.shows(expected);
+            assert_eq!(
+                browser.run("return document.querySelector('img, b')", &[]),
+                json!(null),
+                "{page}"
+            );
+            assert_eq!(
+                browser.barriers(),
+                Vec::<String>::new(),
+                "{page}, {width} px, {colours}"
+            );
+        }
+    }
+    browser.keys("/<img");
+    browser.until(
+        "the key is found",
+        "return document.querySelector('[role=option]')?.innerText.includes('onerror')",
+    );
+    assert_eq!(browser.barriers(), Vec::<String>::new());
+    browser.assert_clean();
+}
+
+#[test]
+fn common_jobs_have_forms() {
+    let cluster = Cluster::start(1);
+    let machine = |serial: &str, rack: u32| json!({"serial": serial, "rack": rack, "role": "worker", "bmc": {"kind": "none", "address": format!("127.0.{rack}.{}", &serial[1..])}});
+    post(
+        &cluster,
+        "machines",
+        &json!({"machines": [machine("A1", 1), machine("A2", 1), machine("B1", 2), machine("B2", 2)]}),
+    );
+    let browser = console_of(&cluster.nodes[0]);
+
+    browser.go("machines");
+    browser.press("rack 2: 2 uninitialized");
+    browser.press("Reboot 2");
+    browser.press("Review");
+    browser.shows("2 machines B1, B2");
+    browser.confirm("Reboot");
+    browser.shows("Reboots");
+    browser.press("rack 1: 2 uninitialized");
+    browser.shows("Rack 1");
+    browser.press("Retire 2");
+    browser.fill("Reason", "sold");
+    browser.press("Review");
+    browser.confirm("Retire");
+    browser.shows("2 retiring");
+
+    browser.press("Names");
+    browser.press("Import a zone");
+    browser.fill("Zone", "example.org");
+    browser.fill(
+        "Master file",
+        &cluster.file(
+            "zone",
+            "@ 60 SOA ns admin 1 60 60 600 60\r\n@ 60 NS ns.other.\r\n",
+        ),
+    );
+    browser.press("Review");
+    browser.confirm("Import");
+    browser.press("example.org");
+    for (address, change) in [
+        ("10.0.0.7", "none → 10.0.0.7"),
+        ("10.0.0.8", "10.0.0.7 → 10.0.0.8"),
+    ] {
+        browser.press("Set a record");
+        browser.fill("Name", "www");
+        browser.fill("Data", address);
+        browser.press("Review");
+        browser.shows(change);
+        browser.confirm("Set");
+    }
+    browser.press("Names");
+    browser.press("Ask");
+    browser.fill("Name", "www.example.org");
+    browser.press("Ask");
+    browser.shows("10.0.0.8");
+    browser.confirm("Close");
+
+    browser.press("Objects");
+    browser.press("Put a file");
+    browser.fill("File", &cluster.file("motd", "welcome\n"));
+    browser.confirm("Put");
+    assert_eq!(cluster.ok(&["file", "get", "motd"]), "welcome\n");
+
+    browser.go("settings?section=dhcp");
+    browser.press("Change dhcp.lease_s");
+    browser.fill("Value", "7200");
+    browser.press("Review");
+    browser.confirm("Apply");
+    browser.shows("dhcp.lease_s=7200");
+    browser.assert_clean();
+}

@@ -1,0 +1,134 @@
+//! The past, and a present in which nodes die.
+
+use super::{console_of, post};
+use crate::support::Cluster;
+use serde_json::json;
+
+#[test]
+fn a_mistake_is_found_in_the_past_and_undone() {
+    let cluster = Cluster::start(1);
+    let browser = console_of(&cluster.nodes[0]);
+    browser.shows("This site is empty");
+
+    // As a spreadsheet saves it, and dropped onto the page.
+    let drop = "const dataTransfer = new DataTransfer();
+        dataTransfer.items.add(new File([arguments[0]], 'rack-3.csv'));
+        document.body.dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true, cancelable: true }));";
+    browser.run(
+        drop,
+        &["\u{feff}Serial;Rack;Hostname;Password\r\nS1;3;alpha;hunter2\r\nS2;3;beta;hunter2\r\n"],
+    );
+    browser.press("Review");
+    browser.shows("rack-3.csv");
+    browser.shows("role");
+    browser.until(
+        "it is refused",
+        "return document.querySelector('dialog [role=alert]') != null",
+    );
+    browser.errors();
+    browser.fill("Role", "worker");
+    browser.press("Review");
+    browser.shows("2 to create");
+    assert!(browser.text().contains("alpha") && !browser.text().contains("hunter2"));
+    browser.confirm("Import");
+    browser.press("Machines");
+    browser.shows("2 uninitialized");
+
+    browser.press("Keys");
+    browser.press("Put a key");
+    browser.fill("Key", "site/name");
+    browser.fill("Value", "north");
+    browser.press("Review");
+    browser.confirm("Put");
+    let good = post(
+        &cluster,
+        "machines/S1/state",
+        &json!({"state": "healthy", "reason": "burnt in"}),
+    );
+    cluster.ok(&["kv", "put", "site/name", "south"]);
+    cluster.ok(&["kv", "put", "site/stray", "1"]);
+    cluster.ok(&["machine", "label", "S1", "zone=wrong"]);
+
+    browser.go("machine/S1");
+    browser.shows("uninitialized → healthy: burnt in");
+    browser.shows("zone=wrong");
+    browser.go(&format!("machine/S1?at={good}"));
+    browser.shows(&format!("revision {good}"));
+    assert!(!browser.text().contains("zone=wrong") && !browser.text().contains("Retire"));
+    browser.press("Keys");
+    browser.press("site/");
+    browser.shows("north");
+    assert!(!browser.text().contains("stray"));
+
+    browser.press("changes since");
+    browser.shows("north → south");
+    browser.press("Bring back how it was");
+    browser.shows("2 to update, 1 to remove");
+    // What was reviewed is what is applied.
+    cluster.ok(&["kv", "put", "site/later", "1"]);
+    browser.assert_clean();
+    browser.press("Bring back");
+    browser.shows("2 to update, 2 to remove");
+    browser.errors();
+    browser.press("Bring back");
+    browser.shows("Done at revision");
+    assert_eq!(
+        cluster
+            .pairs(1, "site/", "linearizable")
+            .into_values()
+            .map(|(_, value)| value)
+            .collect::<Vec<_>>(),
+        ["north"]
+    );
+    assert!(!cluster.ok(&["machine", "get", "S1"]).contains("wrong"));
+
+    // The handle of the bar goes back by keys.
+    browser.confirm("Close");
+    browser.go("keys?prefix=site/");
+    browser.run("document.querySelector('[type=range]').focus()", &[]);
+    browser.keys("\u{e012}");
+    browser.shows("back to now");
+    browser.assert_clean();
+}
+
+#[test]
+fn the_page_goes_on_in_seven_tabs_while_nodes_die() {
+    let cluster = Cluster::start(3);
+    let leader = cluster.leader();
+    let node = cluster.others(leader)[0];
+    let browser = console_of(node);
+    let tabs = [(); 7].map(|()| {
+        let tab = browser.new_tab();
+        browser.open(&format!("{}/ui/#/keys", node.http));
+        browser.shows("No key yet");
+        tab
+    });
+    cluster.ok(&["kv", "put", "first", "one"]);
+    for tab in &tabs {
+        browser.switch_to(tab);
+        browser.shows("first");
+    }
+    browser.assert_clean();
+
+    cluster.kill(leader);
+    browser.press("Put a key");
+    browser.fill("Key", "second");
+    browser.press("Review");
+    browser.confirm("Put");
+    browser.shows("second");
+    browser.shows("live at");
+    browser.press("Overview");
+    browser.shows("down");
+
+    // Without its own node the page says so, keeps what it has, and misses nothing.
+    let _former_leader = cluster.revive(leader);
+    browser.go("keys");
+    cluster.kill(node.id);
+    browser.shows("not live since");
+    browser.shows(cluster.node(leader).http.trim_start_matches("http://"));
+    assert!(browser.text().contains("second"));
+    cluster.ok(&["kv", "put", "third", "three"]);
+    let _own = cluster.revive(node.id);
+    browser.shows("third");
+    browser.shows("live at");
+}
