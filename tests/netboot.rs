@@ -132,6 +132,7 @@ fn initrd(folder: &Path, modules: &Path) -> PathBuf {
 }
 
 #[test]
+#[ignore = "takes minutes: `make nightly`"]
 fn a_bare_machine_is_switched_on_and_reports_for_work() {
     let kernel = Command::new("scripts/install-test-kernel")
         .output()

@@ -35,6 +35,7 @@ pub fn run(program: &str, server: &str, arguments: &[&str]) {
 
 /// The tests that ZODB and ZEO bring, but for those that `expected.toml` names.
 #[test]
+#[ignore = "takes minutes: `make nightly`"]
 fn the_tests_of_zodb_pass_on_one_node() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
@@ -91,6 +92,7 @@ fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
+#[ignore = "takes minutes: `make nightly`"]
 fn a_data_fs_comes_whole_though_the_leader_is_killed_and_leaves_as_it_was() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = |name: &str| dir.path().join(name).to_str().expect("UTF-8").to_owned();

@@ -118,6 +118,7 @@ fn compacts_in_the_room_that_there_is(cluster: &Cluster, process: &mut Node, fir
 }
 
 #[test]
+#[ignore = "takes minutes: `make nightly`"]
 fn a_disk_that_fills_up_takes_no_writes_and_gets_over_it() {
     let cluster = Cluster::start(1);
     let mut process = on_a_small_disk(&cluster);
