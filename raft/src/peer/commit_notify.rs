@@ -15,15 +15,29 @@ use tokio::time::Instant;
 /// How often a follower is notified of commits while entries flow.
 pub(super) const COMMIT_EVERY: Duration = Duration::from_millis(5);
 
-/// Up to which entry a client waits for followers to apply.
+/// For so many entries after a follower has forwarded a proposal, its clients may wait for what comes of it.
+const CLIENT_ENTRIES: u64 = 256;
+
+/// Up to which entry a client waits for one follower to apply.
 #[derive(Default)]
 pub(crate) struct Awaited {
     index: AtomicU64,
     moved: Notify,
+    /// The entry up to which the follower counts as having clients that write.
+    clients_until: AtomicU64,
 }
 
 impl Awaited {
-    /// A client waits until followers have applied the entry `index`.
+    /// The follower has forwarded a proposal, while the leader had applied the entry `index`.
+    pub(super) fn note_client(&self, index: u64) {
+        self.clients_until.store(index + CLIENT_ENTRIES, Relaxed);
+    }
+
+    pub(super) fn has_clients(&self, index: u64) -> bool {
+        index <= self.clients_until.load(Relaxed)
+    }
+
+    /// A client waits until the follower has applied the entry `index`.
     pub(crate) fn wait_for(&self, index: u64) {
         if self.index.fetch_max(index, Relaxed) < index {
             self.moved.notify_waiters();

@@ -52,8 +52,8 @@ pub(crate) struct Peers {
     pub(crate) tasks: Tasks,
     /// Notified when a peer declined a transfer of leadership.
     pub(crate) declined: Notify,
-    /// Up to where followers have to be told about commits at once.
-    pub(crate) awaited: Arc<Awaited>,
+    /// Up to where each follower has to be told about commits at once.
+    awaited: Mutex<BTreeMap<u64, Arc<Awaited>>>,
     pub(crate) lazy_replication: Arc<LazyReplication>,
     channels: Mutex<BTreeMap<(u64, Lane, String), Arc<Channel>>>,
     transfers: Mutex<BTreeMap<u64, Arc<Progress>>>,
@@ -104,7 +104,7 @@ impl Peers {
             token,
             tasks,
             declined: Notify::new(),
-            awaited: Arc::default(),
+            awaited: Mutex::default(),
             lazy_replication: Arc::default(),
             channels: Mutex::default(),
             transfers: Mutex::default(),
@@ -113,6 +113,30 @@ impl Peers {
             holds: Holds::default(),
             services: streams::Services::default(),
         })
+    }
+
+    fn awaited(&self, follower: u64) -> Arc<Awaited> {
+        let mut all = self.awaited.lock().unwrap_or_else(PoisonError::into_inner);
+        all.entry(follower).or_default().clone()
+    }
+
+    /// An answer waits until a majority has applied the entry `index`. The followers that commit entries are that majority, so
+    /// one that rests goes on resting, unless it has clients of its own.
+    pub(crate) fn await_in_majority(&self, follower: u64, index: u64) {
+        let awaited = self.awaited(follower);
+        if !self.lazy_replication.is(follower) || awaited.has_clients(index) {
+            awaited.wait_for(index);
+        }
+    }
+
+    /// A follower has forwarded a proposal, while this node had applied the entry `index`. If the answer will wait for
+    /// followers, this one ends its rest now: it then competes for the entry, and once it has won another one rests.
+    fn note_forwarded(&self, follower: u64, index: u64, is_blind: bool) {
+        let awaited = self.awaited(follower);
+        awaited.note_client(index);
+        if !is_blind && self.lazy_replication.is(follower) {
+            awaited.wait_for(index + 1);
+        }
     }
 
     fn transfers(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Progress>>> {

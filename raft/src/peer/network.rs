@@ -155,7 +155,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
             let limits = Limits::new(self.peers.rpc_deadline, self.lease);
             let follower = Follower {
                 id: self.target,
-                awaited: self.peers.awaited.clone(),
+                awaited: self.peers.awaited(self.target),
                 lazy_replication: self.peers.lazy_replication.clone(),
             };
             let pace = catch_up::Pace::new(self.catching_up.clone(), self.target);

@@ -285,7 +285,10 @@ async fn serve_requests(
                     control(core, frame, from)
                 });
             }
-            (Lane::Forward, kind::READ_INDEX) => serve_later(core, frame, &answers, read_index),
+            (Lane::Forward, kind::READ_INDEX) => {
+                let from = hello.from;
+                serve_later(core, frame, &answers, move |core, _| read_index(core, from));
+            }
             (Lane::Forward, kind::MEMBER) => serve_later(core, frame, &answers, member_here),
             (Lane::Join, kind::FOUND) => serve_later(core, frame, &answers, found),
             (Lane::Join, kind::MEMBER) => serve_later(core, frame, &answers, member_anywhere),
@@ -306,6 +309,8 @@ async fn propose(core: &Arc<NodeCore>, frame: Frame, answers: &UnboundedSender<A
     let (id, answers) = (frame.id, answers.clone());
     match wire::decode::<Envelope>(&frame.body) {
         Ok(mut envelope) => {
+            core.peers
+                .note_forwarded(from, core.state.applied().0, envelope.command.is_blind());
             let answer = move |proposed: Proposed| {
                 let applied = matches!(proposed, Proposed::Done(_)).then(Instant::now);
                 let frame = frame::encode(kind::ANSWER, id, &codec::encode(&proposed));
@@ -417,9 +422,9 @@ async fn votable(core: &NodeCore, frame: &Frame) -> Result<VoteRequest<TypeConfi
     Err(NOT_CAUGHT_UP.to_owned())
 }
 
-async fn read_index(core: Arc<NodeCore>, _frame: Frame) -> Result<Vec<u8>, String> {
+async fn read_index(core: Arc<NodeCore>, from: u64) -> Result<Vec<u8>, String> {
     let index = core.read_index_here().await?;
-    core.peers.awaited.wait_for(index);
+    core.peers.awaited(from).wait_for(index);
     Ok(codec::encode(&index))
 }
 

@@ -1,7 +1,7 @@
 //! Proposing commands with retries: a client's connection outlives a change of leader.
 
-use onward_node::{NodeContext, Proposal, ProposeError};
-use onward_statemachine::objects::{self, Refusal};
+use onward_node::{Freshness, NodeContext, Proposal, ProposeError};
+use onward_statemachine::objects::{self, Refusal, VoteResult};
 use onward_statemachine::{Actor, Command, Outcome, Refusal as AnyRefusal, Reply, Revision, files};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -24,7 +24,8 @@ pub enum CommitError {
 /// The result of a command: its revision, and the area's reply.
 pub type Done = (Revision, Option<objects::Reply>);
 
-/// Puts a command of this area into the log, and waits until this node has applied it. It is done once, however often it is sent.
+/// Puts a command of this area into the log, and waits until this node has applied it, unless it only prepares a commit. It is done
+/// once, however often it is sent.
 pub async fn propose(
     context: &NodeContext,
     actor: &Actor,
@@ -64,15 +65,31 @@ async fn propose_any(context: &NodeContext, actor: &Actor, command: Command) -> 
         Outcome::Accepted { revision, reply } => (revision, reply),
         Outcome::Refused { refusal, .. } => return Err(refused(refusal)),
     };
-    applied(context, revision).await;
     let last = match reply {
         Reply::Batch(mut replies) => replies.pop(),
         reply => Some(reply),
     };
-    match last {
-        Some(Reply::Objects(reply)) => Ok((revision, Some(reply))),
-        _ => Ok((revision, None)),
+    let reply = match last {
+        Some(Reply::Objects(reply)) => Some(reply),
+        _ => None,
+    };
+    match reply {
+        // Nothing of these is read here before the commit, and a follower hears of them late.
+        Some(
+            objects::Reply::Stored { .. }
+            | objects::Reply::Voted {
+                verdict: VoteResult::Ready { .. },
+                ..
+            },
+        ) => {}
+        Some(objects::Reply::Voted { .. }) if context.reader.stamp().applied < revision => {
+            // Such a read has the leader tell this node at once. Where it fails, the entry comes in its own time.
+            drop(context.reader.barrier(Freshness::Linearizable).await);
+            applied(context, revision).await;
+        }
+        _ => applied(context, revision).await,
     }
+    Ok((revision, reply))
 }
 
 fn refused(refusal: AnyRefusal) -> CommitError {

@@ -62,7 +62,7 @@ impl NodeCore {
                 self.counters.vouching_rounds.fetch_add(1, Relaxed);
                 // The member has to learn that these entries are committed.
                 if let Some(last) = asked.last() {
-                    self.peers.awaited.wait_for(last.0);
+                    self.peers.await_in_majority(member, last.0);
                 }
                 let answer = channel
                     .call(kind::VOUCH, &codec::encode(&asked), ANSWER_DEADLINE)
