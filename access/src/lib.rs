@@ -4,6 +4,7 @@ mod certificate_files;
 mod certificates;
 mod chain;
 mod dns;
+mod grants;
 mod key_ring;
 mod keys;
 mod networks;

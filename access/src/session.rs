@@ -1,10 +1,11 @@
 //! Authorized access to state and log. Every request takes it in the name of a caller, whose rights are
 //! looked up in the very state that is read, so that a revocation holds for reads as it does for writes.
 
+use crate::grants::RecentGrants;
 use crate::uses::Uses;
 use onward_node::{Freshness, Past, PastError, Proposal, ProposeError, Proposer, ReadError, Reader};
 use onward_statemachine::access::{
-    Grants, Kind, Objects, Refusal, Verb, built_in, grants_of, is_required, missing, reading,
+    Grants, Kind, Objects, Refusal, Verb, built_in, is_required, missing, reading,
 };
 use onward_statemachine::{
     Command, Fault, Millis, Order, Outcome, Revision, ValueVisitor, View, Visit, history, system,
@@ -167,6 +168,7 @@ pub struct Session {
     caller: Caller,
     need: Option<Need>,
     uses: Arc<Uses>,
+    recent: Arc<RecentGrants>,
 }
 
 impl Session {
@@ -178,6 +180,7 @@ impl Session {
             caller: Caller::Trusted,
             need: None,
             uses: Arc::default(),
+            recent: Arc::default(),
         }
     }
 
@@ -203,12 +206,11 @@ impl Session {
     }
 
     /// The caller's permissions at `now`. The time is read before the view is taken, since calls to ports may not nest.
-    fn grants(&self, view: &dyn View, now: Millis) -> Result<Result<Grants, Refusal>, Fault> {
+    fn grants(&self, view: &dyn View, now: Millis) -> Result<Result<Arc<Grants>, Refusal>, Fault> {
         let Caller::Token(token) = &self.caller else {
-            return Ok(Ok(Grants::All));
+            return Ok(Ok(Arc::new(Grants::All)));
         };
-        let now = now.max(system::clock(view)?.now);
-        let grants = match grants_of(view, token, now)? {
+        let grants = match self.recent.of(view, token, now)? {
             Ok(grants) => grants,
             Err(refusal) => return Ok(Err(refusal)),
         };
