@@ -87,6 +87,7 @@ bench: ## Speed beside etcd, growth, restart, rest; into docs/benchmarks.md. ONL
 	@$(cargo) build --release --locked --package onward --package onward-bench
 	@. scripts/env; etcd=$$(scripts/install-etcd || true); \
 		"$$target/release/onward-bench" --onward "$$target/release/onward" $${etcd:+--etcd "$$etcd"} \
+		--python "$$(scripts/install-test-zodb)" \
 		$(if $(QUICK),--quick,--write docs/benchmarks.md) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: pictures

@@ -60,9 +60,15 @@ pub struct Point {
     pub disk_mib: u64,
 }
 
-/// Measures everything. The systems take turns at each size: a virtual machine's speed may change within minutes, and is to
+/// Measures as each of `grown` grows. The systems take turns at each size: a virtual machine's speed may change within minutes, and is to
 /// change for all of them.
-pub async fn measure(sizes: &Sizes, kinds: &[Kind], programs: &Programs, dir: &Path) -> Result<Vec<Point>> {
+pub async fn measure(
+    sizes: &Sizes,
+    grown: &[Grown],
+    kinds: &[Kind],
+    programs: &Programs,
+    dir: &Path,
+) -> Result<Vec<Point>> {
     // One client mode for each system; for etcd the faster of its two.
     let chosen = |kind: &Kind| !matches!(kind, Kind::OnwardShared | Kind::Etcd);
     let growing = Growing {
@@ -71,11 +77,18 @@ pub async fn measure(sizes: &Sizes, kinds: &[Kind], programs: &Programs, dir: &P
         programs,
         dir,
     };
-    let mut points = growing.keys().await?;
-    for nodes in &sizes.nodes {
+    let mut points = Vec::new();
+    if grown.contains(&Grown::Keys) {
+        points = growing.keys().await?;
+    }
+    for nodes in sizes.nodes.iter().filter(|_| grown.contains(&Grown::Nodes)) {
         points.extend(growing.fresh(Grown::Nodes, *nodes, load::VALUE_BYTES).await?);
     }
-    for bytes in &sizes.value_bytes {
+    for bytes in sizes
+        .value_bytes
+        .iter()
+        .filter(|_| grown.contains(&Grown::ValueBytes))
+    {
         points.extend(growing.fresh(Grown::ValueBytes, NODES, *bytes).await?);
     }
     points.sort_by_key(|point| kinds.iter().position(|kind| *kind == point.kind));

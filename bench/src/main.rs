@@ -13,6 +13,7 @@ mod load;
 mod machine;
 mod measure;
 mod metrics;
+mod objects;
 mod overload;
 mod plan;
 mod rejoin;
@@ -50,6 +51,9 @@ struct Options {
     /// The `etcd` program; looked for on the PATH without
     #[arg(long, value_name = "FILE")]
     etcd: Option<PathBuf>,
+    /// A Python that has ZEO, for the part `objects`
+    #[arg(long, value_name = "FILE")]
+    python: Option<PathBuf>,
     /// Where the systems keep their data while they run: on the disk to measure
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -65,7 +69,7 @@ struct Options {
     /// Measure one system only
     #[arg(long, value_name = "SYSTEM", conflicts_with = "write")]
     system: Option<Kind>,
-    /// A few minutes instead of forty; shows that it runs, compares nothing
+    /// A few minutes instead of fifty; shows that it runs, compares nothing
     #[arg(long)]
     quick: bool,
     /// In the load part, measure only clusters of these sizes
@@ -111,6 +115,7 @@ impl Options {
         Ok(Programs {
             onward: self.onward.clone().context("--onward: name the program")?,
             etcd: self.etcd.clone().or_else(|| on_path("etcd")),
+            python: self.python.clone(),
         })
     }
 }
@@ -156,6 +161,7 @@ async fn run(options: &Options) -> Result<()> {
         commit: &measure::commit(),
     };
     let mut terminate = signal(SignalKind::terminate())?;
+    let last = options.write.as_deref().map(Report::read).transpose()?;
     let mut report = Report::default();
     for part in parts {
         let found = tokio::select! {
@@ -173,6 +179,14 @@ async fn run(options: &Options) -> Result<()> {
         }
     }
     std::io::stdout().write_all(report.markdown("benchmarks").as_bytes())?;
+    let Some(last) = last else { return Ok(()) };
+    let losses = report.losses(&last);
+    for loss in &losses {
+        progress(format_args!("worse than last time by a tenth or more: {loss}"));
+    }
+    if losses.is_empty() {
+        progress(format_args!("no figure is worse than last time by a tenth"));
+    }
     Ok(())
 }
 

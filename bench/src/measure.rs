@@ -1,11 +1,12 @@
 //! One part after the other: each starts what it needs on an empty directory, and stops it.
 
+use crate::growth::Grown;
 use crate::load::{self, Keys, Load, Sample, Work};
 use crate::machine::ProcessorTime;
 use crate::plan::{Part, Plan};
 use crate::report::{self, Cell, Report, Run};
 use crate::system::{Kind, Programs, System};
-use crate::{disk, growth, handover, idle_restart, machine, overload, progress, rejoin};
+use crate::{disk, growth, handover, idle_restart, machine, objects, overload, progress, rejoin};
 use anyhow::{Context, Result};
 use std::path::Path;
 use std::process::Command;
@@ -38,7 +39,9 @@ impl Bench<'_> {
     }
 
     async fn part(&self, part: Part, report: &mut Report) -> Result<()> {
-        if !self.kinds.contains(&Kind::Onward) && !matches!(part, Part::Load | Part::Growth | Part::Rest) {
+        if !self.kinds.contains(&Kind::Onward)
+            && !matches!(part, Part::Load | Part::Keys | Part::Growth | Part::Rest)
+        {
             return Ok(());
         }
         let begun = self.begin()?;
@@ -61,8 +64,15 @@ impl Bench<'_> {
                 };
                 report.access = Some(begun.end(bench.load(&dir).await?)?);
             }
+            Part::Objects => report.objects = Some(begun.end(objects::measure(plan, programs, &dir).await?)?),
+            Part::Keys => {
+                let points =
+                    growth::measure(&plan.growth, &[Grown::Keys], self.kinds, programs, &dir).await?;
+                report.keys = Some(begun.end(points)?);
+            }
             Part::Growth => {
-                let points = growth::measure(&plan.growth, self.kinds, programs, &dir).await?;
+                let grown = [Grown::Nodes, Grown::ValueBytes];
+                let points = growth::measure(&plan.growth, &grown, self.kinds, programs, &dir).await?;
                 report.growth = Some(begun.end(points)?);
             }
             Part::Disk => {

@@ -11,7 +11,11 @@ pub enum Part {
     Load,
     /// The cost of access control: writes and reads with it and without
     Access,
-    /// The same writes with more keys, more nodes, longer values, beside etcd
+    /// Commits by programs of ZODB, beside stock ZEO and beside puts
+    Objects,
+    /// The same writes with more and more keys stored, beside etcd
+    Keys,
+    /// The same writes with more nodes and longer values, beside etcd
     Growth,
     /// The cost of a sync, for files and for the log
     Disk,

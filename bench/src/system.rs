@@ -79,6 +79,8 @@ pub struct Programs {
     pub onward: PathBuf,
     /// The etcd binary, where it is installed.
     pub etcd: Option<PathBuf>,
+    /// A Python that has ZEO.
+    pub python: Option<PathBuf>,
 }
 
 impl Programs {
@@ -93,6 +95,8 @@ pub struct System {
     pub kind: Kind,
     /// Where its nodes take client connections.
     pub endpoints: Vec<SocketAddr>,
+    /// Where those of Onward take programs of ZODB.
+    pub zeo: Vec<SocketAddr>,
     /// The credentials that clients need, if any.
     pub access: Option<Access>,
     /// Its server processes, one a node.
@@ -218,10 +222,10 @@ impl System {
 }
 
 /// A child that is stopped, first politely, when it is dropped.
-struct Process(Child);
+pub struct Process(Child);
 
 impl Process {
-    fn spawn(command: &mut Command) -> Result<Self> {
+    pub fn spawn(command: &mut Command) -> Result<Self> {
         let name = command.get_program().to_owned();
         let child = command.stdin(Stdio::null()).spawn();
         Ok(Process(
@@ -286,6 +290,7 @@ struct ReadyNode {
     pid: u32,
     http: String,
     peer: String,
+    zeo: SocketAddr,
     dir: PathBuf,
 }
 
@@ -318,6 +323,7 @@ fn start_onward(kind: Kind, program: &Path, nodes: usize, dir: &Path) -> Result<
     Ok(System {
         kind,
         endpoints: ready.nodes.iter().map(endpoint).collect::<Result<_>>()?,
+        zeo: ready.nodes.iter().map(|node| node.zeo).collect(),
         access: match (&ready.ca_file, &ready.token_file) {
             (Some(ca), Some(token)) => Some(Access::read(ca, token)?),
             _ => None,
@@ -404,6 +410,7 @@ async fn start_etcd(kind: Kind, program: &Path, nodes: usize, dir: &Path) -> Res
     Ok(System {
         kind,
         endpoints,
+        zeo: Vec::new(),
         access: None,
         pids: processes.iter().map(|process| process.0.id()).collect(),
         peers: Vec::new(),
@@ -433,7 +440,7 @@ async fn wait_for_write(endpoint: SocketAddr, deadline: Instant) -> Result<()> {
 }
 
 /// Ports that were free a moment ago. Whoever takes one in between makes the start fail, with a message.
-fn free_ports(count: usize) -> Result<Vec<u16>> {
+pub fn free_ports(count: usize) -> Result<Vec<u16>> {
     let listeners: Vec<TcpListener> = (0..count)
         .map(|_| TcpListener::bind(("127.0.0.1", 0)))
         .collect::<Result<_, _>>()?;

@@ -4,14 +4,15 @@ use super::page::in_percent;
 use super::{Cell, Report};
 use crate::disk::{Disk, Syncs};
 use crate::growth::{Grown, Point};
-use crate::load::Work;
+use crate::load::{Summary, Work};
+use crate::objects::Commits;
 use crate::system::Kind;
 
 /// Restart with the keys of a full run must take less than this.
 const RESTART_MS: u64 = 2000;
 /// An idle node must use less than this, in thousandths of one core, and hold less than this.
 const IDLE_PERMILLE: u64 = 10;
-const IDLE_MIB: u64 = 64;
+const IDLE_MIB: u64 = 40;
 /// The percentage of the peak rate that must remain at four times the load.
 const OVERLOAD_PERCENT: u64 = 80;
 /// The least speed of a rejoin, and the limit for the p99 of writes meanwhile, as a multiple of the quiet p99.
@@ -19,6 +20,12 @@ const REJOIN_MB_PER_SECOND: f64 = 100.0;
 const REJOIN_P99_RATIO: f64 = 3.0;
 /// There is a cliff where a rate falls below this part of the one before, though work grew ten times at most.
 const CLIFF: f64 = 0.5;
+/// The same for keys, which make no write any larger.
+const KEYS_CLIFF: f64 = 0.8;
+/// The part of the rate that has to remain with access.
+const WITH_ACCESS: f64 = 0.9;
+/// A commit is two entries of the log; it may take as long as so many puts.
+const COMMIT_PUTS: f64 = 2.5;
 
 /// The limits for syncs of an overwritten file, as fractions of those of a growing file: this one for the median, the
 /// next for the 99.9th percentile.
@@ -30,6 +37,8 @@ pub(super) struct Bar {
     pub(super) what: String,
     pub(super) measured: String,
     pub(super) met: bool,
+    /// The figure that runs are compared by, if there is a steady one; more is better.
+    pub(super) merit: Option<f64>,
 }
 
 impl Bar {
@@ -38,7 +47,22 @@ impl Bar {
             what: what.into(),
             measured: measured.into(),
             met,
+            merit: None,
         }
+    }
+
+    fn with_merit(self, merit: f64) -> Bar {
+        Bar {
+            merit: Some(merit),
+            ..self
+        }
+    }
+
+    /// The bar that a rate is at least `wanted` times another one, round by round.
+    fn of_rates(what: String, us: &Summary, them: &Summary, wanted: f64) -> Bar {
+        let times = us.times(them);
+        let measured = format!("{}/s beside {}/s ({times:.2}x)", us.rate(), them.rate());
+        Bar::new(what, measured, times >= wanted).with_merit(times)
     }
 }
 
@@ -48,9 +72,18 @@ pub(super) fn of(report: &Report) -> Vec<Bar> {
     if let Some(part) = &report.load {
         bars.extend(load(&part.found));
     }
-    if let Some(part) = &report.growth {
-        bars.extend(growth(&part.found));
-    }
+    let pairs = report.access.iter().flat_map(|part| part.found.as_chunks().0);
+    bars.extend(pairs.map(|[without, with]| {
+        let what = format!(
+            "{} with access: at least {WITH_ACCESS}x those without",
+            with.work.unit()
+        );
+        Bar::of_rates(what, &with.load, &without.load, WITH_ACCESS)
+    }));
+    bars.extend(report.objects.iter().flat_map(|part| &part.found).map(commits));
+    let points = report.points();
+    bars.extend(keys(&points));
+    bars.extend(growth(&points));
     let disks = report.disk.iter().map(|part| &part.found);
     bars.extend(disks.flat_map(Disk::recycled_beside_growing).flat_map(recycled));
     bars.extend(standing(report));
@@ -125,12 +158,15 @@ fn beside(cell: &Cell, peer: &Cell) -> Vec<Bar> {
     // The rate of one client alone is the latency of the disk and of two messages.
     let rate = us.times(them);
     let wanted = if clients == 1 || nodes == 1 { 1.0 } else { 2.0 };
-    let mut bars = vec![bar(
-        format!("at least {wanted}x etcd's rate"),
-        format!("{}/s beside {} {unit}/s, round by round", us.rate(), them.rate()),
-        rate,
-        rate >= wanted,
-    )];
+    let mut bars = vec![
+        bar(
+            format!("at least {wanted}x etcd's rate"),
+            format!("{}/s beside {} {unit}/s, round by round", us.rate(), them.rate()),
+            rate,
+            rate >= wanted,
+        )
+        .with_merit(rate),
+    ];
     if cell.work == Work::Put && nodes > 1 {
         if clients >= 64 {
             let ratio = us.p99_ms / them.p99_ms.max(0.001);
@@ -142,14 +178,51 @@ fn beside(cell: &Cell, peer: &Cell) -> Vec<Bar> {
             ));
         }
         let ratio = us.cpu_us / them.cpu_us.max(0.001);
-        bars.push(bar(
-            "at most half its CPU for each".to_owned(),
-            format!("{:.0} us beside {:.0} us", us.cpu_us, them.cpu_us),
-            ratio,
-            ratio <= 0.5,
-        ));
+        bars.push(
+            bar(
+                "at most half its CPU for each".to_owned(),
+                format!("{:.0} us beside {:.0} us", us.cpu_us, them.cpu_us),
+                ratio,
+                ratio <= 0.5,
+            )
+            .with_merit(ratio.recip()),
+        );
     }
     bars
+}
+
+fn commits(Commits { case, ours, beside }: &Commits) -> Bar {
+    let name = case.name();
+    if case.is_beside_zeo() {
+        return Bar::of_rates(format!("{name}: as many commits as stock ZEO"), ours, beside, 1.0);
+    }
+    let (puts, ms) = (beside.times(ours), |rates: &Summary| {
+        1000.0 / rates.rate().max(1) as f64
+    });
+    let measured = format!("{:.2} ms beside {:.2} ms ({puts:.2}x)", ms(ours), ms(beside));
+    Bar::new(
+        format!("{name}: a commit takes at most {COMMIT_PUTS} puts"),
+        measured,
+        puts <= COMMIT_PUTS,
+    )
+    .with_merit(puts.recip())
+}
+
+fn keys(points: &[Point]) -> Vec<Bar> {
+    let (ours, theirs): (Vec<_>, Vec<_>) = points
+        .iter()
+        .filter(|point| point.grown == Grown::Keys)
+        .partition(|point| point.kind.is_ours());
+    let beside = |us: &Point| {
+        let them = theirs.iter().find(|them| them.at == us.at)?;
+        Some(Bar::of_rates(
+            format!("{} keys stored: more puts than etcd", us.at),
+            &us.load,
+            &them.load,
+            1.0,
+        ))
+    };
+    ours.into_iter().filter_map(beside).collect()
 }
 
 /// No cliff: from one size to the next, the rate falls by no more than the work of each write grows.
@@ -180,10 +253,11 @@ fn growth(points: &[Point]) -> Vec<Bar> {
             } else {
                 "puts a second"
             };
+            let cliff = if grown == Grown::Keys { KEYS_CLIFF } else { CLIFF };
             bars.push(Bar::new(
-                format!("no cliff: with {what}, more than {CLIFF} of the {unit}"),
+                format!("no cliff: with {what}, more than {cliff} of the {unit}"),
                 format!("{steepest:.2} at the steepest step"),
-                steepest > CLIFF,
+                steepest > cliff,
             ));
         }
     }
@@ -245,11 +319,14 @@ fn standing(report: &Report) -> Vec<Bar> {
             most < IDLE_PERMILLE,
         ));
         let most = ours.resident_mib.iter().copied().max().unwrap_or(0);
-        bars.push(Bar::new(
-            format!("an idle node under {IDLE_MIB} MiB"),
-            format!("{most} MiB"),
-            most < IDLE_MIB,
-        ));
+        bars.push(
+            Bar::new(
+                format!("an idle node under {IDLE_MIB} MiB"),
+                format!("{most} MiB"),
+                most < IDLE_MIB,
+            )
+            .with_merit((most as f64).recip()),
+        );
     }
     bars
 }

@@ -11,6 +11,7 @@ use crate::handover::Handover;
 use crate::idle_restart::{Idle, Restart};
 use crate::load::{Summary, Work};
 use crate::machine;
+use crate::objects::Commits;
 use crate::overload::Overload;
 use crate::rejoin::Rejoin;
 use crate::system::Kind;
@@ -71,7 +72,11 @@ pub struct Report {
     pub load: Option<Part<Vec<Cell>>>,
     /// The same with access and without.
     pub access: Option<Part<Vec<Cell>>>,
-    /// Cost as work grows.
+    /// Commits by programs of ZODB.
+    pub objects: Option<Part<Vec<Commits>>>,
+    /// Cost as more keys are stored.
+    pub keys: Option<Part<Vec<Point>>>,
+    /// Cost with more nodes and longer values.
     pub growth: Option<Part<Vec<Point>>>,
     pub disk: Option<Part<Disk>>,
     /// Restarts of one Onward node with many keys.
@@ -108,6 +113,8 @@ impl Report {
         }
         take(&mut self.load, newer.load);
         take(&mut self.access, newer.access);
+        take(&mut self.objects, newer.objects);
+        take(&mut self.keys, newer.keys);
         take(&mut self.growth, newer.growth);
         take(&mut self.disk, newer.disk);
         take(&mut self.restart, newer.restart);
@@ -115,6 +122,27 @@ impl Report {
         take(&mut self.rest, newer.rest);
         take(&mut self.handover, newer.handover);
         take(&mut self.overload, newer.overload);
+    }
+
+    /// The bars whose figure is worse by a tenth than in `last`, each with both measurements. Figures are factors beside a peer
+    /// where there is one, so a slower machine is no loss.
+    pub fn losses(&self, last: &Report) -> Vec<String> {
+        let before = bars::of(last);
+        let loss = |bar: bars::Bar| {
+            let former = before.iter().find(|former| former.what == bar.what)?;
+            (bar.merit? <= 0.9 * former.merit?)
+                .then(|| format!("{}: {}; last time {}", bar.what, bar.measured, former.measured))
+        };
+        bars::of(self).into_iter().filter_map(loss).collect()
+    }
+
+    /// All points of cost as work grows.
+    fn points(&self) -> Vec<Point> {
+        self.keys
+            .iter()
+            .chain(&self.growth)
+            .flat_map(|part| part.found.clone())
+            .collect()
     }
 
     /// Puts the report between the markers of the page at `path`, and the data and the plots into the folder beside it.
@@ -148,6 +176,8 @@ impl Report {
         [
             run(self.load.as_ref()),
             run(self.access.as_ref()),
+            run(self.objects.as_ref()),
+            run(self.keys.as_ref()),
             run(self.growth.as_ref()),
             run(self.disk.as_ref()),
             run(self.restart.as_ref()),

@@ -7,6 +7,7 @@ use crate::handover::Handover;
 use crate::idle_restart::{Idle, Restart};
 use crate::load::{BATCH_PUTS, VALUE_BYTES, Work};
 use crate::metrics::LogWork;
+use crate::objects::Commits;
 use crate::overload::Overload;
 use crate::rejoin::Rejoin;
 use crate::system::Kind;
@@ -33,8 +34,14 @@ pub(super) fn markdown(report: &Report, folder: &str) -> String {
     if let Some(part) = &report.access {
         page.access(part);
     }
+    if let Some(part) = &report.objects {
+        page.objects(part);
+    }
+    if let Some(part) = &report.keys {
+        page.growth("Cost as keys are stored", part, folder);
+    }
     if let Some(part) = &report.growth {
-        page.growth(part, folder);
+        page.growth("Cost as work grows", part, folder);
     }
     if let Some(part) = &report.disk {
         page.disk(part);
@@ -212,8 +219,27 @@ impl Page {
         );
     }
 
-    fn growth(&mut self, part: &Part<Vec<Point>>, folder: &str) {
-        self.head("Cost as work grows", &part.run);
+    fn objects(&mut self, part: &Part<Vec<Commits>>) {
+        self.head("Commits of one object by programs of ZODB", &part.run);
+        let row = |Commits { case, ours, beside }: &Commits| {
+            let rounds: Vec<String> = ours.rates.iter().map(u64::to_string).collect();
+            let peer = if case.is_beside_zeo() { "stock ZEO" } else { "puts" };
+            vec![
+                case.name().to_owned(),
+                ours.rate().to_string(),
+                rounds.join(" "),
+                peer.to_owned(),
+                beside.rate().to_string(),
+            ]
+        };
+        self.table(
+            &["", ">commits/s", ">of each round", "beside", ">a second"],
+            part.found.iter().map(row),
+        );
+    }
+
+    fn growth(&mut self, title: &str, part: &Part<Vec<Point>>, folder: &str) {
+        self.head(title, &part.run);
         for grown in plots::ALL {
             let points: Vec<&Point> = part.found.iter().filter(|point| point.grown == grown).collect();
             if points.is_empty() {

@@ -21,11 +21,9 @@ pub(super) fn file(grown: Grown) -> &'static str {
 
 /// Each plot that there is data for, with the name of its file.
 pub(super) fn svgs(report: &Report) -> Vec<(&'static str, String)> {
-    let Some(growth) = &report.growth else {
-        return Vec::new();
-    };
+    let points = report.points();
     ALL.into_iter()
-        .filter_map(|grown| Some((file(grown), figure(&growth.found, grown)?.svg())))
+        .filter_map(|grown| Some((file(grown), figure(&points, grown)?.svg())))
         .collect()
 }
 

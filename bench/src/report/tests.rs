@@ -219,3 +219,24 @@ fn the_page_is_what_the_data_say() {
         );
     }
 }
+
+#[test]
+fn a_loss_of_a_tenth_is_seen_and_a_slower_machine_is_none() {
+    let report = |ours, theirs| {
+        let cells = vec![
+            cell(Kind::Onward, 1, load(&[ours], 4.0)),
+            cell(Kind::Etcd, 1, load(&[theirs], 4.0)),
+        ];
+        Report {
+            load: part("2026-01-01 00:00 UTC", cells),
+            ..Report::default()
+        }
+    };
+    let last = report(2000, 1000);
+    assert_eq!(report(950, 500).losses(&last), Vec::<String>::new());
+    let losses = report(1780, 1000).losses(&last);
+    assert!(
+        matches!(&losses[..], [loss] if loss.contains("1.78x") && loss.contains("2.00x")),
+        "{losses:?}"
+    );
+}
