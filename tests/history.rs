@@ -247,3 +247,27 @@ fn the_journal_is_kept_by_size_and_age() {
     cluster.ok(&["event", "retention", "--age", "none"]);
     assert_eq!(state()["retention"], json!({"age_ms": null, "bytes": null}));
 }
+
+#[test]
+fn an_object_is_found_and_declared_as_it_was() {
+    let cluster = Cluster::start(1);
+    let put: serde_json::Value =
+        serde_json::from_str(&cluster.ok(&["kv", "put", "site/name", "north", "-o", "json"])).expect("JSON");
+    let then = put["revision"].to_string();
+    cluster.ok(&["kv", "put", "site/name", "south"]);
+    cluster.ok(&["kv", "put", "site/stray", "1"]);
+    assert!(cluster.ok(&["search", "site/s"]).contains("kv/site/stray"));
+
+    let plan = cluster.ok(&["revert", &then, "--dry-run"]);
+    for line in ["\"south\" -> \"north\"", "- kv/site/stray", "nothing was changed"] {
+        assert!(plan.contains(line), "{plan}");
+    }
+    assert!(cluster.refusal(&["revert", &then]).contains("--yes"));
+    cluster.ok(&["revert", &then, "--yes"]);
+    assert_eq!(cluster.ok(&["kv", "get", "site/name"]).trim(), "north");
+    assert!(
+        cluster
+            .refusal(&["search", "site/s"])
+            .contains("no name or address")
+    );
+}

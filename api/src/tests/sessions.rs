@@ -74,6 +74,19 @@ async fn a_session_has_the_rights_of_its_token_and_ends() {
         .problem(401, "session_ended", &[]);
 }
 
+#[tokio::test]
+async fn a_token_ends_on_time_though_nothing_is_written() {
+    let site = site().await;
+    let ends = site.node.now().plus(60_000);
+    let token = json!({"name": "brief", "hash": crate::client::hash("onward_brief").to_vec(), "roles": ["reader"], "expires": ends});
+    site.propose(json!({"Access": {"CreateToken": token}})).await;
+    ask(&site, "onward_brief", "GET", "/v1/kv").await.ok();
+    site.node.set_now(ends);
+    ask(&site, "onward_brief", "GET", "/v1/kv")
+        .await
+        .problem(401, "token_expired", &[]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_ticket_is_good_once_and_for_a_minute() {
     let site = site().await;

@@ -28,13 +28,21 @@ pub(crate) struct Awaited {
 }
 
 impl Awaited {
-    /// The follower has forwarded a proposal, while the leader had applied the entry `index`.
-    pub(super) fn note_client(&self, index: u64) {
+    /// The follower has forwarded a proposal, while the leader had applied the entry `index`. If the answer will wait for
+    /// followers, this one ends its rest now: it then competes for the entry, and once it has won another one rests.
+    pub(super) fn note_forwarded(&self, index: u64, ends_rest: bool) {
         self.clients_until.store(index + CLIENT_ENTRIES, Relaxed);
+        if ends_rest {
+            self.wait_for(index + 1);
+        }
     }
 
-    pub(super) fn has_clients(&self, index: u64) -> bool {
-        index <= self.clients_until.load(Relaxed)
+    /// An answer waits until a majority has applied the entry `index`. The followers that commit entries are that majority, so
+    /// one that rests goes on resting, unless it has clients of its own.
+    pub(super) fn wait_in_majority(&self, index: u64, rests: bool) {
+        if !rests || index <= self.clients_until.load(Relaxed) {
+            self.wait_for(index);
+        }
     }
 
     /// A client waits until the follower has applied the entry `index`.
@@ -107,5 +115,29 @@ impl Commits {
             self.kept = None;
             self.told = request.leader_commit.map(|commit| (commit, Instant::now()));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_resting_follower_is_woken_for_its_own_clients_only() {
+        let awaited = Awaited::default();
+        awaited.wait_in_majority(10, true);
+        assert!(!awaited.is_beyond(9));
+        awaited.note_forwarded(10, false);
+        assert!(!awaited.is_beyond(9));
+        awaited.wait_in_majority(12, true);
+        assert!(awaited.is_beyond(11));
+
+        let later = 11 + CLIENT_ENTRIES;
+        awaited.wait_in_majority(later, true);
+        assert!(!awaited.is_beyond(12));
+        awaited.wait_in_majority(later, false);
+        assert!(awaited.is_beyond(later - 1));
+        awaited.note_forwarded(later, true);
+        assert!(awaited.is_beyond(later));
     }
 }

@@ -120,23 +120,15 @@ impl Peers {
         all.entry(follower).or_default().clone()
     }
 
-    /// An answer waits until a majority has applied the entry `index`. The followers that commit entries are that majority, so
-    /// one that rests goes on resting, unless it has clients of its own.
+    /// An answer waits until a majority has applied the entry `index`, and `follower` is asked about it.
     pub(crate) fn await_in_majority(&self, follower: u64, index: u64) {
-        let awaited = self.awaited(follower);
-        if !self.lazy_replication.is(follower) || awaited.has_clients(index) {
-            awaited.wait_for(index);
-        }
+        self.awaited(follower)
+            .wait_in_majority(index, self.lazy_replication.is(follower));
     }
 
-    /// A follower has forwarded a proposal, while this node had applied the entry `index`. If the answer will wait for
-    /// followers, this one ends its rest now: it then competes for the entry, and once it has won another one rests.
     fn note_forwarded(&self, follower: u64, index: u64, is_blind: bool) {
-        let awaited = self.awaited(follower);
-        awaited.note_client(index);
-        if !is_blind && self.lazy_replication.is(follower) {
-            awaited.wait_for(index + 1);
-        }
+        let ends_rest = !is_blind && self.lazy_replication.is(follower);
+        self.awaited(follower).note_forwarded(index, ends_rest);
     }
 
     fn transfers(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Progress>>> {
