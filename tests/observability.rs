@@ -146,7 +146,14 @@ fn the_feature_level_is_shown_and_who_knows_which() {
     let shown = cluster.ok(&["cluster", "status", "-o", "wide"]);
     assert!(shown.contains(&format!("{level} in force")), "{shown}");
     // Each node reports its servers and loops.
-    for task in [" peer ", " http ", " dns ", " ingress ", " rollouts ", " expiry "] {
+    for task in [
+        " peer ",
+        " http ",
+        " dns ",
+        " ingress  ",
+        " rollouts ",
+        " expiry ",
+    ] {
         let told = shown.lines().filter(|line| line.contains(task));
         assert_eq!(told.count(), 3, "{task}: {shown}");
     }

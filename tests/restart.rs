@@ -55,8 +55,8 @@ while True:
         sys.exit(service.returncode)
 "#;
 
-/// The manager's output when it keeps both sockets.
-const KEPT: &str = "ready http.listen ingress.listen\n";
+/// The manager's output when it keeps all sockets.
+const KEPT: &str = "ready http.listen ingress.listen ingress.listen_tls\n";
 
 struct Manager(Child);
 

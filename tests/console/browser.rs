@@ -1,5 +1,6 @@
 //! Chromium, driven by WebDriver as a person would: by the words on buttons, links and labels.
 
+use crate::support::engine::network_lock;
 use crate::support::{Process, TIMEOUT, eventually, free_ports, http_client};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -12,6 +13,12 @@ use std::time::{Duration, Instant};
 /// The key by which WebDriver names an element.
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 pub const ENTER: &str = "\u{e007}";
+/// The start of a script: `found` is the element with some words, within the dialog if one is open.
+const FIND: &str = "const [selector, words] = arguments;
+    const all = (document.querySelector('dialog') ?? document).querySelectorAll(selector);
+    const nameOf = (one) => one.ariaLabel ?? (one.closest('label')?.firstChild ?? one).textContent;
+    const found = [...all].find((one) => one.checkVisibility() && !one.ariaDisabled && nameOf(one) === words);
+    found?.scrollIntoView({ block: 'center' });";
 
 static AXE: LazyLock<String> = LazyLock::new(|| {
     let found = Command::new("scripts/install-npm")
@@ -35,10 +42,14 @@ pub struct Browser {
     session: String,
     _driver: Process,
     _folder: tempfile::TempDir,
+    _network: std::fs::File,
 }
 
 impl Browser {
     pub fn start() -> Browser {
+        // Chromium breaks off its requests whenever an interface comes or goes.
+        let network = network_lock();
+        network.lock().expect("it can be locked");
         let ([address], folder) = (free_ports(), tempfile::tempdir().expect("a folder"));
         let driver = Command::new("chromedriver")
             .arg(format!("--port={}", address.port()))
@@ -84,6 +95,7 @@ impl Browser {
             session: format!("http://{address}/session/{id}"),
             _driver: driver,
             _folder: folder,
+            _network: network,
         }
     }
 
@@ -180,32 +192,35 @@ impl Browser {
         self.wait(text, || self.text().contains(text).then_some(()));
     }
 
-    /// Does something to the element with these words, within the dialog if one is open. Pages are drawn anew at any time.
+    /// Does something to the field with this label. Pages are drawn anew at any time.
     #[track_caller]
-    fn act(&self, selector: &str, words: &str, action: &str, body: &Value) {
-        let find = "const [selector, words] = arguments;
-            const all = (document.querySelector('dialog') ?? document).querySelectorAll(selector);
-            const nameOf = (one) => one.ariaLabel ?? (one.closest('label')?.firstChild ?? one).textContent;
-            const found = [...all].find((one) => one.checkVisibility() && !one.ariaDisabled && nameOf(one) === words);
-            found?.scrollIntoView({ block: 'center' });
-            return found;";
-        self.wait(&format!("there is `{words}`"), || {
-            let found = self.run(find, &[selector, words]);
+    fn act(&self, label: &str, action: &str, body: &Value) {
+        self.wait(&format!("there is `{label}`"), || {
+            let found = self.run(&format!("{FIND} return found;"), &["input, textarea", label]);
             let path = format!("element/{}/{action}", found[ELEMENT].as_str()?);
             self.try_send(Method::POST, &path, body).ok()
         });
     }
 
+    /// Clicks a button or link that nothing covers. WebDriver's own click aims at a place, where a live page may have another by then.
     #[track_caller]
     pub fn press(&self, words: &str) {
-        self.act("button, a", words, "click", &json!({}));
+        let click = "if (!found || found.disabled) return false;
+            const [{ x, y, width, height }] = found.getClientRects();
+            if (!found.contains(document.elementFromPoint(x + width / 2, y + height / 2))) return false;
+            found.focus();
+            found.click();
+            return true;";
+        self.wait(&format!("there is `{words}`"), || {
+            (self.run(&format!("{FIND} {click}"), &["button, a", words]) == true).then_some(())
+        });
     }
 
     /// Types into a field, in the place of what it has; into that of a file, its path.
     #[track_caller]
     pub fn fill(&self, label: &str, text: &str) {
-        self.act("input, textarea", label, "clear", &json!({}));
-        self.act("input, textarea", label, "value", &json!({"text": text}));
+        self.act(label, "clear", &json!({}));
+        self.act(label, "value", &json!({"text": text}));
     }
 
     /// Presses keys, wherever the focus is.

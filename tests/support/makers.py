@@ -140,6 +140,9 @@ class Handler(BaseHTTPRequestHandler):
         self.send_response(status)
         for name, value in (headers | {"Content-Length": len(told), "Content-Type": "application/json"}).items():
             self.send_header(name, value)
+        # sushy asks for that, and would use the connection again unless the answer says so too.
+        if self.close_connection:
+            self.send_header("Connection", "close")
         self.end_headers()
         self.wfile.write(told)
 
