@@ -22,6 +22,8 @@ pub struct Idle {
     pub permille: Vec<u64>,
     /// Memory of each node.
     pub resident_mib: Vec<u64>,
+    /// The code and constants of the program, where `size` is installed.
+    pub code_mb: Option<u64>,
 }
 
 /// One restart.
@@ -51,6 +53,7 @@ pub async fn rest(system: &System, time: Duration) -> Result<Idle> {
         kind: system.kind,
         permille,
         resident_mib: machine::resident_mib(&system.pids)?,
+        code_mb: machine::code_mb(system.pids[0]),
     })
 }
 

@@ -6,6 +6,7 @@ use std::fs;
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 /// Linux counts CPU time for `/proc` in hundredths of a second on every platform that this builds for.
@@ -117,6 +118,17 @@ pub fn resident_mib(pids: &[u32]) -> Result<Vec<u64>> {
         Ok(kib.context("no VmRSS")? >> 10)
     };
     pids.iter().map(resident).collect()
+}
+
+/// The code and constants of the program that a process runs, in MB, as `size` counts them.
+pub fn code_mb(pid: u32) -> Option<u64> {
+    let output = Command::new("size")
+        .arg(format!("/proc/{pid}/exe"))
+        .output()
+        .ok()?;
+    let table = String::from_utf8(output.stdout).ok()?;
+    let bytes: u64 = table.lines().nth(1)?.split_whitespace().next()?.parse().ok()?;
+    Some(bytes / 1_000_000)
 }
 
 /// The disk usage of the files below a directory; hard links count once.

@@ -69,7 +69,7 @@ struct Options {
     /// Measure one system only
     #[arg(long, value_name = "SYSTEM", conflicts_with = "write")]
     system: Option<Kind>,
-    /// A few minutes instead of fifty; shows that it runs, compares nothing
+    /// A few minutes instead of an hour; shows that it runs, compares nothing
     #[arg(long)]
     quick: bool,
     /// In the load part, measure only clusters of these sizes
@@ -103,7 +103,7 @@ impl Options {
     /// The named parts, or all if none is named.
     fn parts(&self) -> Vec<Part> {
         if !(self.nodes.is_empty() && self.clients.is_empty() && self.work.is_empty()) {
-            vec![Part::Load]
+            vec![Part::Load, Part::Shared]
         } else if self.only.is_empty() {
             Part::value_variants().to_vec()
         } else {

@@ -40,7 +40,10 @@ impl Bench<'_> {
 
     async fn part(&self, part: Part, report: &mut Report) -> Result<()> {
         if !self.kinds.contains(&Kind::Onward)
-            && !matches!(part, Part::Load | Part::Keys | Part::Growth | Part::Rest)
+            && !matches!(
+                part,
+                Part::Load | Part::Shared | Part::Keys | Part::Growth | Part::Rest
+            )
         {
             return Ok(());
         }
@@ -49,7 +52,10 @@ impl Bench<'_> {
         let dir = self.dir.join(format!("{part:?}"));
         std::fs::create_dir_all(&dir)?;
         match part {
-            Part::Load => report.load = Some(begun.end(self.load(&dir).await?)?),
+            Part::Load => {
+                report.load = Some(begun.end(self.load(&dir, |cell| !is_shared_by_many(cell)).await?)?)
+            }
+            Part::Shared => report.shared = Some(begun.end(self.load(&dir, is_shared_by_many).await?)?),
             Part::Access => {
                 let plan = Plan {
                     nodes: vec![3],
@@ -62,12 +68,16 @@ impl Bench<'_> {
                     kinds,
                     ..*self
                 };
-                report.access = Some(begun.end(bench.load(&dir).await?)?);
+                report.access = Some(begun.end(bench.load(&dir, |_| true).await?)?);
             }
             Part::Objects => report.objects = Some(begun.end(objects::measure(plan, programs, &dir).await?)?),
             Part::Keys => {
-                let points =
-                    growth::measure(&plan.growth, &[Grown::Keys], self.kinds, programs, &dir).await?;
+                let sizes = growth::Sizes {
+                    rounds: plan.rounds,
+                    measured: plan.keys_measured,
+                    ..plan.growth.clone()
+                };
+                let points = growth::measure(&sizes, &[Grown::Keys], self.kinds, programs, &dir).await?;
                 report.keys = Some(begun.end(points)?);
             }
             Part::Growth => {
@@ -111,10 +121,11 @@ impl Bench<'_> {
 
     /// Each round starts the systems that are compared with each other on empty directories, and loads them in turn with each
     /// number of clients: a virtual machine's speed may change within minutes, and is to change for all of them.
-    async fn load(&self, dir: &Path) -> Result<Vec<Cell>> {
+    async fn load(&self, dir: &Path, is_wanted: fn(&Cell) -> bool) -> Result<Vec<Cell>> {
         let mut all = Vec::new();
         for nodes in self.plan.nodes.iter().copied() {
             let mut cells = self.cells(nodes);
+            cells.retain(|(cell, _)| is_wanted(cell));
             for round in 0..self.plan.rounds {
                 for shares in [false, true] {
                     let kinds = self.kinds.iter().copied().filter(|kind| kind.shares() == shares);
@@ -165,7 +176,10 @@ impl Bench<'_> {
         cells: &mut [(Cell, Sample)],
     ) -> Result<()> {
         let mut systems = Vec::new();
-        for kind in kinds {
+        for kind in kinds
+            .into_iter()
+            .filter(|kind| cells.iter().any(|(cell, _)| cell.kind == *kind))
+        {
             let dir = dir.join(format!("{kind:?}"));
             systems.push(System::start(kind, nodes, self.programs, &dir).await?);
         }
@@ -236,6 +250,11 @@ impl Bench<'_> {
         let processors = ProcessorTime::now()?;
         Ok(Testbed { run, processors })
     }
+}
+
+/// The cases of the part `shared`; all others are of `load`.
+fn is_shared_by_many(cell: &Cell) -> bool {
+    cell.kind.shares() && cell.work == Work::Put && cell.nodes > 1 && cell.clients >= 256
 }
 
 /// The environment in which a part is measured.

@@ -9,6 +9,8 @@ use std::time::Duration;
 pub enum Part {
     /// Durable writes and linearizable reads, beside etcd
     Load,
+    /// Writes of hundreds of clients that share a connection to each node, beside etcd
+    Shared,
     /// The cost of access control: writes and reads with it and without
     Access,
     /// Commits by programs of ZODB, beside stock ZEO and beside puts
@@ -33,7 +35,7 @@ pub enum Part {
 
 /// How much is done of each part.
 pub struct Plan {
-    /// For the load part: how often each system is measured, in turn.
+    /// For the parts of load and keys: how often each system is measured, in turn.
     pub rounds: u32,
     /// For the load part: the node counts.
     pub nodes: Vec<usize>,
@@ -45,6 +47,8 @@ pub struct Plan {
     pub measured: Duration,
     /// How far work grows.
     pub growth: Sizes,
+    /// How long each round with stored keys is measured: together they are to include flushes and a compaction.
+    pub keys_measured: Duration,
     /// Syncs of each kind of file.
     pub syncs: usize,
     /// The duration of the overload, and of the peak before it: long enough for memtables to be flushed in each, as in
@@ -86,6 +90,7 @@ impl Plan {
                 warm_up,
                 measured,
             },
+            keys_measured: Duration::from_secs(15),
             syncs: 4_000,
             overload: Duration::from_secs(20),
             handovers: 20,
@@ -103,7 +108,7 @@ impl Plan {
             rounds: 1,
             nodes: vec![1, 3],
             work: vec![
-                (Work::Put, vec![1, 64]),
+                (Work::Put, vec![1, 64, 256]),
                 (Work::Batch, vec![16]),
                 (Work::ReadLeader, vec![64]),
                 (Work::ReadFollowers, vec![64]),
@@ -119,6 +124,7 @@ impl Plan {
                 warm_up,
                 measured,
             },
+            keys_measured: measured,
             syncs: 500,
             overload: measured,
             handovers: 3,

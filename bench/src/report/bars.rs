@@ -13,6 +13,8 @@ const RESTART_MS: u64 = 2000;
 /// An idle node must use less than this, in thousandths of one core, and hold less than this.
 const IDLE_PERMILLE: u64 = 10;
 const IDLE_MIB: u64 = 40;
+/// The code of the binary is to be no larger than this, in MB.
+const CODE_MB: u64 = 65;
 /// The percentage of the peak rate that must remain at four times the load.
 const OVERLOAD_PERCENT: u64 = 80;
 /// The least speed of a rejoin, and the limit for the p99 of writes meanwhile, as a multiple of the quiet p99.
@@ -69,7 +71,7 @@ impl Bar {
 /// All targets for which the report has measurements.
 pub(super) fn of(report: &Report) -> Vec<Bar> {
     let mut bars = Vec::new();
-    if let Some(part) = &report.load {
+    for part in report.load.iter().chain(&report.shared) {
         bars.extend(load(&part.found));
     }
     let pairs = report.access.iter().flat_map(|part| part.found.as_chunks().0);
@@ -327,6 +329,14 @@ fn standing(report: &Report) -> Vec<Bar> {
             )
             .with_merit((most as f64).recip()),
         );
+        bars.extend(ours.code_mb.map(|mb| {
+            Bar::new(
+                format!("at most {CODE_MB} MB of code"),
+                format!("{mb} MB"),
+                mb <= CODE_MB,
+            )
+            .with_merit((mb as f64).recip())
+        }));
     }
     bars
 }

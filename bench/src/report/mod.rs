@@ -70,7 +70,9 @@ pub struct Part<T> {
 pub struct Report {
     /// Writes and reads under load.
     pub load: Option<Part<Vec<Cell>>>,
-    /// The same with access and without.
+    /// Writes of many clients over shared connections.
+    pub shared: Option<Part<Vec<Cell>>>,
+    /// Writes and reads with access and without.
     pub access: Option<Part<Vec<Cell>>>,
     /// Commits by programs of ZODB.
     pub objects: Option<Part<Vec<Commits>>>,
@@ -112,6 +114,7 @@ impl Report {
             }
         }
         take(&mut self.load, newer.load);
+        take(&mut self.shared, newer.shared);
         take(&mut self.access, newer.access);
         take(&mut self.objects, newer.objects);
         take(&mut self.keys, newer.keys);
@@ -175,6 +178,7 @@ impl Report {
         }
         [
             run(self.load.as_ref()),
+            run(self.shared.as_ref()),
             run(self.access.as_ref()),
             run(self.objects.as_ref()),
             run(self.keys.as_ref()),

@@ -29,7 +29,10 @@ pub(super) fn markdown(report: &Report, folder: &str) -> String {
     }
     page.bars(&bars::of(report));
     if let Some(part) = &report.load {
-        page.load(part);
+        page.load(part, "");
+    }
+    if let Some(part) = &report.shared {
+        page.load(part, ", by many clients over shared connections");
     }
     if let Some(part) = &report.access {
         page.access(part);
@@ -144,7 +147,7 @@ impl Page {
         self.table(&columns, rows);
     }
 
-    fn load(&mut self, part: &Part<Vec<Cell>>) {
+    fn load(&mut self, part: &Part<Vec<Cell>>, by: &str) {
         let titles = [
             (Work::Put, format!("Durable writes of {VALUE_BYTES} bytes")),
             (
@@ -162,7 +165,7 @@ impl Page {
             if cells.is_empty() {
                 continue;
             }
-            self.head(&title, &part.run);
+            self.head(&format!("{title}{by}"), &part.run);
             let rate = format!(">{}/s", work.unit());
             let columns = [
                 ">nodes",
@@ -358,11 +361,22 @@ impl Page {
     fn rest(&mut self, part: &Part<Vec<Idle>>) {
         self.head("Three nodes at rest", &part.run);
         self.table(
-            &["system", ">CPU of one core, each node", ">memory, each node"],
+            &[
+                "system",
+                ">CPU of one core, each node",
+                ">memory, each node",
+                ">code",
+            ],
             part.found.iter().map(|idle| {
                 let percent: Vec<String> = idle.permille.iter().copied().map(in_percent).collect();
                 let mib: Vec<String> = idle.resident_mib.iter().map(|mib| format!("{mib} MiB")).collect();
-                vec![idle.kind.name().to_owned(), percent.join(", "), mib.join(", ")]
+                let code = idle.code_mb.map(|mb| format!("{mb} MB")).unwrap_or_default();
+                vec![
+                    idle.kind.name().to_owned(),
+                    percent.join(", "),
+                    mib.join(", "),
+                    code,
+                ]
             }),
         );
     }
