@@ -281,6 +281,10 @@ async fn records(session: &mut Session<'_>, zone: &str) -> Result<Vec<Records>> 
     Ok(listed.items)
 }
 
+async fn records_at(session: &Session<'_>, zone: &str, name: &str) -> Result<Vec<Records>> {
+    Ok(session.client.zone_records_at(zone, name).await?.value.items)
+}
+
 async fn diff(session: &mut Session<'_>, Compare { zone, file }: Compare) -> Result {
     let (text, sources) = includes::read(session.output, &file, &zone.zone)?;
     let difference = session.client.zone_diff(&zone.stored(), &Text { text }).await;

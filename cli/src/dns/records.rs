@@ -1,6 +1,6 @@
 //! `onward dns record`.
 
-use super::{InView, records, reverse};
+use super::{InView, records, records_at, reverse};
 use crate::shell::{Cell, Failure, Result, Session, Table, commands, examples};
 use clap::Args;
 use onward_api::wire::zones::{Change, Changes, Records, Text};
@@ -73,17 +73,15 @@ fn whole(name: &str, zone: &str) -> String {
 
 impl Which {
     /// Their data as it is.
-    async fn present(&self, session: &mut Session<'_>) -> Result<Vec<String>> {
+    async fn present(&self, session: &Session<'_>) -> Result<Vec<String>> {
         let mut name = whole(&self.name, &self.zone.zone);
         if let Some(view) = &self.zone.view {
             name += &format!("{view}._view.");
         }
-        let is_it =
-            |set: &Records| set.kind.eq_ignore_ascii_case(&self.kind) && set.name.eq_ignore_ascii_case(&name);
-        let found = records(session, &self.zone.stored())
-            .await?
+        let sets = records_at(session, &self.zone.stored(), &name).await?;
+        let found = sets
             .into_iter()
-            .find(is_it);
+            .find(|set| set.kind.eq_ignore_ascii_case(&self.kind));
         Ok(found.map(|set| set.data).unwrap_or_default())
     }
 }
@@ -115,11 +113,7 @@ async fn complete(session: &mut Session<'_>, zone: &str, data: &mut String) -> R
     if !target.rsplit_once('.').is_some_and(|(_, top)| is_top(top)) || relative == format!("{target}.") {
         return Ok(());
     }
-    if records(session, zone)
-        .await?
-        .iter()
-        .all(|set| set.name != relative)
-    {
+    if records_at(session, zone, &relative).await?.is_empty() {
         session.output.message(&format!(
             "`{target}` counts as a whole name, since there is no `{relative}`"
         ));

@@ -1,6 +1,6 @@
 //! The reverse names of addresses.
 
-use super::records;
+use super::{records, records_at};
 use crate::shell::{Failure, Result, Session};
 use onward_api::wire::zones::{Change, Records};
 use std::collections::BTreeMap;
@@ -76,9 +76,12 @@ pub(super) async fn changes(
     {
         let Some(holder) = holder(&name) else { continue };
         let gone = pointer(&name, Vec::new());
-        let is_ours =
-            |set: &Records| (&set.name, &set.kind) == (&gone.name, &gone.kind) && set.data == [host];
-        if records(session, &holder).await?.iter().any(is_ours) {
+        let is_ours = |set: &Records| set.kind == gone.kind && set.data == [host];
+        if records_at(session, &holder, &gone.name)
+            .await?
+            .iter()
+            .any(is_ours)
+        {
             changes.entry(holder).or_default().push(gone);
         }
     }
@@ -98,12 +101,8 @@ async fn create(session: &mut Session<'_>, address: IpAddr, like: &str) -> Resul
         .join(".");
     let model = session.client.zone_get(like).await?.value;
     let mut text = format!("@ {} SOA {}\n", model.soa_ttl, model.soa);
-    let apex = format!("{}.", model.name);
-    for set in records(session, like)
-        .await?
-        .iter()
-        .filter(|set| set.name == apex && set.kind == "NS")
-    {
+    let at_apex = records_at(session, like, &model.name).await?;
+    for set in at_apex.iter().filter(|set| set.kind == "NS") {
         text.extend(
             set.data
                 .iter()

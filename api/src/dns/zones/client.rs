@@ -32,6 +32,11 @@ impl Client {
         self.read(ZONE_RECORDS.with(&[&zone])?.page(page)).await
     }
 
+    /// Lists the records of one whole name in a zone.
+    pub async fn zone_records_at(&self, zone: &str, name: &str) -> List<Records> {
+        self.read(ZONE_RECORDS.with(&[&zone])?.query("name", name)).await
+    }
+
     /// Creates or replaces a zone from a master file.
     pub async fn zone_replace(&self, zone: &str, text: &Text, expect: Option<u64>) -> Done {
         self.zone_import(zone, text, false, expect).await

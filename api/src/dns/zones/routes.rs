@@ -102,7 +102,8 @@ query! {
 
 async fn list_records(app: App, Path(zone): Path<String>, Params(query): Params<WhichRecords>) -> Answer {
     let (zone, fresh, which) = (name(&zone)?, query.fresh, query.page);
-    let only = query.name.as_deref().map(name).transpose()?;
+    let only = query.name.as_deref().map(name).transpose();
+    let only = only.map_err(|error| Invalid::new("name", error.reason))?;
     // The last type and name of the previous page.
     let after = RECORDS.text(which.cursor.as_deref())?;
     let after = after.and_then(|after| {
