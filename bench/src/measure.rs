@@ -53,7 +53,7 @@ impl Bench<'_> {
         std::fs::create_dir_all(&dir)?;
         match part {
             Part::Load => {
-                report.load = Some(begun.end(self.load(&dir, |cell| !is_shared_by_many(cell)).await?)?)
+                report.load = Some(begun.end(self.load(&dir, |cell| !is_shared_by_many(cell)).await?)?);
             }
             Part::Shared => report.shared = Some(begun.end(self.load(&dir, is_shared_by_many).await?)?),
             Part::Access => {
