@@ -256,6 +256,8 @@ fn apps_run_in_containers() {
         let networks = engine.docker(&["network", "ls", "--quiet", "--filter", "driver=bridge"]);
         (shop, site) == ((Vec::new(), 0), (Vec::new(), 0)) && networks.is_empty()
     });
+    // One that was made to read an image, just when the node or the engine died, goes after an hour.
+    engine.docker(&["container", "prune", "--force", "--filter", "label=onward.opened"]);
     let others = engine.docker(&["ps", "--all", "--format", "{{.Names}}"]);
     assert_eq!(others, "somebody-s");
 }

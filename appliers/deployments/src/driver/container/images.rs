@@ -2,7 +2,7 @@
 
 use super::engine::{Engine, EngineError};
 use super::output::{begin, note};
-use super::volumes::export;
+use super::volumes::{close_forgotten, export};
 use crate::build::BuildError;
 use crate::git::{Login, Logins};
 use bollard::auth::DockerCredentials;
@@ -264,6 +264,7 @@ impl Images {
 
     /// Removes the images of unneeded builds, and those fetched only for them. Returns how many stay.
     pub(crate) async fn keep_only(&self, is_needed: impl Fn(&str) -> bool) -> Result<usize, EngineError> {
+        close_forgotten(&self.engine).await?;
         let options = ListImagesOptionsBuilder::default().build();
         let listed = self.engine.ask("listing images", async |docker| {
             docker.list_images(Some(options)).await

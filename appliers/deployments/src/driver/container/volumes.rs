@@ -8,15 +8,21 @@ use crate::driver::DriverError;
 use crate::environment;
 use bollard::models::{ContainerCreateBody, ImageConfig};
 use bollard::query_parameters::{
-    CreateContainerOptions, DownloadFromContainerOptionsBuilder, RemoveContainerOptionsBuilder,
+    CreateContainerOptions, DownloadFromContainerOptionsBuilder, ListContainersOptionsBuilder,
+    RemoveContainerOptionsBuilder,
 };
 use futures::StreamExt;
 use onward_statemachine::deployments::apps::Name;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use tokio::io::AsyncWriteExt;
+
+/// The label of a container that is made only to read its image.
+const OPENED: &str = "onward.opened";
+/// A younger one may be in use, also by another node on the same engine.
+const OPENED_MAX_S: i64 = 3600;
 
 impl ContainerDriver {
     /// Where the container has the folder for the data of its app.
@@ -129,6 +135,7 @@ pub(super) async fn export(
         image: Some(image.to_owned()),
         // The container never runs, but needs a command, which an image may lack.
         cmd: Some(vec!["none".to_owned()]),
+        labels: Some(HashMap::from([(OPENED.to_owned(), image.to_owned())])),
         ..ContainerCreateBody::default()
     };
     let made = engine.ask("opening an image", async |docker| {
@@ -153,15 +160,40 @@ pub(super) async fn export(
         Ok(file.sync_all().await?)
     });
     let written = written.await;
+    close(engine, &container).await;
+    written
+}
+
+async fn close(engine: &Engine, container: &str) {
     let options = RemoveContainerOptionsBuilder::default()
         .force(true)
         .v(true)
         .build();
     let removed = engine.ask("closing an image", async |docker| {
-        docker.remove_container(&container, Some(options)).await
+        docker.remove_container(container, Some(options)).await
     });
     if let Err(error) = removed.await {
         tracing::warn!(%error, container, "a container that was made to read an image stays");
     }
-    written
+}
+
+/// Removes what [`export`] left when its node or the engine died in the middle.
+pub(super) async fn close_forgotten(engine: &Engine) -> Result<(), EngineError> {
+    let filters = HashMap::from([("label", vec![OPENED])]);
+    let options = ListContainersOptionsBuilder::default()
+        .all(true)
+        .filters(&filters)
+        .build();
+    let listed = engine.ask("listing containers", async |docker| {
+        docker.list_containers(Some(options)).await
+    });
+    let before = chrono::Utc::now().timestamp() - OPENED_MAX_S;
+    for container in listed.await? {
+        if let Some(id) = container.id
+            && container.created.is_some_and(|created| created < before)
+        {
+            close(engine, &id).await;
+        }
+    }
+    Ok(())
 }
