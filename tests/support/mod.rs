@@ -246,7 +246,16 @@ impl Cluster {
             if answer.is_ok_and(|answer| answer.status().is_success()) {
                 return process;
             }
-            let ended = process.0.try_wait().expect("a child");
+            let mut ended = process.0.try_wait().expect("a child");
+            // A port of the killed node can stay taken for a moment.
+            let is_held = || {
+                last_lines(&node.dir, 20)
+                    .unwrap_or_default()
+                    .contains("the port is in use")
+            };
+            if ended.is_some() && is_held() {
+                (process, ended) = (self.spawn_with(node, arguments, environment), None);
+            }
             assert!(
                 ended.is_none() && Instant::now() < deadline,
                 "node {} is not ready ({ended:?}); the end of its log:\n{}",
