@@ -229,6 +229,11 @@ fn apps_run_in_containers() {
         containers(&engine, "bare") == (Vec::new(), 0)
     });
 
+    eventually("the containers that were made to read images are gone", || {
+        let opened = ["ps", "--all", "--quiet", "--filter", "label=onward.opened"];
+        engine.docker(&opened).is_empty()
+    });
+
     // The container outlives its node, which finds it again; and is replaced once when the engine dies.
     let before = containers(&engine, "shop").0;
     let status = cluster.cli(&["app", "get", "shop", "-o", "json"]);
