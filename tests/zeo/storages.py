@@ -1,4 +1,4 @@
-"""What programs rely on, besides the suites: a quota, history for a time, packs that take garbage and blobs, merging undo.
+"""What programs rely on, besides the suites: a quota, history for a time, packs that take garbage and blobs, merges.
 
     ONWARD=path/to/onward python tests/zeo/storages.py
 """
@@ -146,9 +146,56 @@ def undo(node: Node) -> None:
     db.close()
 
 
+class Peak(Length):
+    """A class of an application that merges in its own way."""
+
+    def _p_resolveConflict(self, old: int, committed: int, wanted: int) -> int:
+        return max(committed, wanted)
+
+
+class Watched(ClientStorage):
+    """A client that counts the conflicts which the server leaves to it."""
+
+    resolved = 0
+
+    def tryToResolveConflict(self, *arguments: bytes) -> bytes:
+        self.resolved += 1
+        return super().tryToResolveConflict(*arguments)
+
+
+def counters(node: Node) -> None:
+    """The server merges counters, and leaves all else to the client, which then sees what was committed."""
+    storage = Watched(node.zeo, "counted")
+    ours, theirs = ZODB.DB(storage), ZODB.DB(ClientStorage(node.zeo, "counted", server_sync=True))
+    root = ours.open().root()
+
+    def collide(*objects: Length) -> tuple[list[int], int]:
+        """Another client adds 5 to each while this one adds 2; returns their values, and how many this one merged."""
+        root["objects"] = objects
+        transaction.commit()
+        storage.resolved = 0
+        for one in objects:
+            one.change(2)
+        with theirs.transaction() as connection:
+            for one in connection.root()["objects"]:
+                one.change(5)
+        transaction.commit()
+        values = [one() for one in objects]
+        with theirs.transaction() as connection:
+            assert [one() for one in connection.root()["objects"]] == values
+        return values, storage.resolved
+
+    assert collide(Length(1), Length(-300)) == ([8, -293], 0)
+    assert collide(Length(1), Peak(1), Length(0.5)) == ([8, 6, 7.5], 2)
+    assert collide(Length(2**63 - 7)) == ([2**63], 1)
+    assert collide(*(Length() for _ in range(1100))) == ([7] * 1100, 100)
+    ours.close()
+    theirs.close()
+
+
 def main() -> int:
     with running(nodes=1) as cluster:
-        for check in (quota, history, garbage, blobs, undo):
+        for check in (quota, history, garbage, blobs, undo, counters):
             check(cluster.nodes[0])
     return 0
 

@@ -10,6 +10,7 @@ mod blobs;
 mod bytes;
 mod calls;
 mod config;
+mod conflicts;
 mod connected;
 mod exception;
 mod feed;

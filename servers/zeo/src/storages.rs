@@ -38,7 +38,7 @@ pub struct Counts {
     pub commits: AtomicU64,
     pub aborts: AtomicU64,
     pub conflicts: AtomicU64,
-    /// Conflicts after which the client voted again, with success.
+    /// Conflicts after which a second vote succeeded.
     pub resolved: AtomicU64,
 }
 

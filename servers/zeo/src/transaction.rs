@@ -4,22 +4,23 @@
 //! come between them. The vote takes the rest. Once it is settled without conflicts, the transaction belongs to the cluster: it can
 //! be committed whoever leads.
 
+use crate::blobs;
+use crate::conflicts::{self, Conflicting};
 use crate::exception::PythonException;
 use crate::log::{CommitError, propose, propose_with};
 use crate::storages::Live;
-use crate::{blobs, bytes};
 use onward_node::NodeContext;
 use onward_statemachine::objects::{
-    self, Command, Conflict, DataLocation, Failure, Load, Oid, Op, Phase, Piece, Refusal, Reply, Storage,
-    Tid, VoteRequest, VoteResult,
+    self, Command, Oid, Op, Phase, Piece, Refusal, Reply, Storage, Tid, VoteRequest, VoteResult,
 };
-use onward_statemachine::{Actor, Fault, NodeId, Revision, View};
+use onward_statemachine::{Actor, NodeId, Revision};
 use onward_zodb::Value;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// How much of the data go to the log at a time, in bytes.
 const PART_BYTES: usize = 1 << 20;
+/// The most counters that the server merges in one transaction. They all go into one vote; further ones are left to the client.
+const MERGED_MAX: usize = 1000;
 
 /// The access to the log that transactions use.
 #[derive(Clone)]
@@ -49,6 +50,8 @@ pub struct Transaction {
     pub is_ready: bool,
     /// Whether its last vote found conflicts.
     pub had_conflicts: bool,
+    /// The counters that the server merged, which the client has to load anew.
+    pub merged: Vec<Oid>,
 }
 
 /// The result of a vote, for the client.
@@ -59,9 +62,8 @@ pub struct VoteReply {
 
 pub enum VoteOutcome {
     /// No conflicts; with the oids that undo wrote.
-    Ready(Vec<objects::Oid>),
-    /// The conflicts, each with the data that the client wanted to write.
-    Conflicts(Vec<(Conflict, Vec<u8>)>),
+    Ready(Vec<Oid>),
+    Conflicts(Vec<Conflicting>),
 }
 
 impl Transaction {
@@ -83,6 +85,7 @@ impl Transaction {
             failed: None,
             is_ready: false,
             had_conflicts: false,
+            merged: Vec::new(),
         }
     }
 
@@ -100,7 +103,7 @@ impl Transaction {
     }
 
     /// Adds the blob of an object that the transaction stores.
-    pub fn add_blob(&mut self, oid: objects::Oid, blob: objects::Blob) {
+    pub fn add_blob(&mut self, oid: Oid, blob: objects::Blob) {
         self.ballot.blobs.push((oid, blob));
     }
 
@@ -127,6 +130,20 @@ impl Transaction {
             }
         }
         number
+    }
+
+    /// Stores the merged counters for the next vote, and returns the conflicts that are left to the client.
+    pub fn merge(&mut self, mut conflicts: Vec<Conflicting>) -> Vec<Conflicting> {
+        conflicts.retain(|Conflicting { conflict, merged, .. }| {
+            let Some(merged) = merged.as_ref().filter(|_| self.merged.len() < MERGED_MAX) else {
+                return true;
+            };
+            let (oid, read, data) = (conflict.oid, conflict.actual, self.take(merged));
+            self.add(Op::Store { oid, read, data });
+            self.merged.push(oid);
+            false
+        });
+        conflicts
     }
 
     pub fn fail(&mut self, why: impl Into<PythonException>) {
@@ -222,7 +239,11 @@ impl Log {
             VoteResult::Ready { undone } => Ok(VoteOutcome::Ready(undone)),
             VoteResult::Failed(failure) => Err((&failure).into()),
             VoteResult::Conflicts(conflicts) => {
-                self.mergeable(transaction, conflicts).map(VoteOutcome::Conflicts)
+                let reader = &self.context.reader;
+                let found = reader.read(|view| conflicts::read(view, self.storage, transaction, conflicts));
+                found
+                    .map(VoteOutcome::Conflicts)
+                    .map_err(|failure| (&failure).into())
             }
             VoteResult::Waiting => Err(PythonException::lost()),
         };
@@ -246,83 +267,6 @@ impl Log {
                 None => return VoteResult::Waiting,
             }
         }
-    }
-
-    /// Conflicts with the data that the client wanted to write, or that undoing would put back. An application may want to see that
-    /// it cannot undo something, so of the latter only those go to the client that it can merge for certain.
-    fn mergeable(
-        &self,
-        transaction: Revision,
-        conflicts: Vec<Conflict>,
-    ) -> Result<Vec<(Conflict, Vec<u8>)>, PythonException> {
-        let wanted = self
-            .context
-            .reader
-            .read(|view| self.wanted(view, transaction, conflicts));
-        let unmerged = wanted
-            .iter()
-            .filter(|wanted| wanted.is_undone && !merges(&wanted.data));
-        let changed: Vec<_> = unmerged.map(|wanted| wanted.conflict.oid).collect();
-        match changed.is_empty() {
-            true => Ok(wanted
-                .into_iter()
-                .map(|ConflictingData { conflict, data, .. }| (conflict, data))
-                .collect()),
-            false => Err((&Failure::ChangedSince(changed)).into()),
-        }
-    }
-
-    fn wanted(
-        &self,
-        view: &dyn View,
-        transaction: Revision,
-        conflicts: Vec<Conflict>,
-    ) -> Result<Vec<ConflictingData>, Fault> {
-        let Some(row) = objects::pending(view, self.storage, transaction)? else {
-            return Ok(Vec::new());
-        };
-        let parts: HashMap<u32, u32> = row
-            .stored
-            .iter()
-            .map(|stored| (stored.data, stored.parts))
-            .collect();
-        // The last one counts.
-        let stored: HashMap<Oid, DataLocation> = row
-            .ballot
-            .ops
-            .iter()
-            .filter_map(|op| match *op {
-                Op::Store { oid, data, .. } => {
-                    let parts = *parts.get(&data)?;
-                    Some((
-                        oid,
-                        DataLocation::Stored {
-                            transaction,
-                            data,
-                            parts,
-                        },
-                    ))
-                }
-                _ => None,
-            })
-            .collect();
-        let wanted = |conflict: Conflict| {
-            let Conflict { oid, expected, .. } = conflict;
-            let data = match stored.get(&oid) {
-                Some(place) => objects::bytes(view, self.storage, oid, *place)?,
-                None => match objects::load_before(view, self.storage, oid, expected)? {
-                    Load::Found { bytes, .. } => bytes,
-                    Load::Unknown | Load::NotYet | Load::Deleted { .. } => Vec::new(),
-                },
-            };
-            let is_undone = !stored.contains_key(&oid);
-            Ok(ConflictingData {
-                conflict,
-                data,
-                is_undone,
-            })
-        };
-        conflicts.into_iter().map(wanted).collect()
     }
 
     pub async fn finish(&self, transaction: Revision) -> Result<Tid, PythonException> {
@@ -353,33 +297,9 @@ impl Log {
     }
 }
 
-/// The data that conflict with the stored state.
-struct ConflictingData {
-    conflict: Conflict,
-    data: Vec<u8>,
-    /// Whether undoing would put them back.
-    is_undone: bool,
-}
-
-/// Whether every client can merge changes of such an object: the classes of BTrees, which ZODB cannot do without.
-fn merges(record: &[u8]) -> bool {
-    onward_zodb::records::class_name(record).is_ok_and(|name| name.starts_with("BTrees."))
-}
-
 fn exception(error: &CommitError) -> PythonException {
     match error {
         CommitError::Refused(refusal) => refusal.into(),
         CommitError::Other(why) => PythonException::storage_error(why),
     }
-}
-
-/// A conflict as a client resolves it.
-pub fn conflict(conflict: &Conflict, data: Vec<u8>) -> Value {
-    let text = |name: &str| Value::Text(name.to_owned());
-    let serials = Value::Tuple(vec![bytes::tid(conflict.actual), bytes::tid(conflict.expected)]);
-    Value::Dict(vec![
-        (text("oid"), bytes::oid(conflict.oid)),
-        (text("serials"), serials),
-        (text("data"), bytes::bytes(data)),
-    ])
 }

@@ -2,10 +2,11 @@
 
 use super::{Done, Session, TOLD_MAX};
 use crate::bytes;
+use crate::conflicts::Conflicting;
 use crate::exception::PythonException;
 use crate::session::Answer;
 use crate::storages::count;
-use crate::transaction::{Log, Transaction, VoteOutcome, VoteReply, conflict};
+use crate::transaction::{Log, Transaction, VoteOutcome, VoteReply};
 use onward_statemachine::Revision;
 use onward_statemachine::objects::Tid;
 use onward_zodb::Value;
@@ -57,36 +58,42 @@ impl Session {
     }
 
     pub(super) fn voted(&mut self, id: Value, VoteReply { began, answer }: VoteReply) {
-        let storage = self.storage.clone();
-        if let Some(open) = &mut self.transaction {
-            open.began = began;
-            open.is_ready = matches!(answer, Ok(VoteOutcome::Ready(_)));
-            if let (true, true, Some(storage)) = (open.is_ready, open.had_conflicts, &storage) {
-                count(&storage.counts.resolved);
-            }
-            open.had_conflicts = matches!(answer, Ok(VoteOutcome::Conflicts(_)));
+        let (Some(open), Some(storage)) = (&mut self.transaction, self.storage.clone()) else {
+            return self.reply(
+                id,
+                Err(PythonException::transaction_error("no transaction is under way")),
+            );
+        };
+        open.began = began;
+        open.is_ready = matches!(answer, Ok(VoteOutcome::Ready(_)));
+        if open.is_ready && open.had_conflicts {
+            count(&storage.counts.resolved);
         }
+        open.had_conflicts = matches!(answer, Ok(VoteOutcome::Conflicts(_)));
         let answer = match answer {
-            Ok(VoteOutcome::Ready(undone)) => Ok(Value::List(undone.into_iter().map(bytes::oid).collect())),
+            Ok(VoteOutcome::Ready(mut written)) => {
+                written.append(&mut open.merged);
+                written.into_iter().map(bytes::oid).collect()
+            }
             Ok(VoteOutcome::Conflicts(conflicts)) => {
-                storage.inspect(|storage| count(&storage.counts.conflicts));
-                Ok(Value::List(
-                    conflicts
-                        .into_iter()
-                        .map(|(what, data)| conflict(&what, data))
-                        .collect(),
-                ))
+                count(&storage.counts.conflicts);
+                let left = open.merge(conflicts);
+                if left.is_empty() {
+                    if let Err(exception) = self.vote(id.clone(), self.transactions_of(&storage)) {
+                        self.reply(id, Err(exception));
+                    }
+                    return;
+                }
+                left.into_iter().map(Conflicting::into_value).collect()
             }
             Err(exception) => {
                 self.give_up();
-                Err(exception)
+                return self.reply(id, Err(exception));
             }
         };
-        if answer.is_ok() {
-            let patience = self.server.transaction_patience();
-            self.deadline = patience.map(|patience| Instant::now() + patience);
-        }
-        self.reply(id, answer);
+        let patience = self.server.transaction_patience();
+        self.deadline = patience.map(|patience| Instant::now() + patience);
+        self.reply(id, Ok(Value::List(answer)));
     }
 
     pub(super) fn finished(&mut self, id: Value, finished: Result<Tid, PythonException>) {
