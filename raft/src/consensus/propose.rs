@@ -206,7 +206,7 @@ impl NodeCore {
     ) {
         // The outcome of a duplicate was read from the state.
         let is_new = matches!(outcome, Outcome::Accepted { revision, .. } if revision == at);
-        if is_blind && is_new {
+        if (is_blind && is_new) || self.is_state_confirmed(at) {
             return answer(Proposed::Done(outcome));
         }
         self.tasks().spawn({

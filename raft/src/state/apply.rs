@@ -170,7 +170,7 @@ impl StateStore {
         (batch, landing)
     }
 
-    /// Sends the outcomes of a written batch, and wakes the readers that wait for its revision.
+    /// Wakes the readers that wait for the revision of a written batch, and sends its outcomes.
     fn settle(&mut self, landing: Landing) {
         let Landing {
             begun,
@@ -193,12 +193,13 @@ impl StateStore {
         let took = begun.elapsed();
         counters.apply_batch.count(took);
         counters.steps.apply.count_many(took, answers.len() as u64);
+        // First, so that whoever has an outcome finds its revision applied.
+        self.state.applied.send_replace(Revision(last.index));
         for (responder, answer) in answers {
             if let Some(responder) = responder {
                 responder.send(answer);
             }
         }
-        self.state.applied.send_replace(Revision(last.index));
         if is_marked {
             self.state.marks.send_replace(mark);
         }

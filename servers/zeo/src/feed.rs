@@ -40,6 +40,18 @@ struct Recent {
     is_packing: bool,
 }
 
+impl Recent {
+    fn extend(&mut self, written: Vec<(Tid, Vec<Oid>)>) {
+        for (tid, oids) in written {
+            self.last = tid;
+            self.written.push_back((tid, oids.into()));
+        }
+        while self.written.len() > RECENT_MAX {
+            self.floor = self.written.pop_front().map_or(self.floor, |(tid, _)| tid);
+        }
+    }
+}
+
 impl Feed {
     pub fn new(storage: Storage, reader: Arc<dyn Reader>) -> Self {
         Feed {
@@ -85,26 +97,20 @@ impl Feed {
             return recent;
         }
         let before = recent.last;
-        loop {
-            let last = recent.last;
-            let next = |view: &dyn onward_statemachine::View| {
-                objects::writes_after(view, self.storage, last, RECENT_MAX)
-            };
-            let written = self.reader.read(next);
-            let is_all = written.len() < RECENT_MAX;
-            for (tid, oids) in written {
-                recent.last = tid;
-                recent.written.push_back((tid, oids.into()));
+        let about = self.reader.read(|view| {
+            // Most entries commit nothing here, and the head tells so without a scan.
+            let head = objects::head(view, self.storage)?.tid;
+            while recent.last < head {
+                let written = objects::writes_after(view, self.storage, recent.last, RECENT_MAX)?;
+                let is_all = written.len() < RECENT_MAX;
+                recent.extend(written);
+                if is_all {
+                    break;
+                }
             }
-            while recent.written.len() > RECENT_MAX {
-                recent.floor = recent.written.pop_front().map_or(recent.floor, |(tid, _)| tid);
-            }
-            if is_all {
-                break;
-            }
-        }
+            objects::about(view, self.storage)
+        });
         recent.seen = applied;
-        let about = self.reader.read(|view| objects::about(view, self.storage));
         let was_packing = recent.is_packing;
         recent.is_packing = about.is_some_and(|about| about.pack.is_some());
         let has_packed = was_packing && !recent.is_packing;

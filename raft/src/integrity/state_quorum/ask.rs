@@ -25,17 +25,25 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 impl NodeCore {
+    /// Whether the state at the command `at` needs no question: it was confirmed, or this node is the only voter.
+    pub(crate) fn is_state_confirmed(&self, at: Revision) -> bool {
+        if self.state_quorum.has(at) {
+            return true;
+        }
+        let is_alone = self.voters().len() < 2;
+        if is_alone {
+            self.state_quorum.note(at);
+        }
+        is_alone
+    }
+
     /// Waits until a majority of the voters is known to have had this node's state at the command `at`. If the
     /// majority had another state, this node stops.
     pub(crate) async fn state_confirmed(self: &Arc<Self>, at: Revision) -> Result<(), ReadError> {
-        if self.state_quorum.has(at) || mutant::on(Mutant::OddAnswers) {
+        if self.is_state_confirmed(at) || mutant::on(Mutant::OddAnswers) {
             return Ok(());
         }
         let voters = self.voters();
-        if voters.len() < 2 {
-            self.state_quorum.note(at);
-            return Ok(());
-        }
         // The hash of that revision is no longer in memory.
         let hash = self.state.hash_at(at).ok_or(ReadError::StateUnconfirmed { at })?;
         let state_confirmed = self.state_quorum.ask(self.id(), Mark { at, hash });
