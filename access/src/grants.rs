@@ -1,8 +1,9 @@
-//! The permissions of the tokens that were used at the latest revision. Many requests see the same revision, and the same
-//! revision is the same state: so they share one lookup, and a revocation still holds from its revision on.
+//! The tokens that were used at the latest revision, with their permissions. Many requests see the same revision, and the
+//! same revision is the same state: so they share one lookup, and a revocation still holds from its revision on.
 
-use onward_statemachine::access::{Grants, Refusal, grants_of, token};
-use onward_statemachine::{Fault, Millis, Revision, View, system};
+use onward_statemachine::access::{Grants, Hash, Refusal, grants_of, token, token_of};
+use onward_statemachine::system::{self, Clock};
+use onward_statemachine::{Fault, Millis, Revision, View};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -12,8 +13,11 @@ pub(crate) struct RecentGrants(Mutex<AtRevision>);
 #[derive(Debug, Default)]
 struct AtRevision {
     revision: Revision,
+    /// The log's time at that revision.
+    now: Millis,
     /// With the end of each token.
     by_token: HashMap<String, (Arc<Grants>, Option<Millis>)>,
+    names: HashMap<Hash, String>,
 }
 
 impl RecentGrants {
@@ -21,35 +25,65 @@ impl RecentGrants {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The permissions of a token in `view`, at `now` or at the log's time if that is later.
+    /// What is known at `revision`.
+    fn at(&self, revision: Revision) -> Option<MutexGuard<'_, AtRevision>> {
+        Some(self.lock()).filter(|recent| recent.revision == revision)
+    }
+
+    /// Forgets what is known of another revision than that of `clock`.
+    fn turn_to(&self, clock: &Clock) -> MutexGuard<'_, AtRevision> {
+        let mut recent = self.lock();
+        if recent.revision != clock.revision {
+            (recent.revision, recent.now) = (clock.revision, clock.now);
+            recent.by_token.clear();
+            recent.names.clear();
+        }
+        recent
+    }
+
+    /// The token with a secret of this hash, if it was looked up at `revision`.
+    pub(crate) fn known_name(&self, revision: Revision, hash: &Hash) -> Option<String> {
+        self.at(revision)?.names.get(hash).cloned()
+    }
+
+    /// The token with a secret of this hash in `view`.
+    pub(crate) fn name(&self, view: &dyn View, hash: &Hash) -> Result<Option<String>, Fault> {
+        let name = token_of(view, hash)?;
+        if let Some(name) = &name {
+            self.turn_to(&system::clock(view)?)
+                .names
+                .insert(*hash, name.clone());
+        }
+        Ok(name)
+    }
+
+    /// The permissions of a token, if they were looked up at `revision` and have not ended.
+    pub(crate) fn known(&self, revision: Revision, name: &str, now: Millis) -> Option<Arc<Grants>> {
+        let recent = self.at(revision)?;
+        let (grants, ends) = recent.by_token.get(name)?;
+        ends.is_none_or(|ends| now.max(recent.now) < ends)
+            .then(|| grants.clone())
+    }
+
+    /// The permissions of a token in `view`, which has this clock: at `now`, or at the log's time if that is later.
     pub(crate) fn of(
         &self,
         view: &dyn View,
+        clock: &Clock,
         name: &str,
         now: Millis,
     ) -> Result<Result<Arc<Grants>, Refusal>, Fault> {
-        let clock = system::clock(view)?;
-        let now = now.max(clock.now);
-        {
-            let recent = self.lock();
-            if let Some((grants, ends)) = recent.by_token.get(name)
-                && recent.revision == clock.revision
-                && ends.is_none_or(|ends| now < ends)
-            {
-                return Ok(Ok(grants.clone()));
-            }
+        if let Some(grants) = self.known(clock.revision, name, now) {
+            return Ok(Ok(grants));
         }
-        let grants = match grants_of(view, name, now)? {
+        let grants = match grants_of(view, name, now.max(clock.now))? {
             Ok(grants) => Arc::new(grants),
             Err(refusal) => return Ok(Err(refusal)),
         };
         let ends = token(view, name)?.and_then(|token| token.expires);
-        let mut recent = self.lock();
-        if recent.revision != clock.revision {
-            recent.revision = clock.revision;
-            recent.by_token.clear();
-        }
-        recent.by_token.insert(name.to_owned(), (grants.clone(), ends));
+        self.turn_to(clock)
+            .by_token
+            .insert(name.to_owned(), (grants.clone(), ends));
         Ok(Ok(grants))
     }
 }

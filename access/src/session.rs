@@ -5,10 +5,11 @@ use crate::grants::RecentGrants;
 use crate::uses::Uses;
 use onward_node::{Freshness, Past, PastError, Proposal, ProposeError, Proposer, ReadError, Reader};
 use onward_statemachine::access::{
-    Grants, Kind, Objects, Refusal, Verb, built_in, is_required, missing, reading,
+    Grants, Hash, Kind, Objects, Refusal, Verb, built_in, is_required, missing, reading,
 };
+use onward_statemachine::system::{self, Clock};
 use onward_statemachine::{
-    Command, Fault, Millis, Order, Outcome, Revision, ValueVisitor, View, Visit, history, system,
+    Command, Fault, Millis, Order, Outcome, Revision, ValueVisitor, View, Visit, history,
 };
 use std::sync::{Arc, LazyLock};
 
@@ -47,11 +48,17 @@ impl Need {
         if !self.is_met(grants) {
             return Ok(Some(self.describe()));
         }
+        match self.written_app() {
+            Some(app) => Ok(grants.withheld(view, app)?.map(|secret| reading(&secret))),
+            None => Ok(None),
+        }
+    }
+
+    /// The app that is to be written: that needs its secrets, too, which only the state tells.
+    fn written_app(&self) -> Option<&[u8]> {
         match (self.verb, self.kind, &self.name) {
-            (Verb::Write, Some(Kind::App), Name::One(app)) => {
-                Ok(grants.withheld(view, app)?.map(|secret| reading(&secret)))
-            }
-            _ => Ok(None),
+            (Verb::Write, Some(Kind::App), Name::One(app)) => Some(app),
+            _ => None,
         }
     }
 
@@ -163,58 +170,107 @@ impl View for AuthorizedView<'_> {
 /// The ports of a node, used in the name of a caller.
 #[derive(Clone)]
 pub struct Session {
+    node: Arc<Node>,
+    /// Shared, since a request copies its session several times.
+    asker: Arc<Asker>,
+}
+
+/// What all sessions of a node share.
+struct Node {
     proposer: Arc<dyn Proposer>,
     reader: Arc<dyn Reader>,
+    uses: Arc<Uses>,
+    recent: RecentGrants,
+}
+
+struct Asker {
     caller: Caller,
     need: Option<Need>,
-    uses: Arc<Uses>,
-    recent: Arc<RecentGrants>,
 }
 
 impl Session {
     /// A session that may do everything.
     pub fn trusted(proposer: Arc<dyn Proposer>, reader: Arc<dyn Reader>) -> Self {
         Session {
-            proposer,
-            reader,
-            caller: Caller::Trusted,
-            need: None,
-            uses: Arc::default(),
-            recent: Arc::default(),
+            node: Arc::new(Node {
+                proposer,
+                reader,
+                uses: Arc::default(),
+                recent: RecentGrants::default(),
+            }),
+            asker: Arc::new(Asker {
+                caller: Caller::Trusted,
+                need: None,
+            }),
         }
     }
 
     /// This session for `caller`, whose request requires `need` throughout. The use of a token is recorded.
     pub fn of(&self, caller: Caller, need: Option<Need>) -> Self {
         let session = Session {
-            caller,
-            need,
-            ..self.clone()
+            node: self.node.clone(),
+            asker: Arc::new(Asker { caller, need }),
         };
         session.note_use();
         session
     }
 
     fn note_use(&self) {
-        if let Caller::Token(token) = &self.caller {
-            self.uses.add(token, &self.proposer, &*self.reader);
+        if let Caller::Token(token) = &self.asker.caller {
+            self.node.uses.add(token, &self.node.proposer, &*self.node.reader);
         }
     }
 
     pub fn caller(&self) -> &Caller {
-        &self.caller
+        &self.asker.caller
+    }
+
+    /// The token with a secret of this hash, as far as this node knows.
+    pub fn token_of(&self, hash: &Hash) -> Option<String> {
+        let Node { reader, recent, .. } = &*self.node;
+        let known = recent.known_name(reader.stamp().applied, hash);
+        known.or_else(|| reader.read(|view| recent.name(view, hash)))
+    }
+
+    /// Whether the caller has what their request needs. It reads the state only if an earlier request does not tell.
+    ///
+    /// # Errors
+    /// Where not.
+    pub fn admit(&self) -> Result<(), Refusal> {
+        let Node {
+            proposer,
+            reader,
+            recent,
+            ..
+        } = &*self.node;
+        if let Asker {
+            caller: Caller::Token(token),
+            need: Some(need),
+        } = &*self.asker
+            && need.written_app().is_none()
+            && let Some(grants) = recent.known(reader.stamp().applied, token, proposer.now())
+            && need.is_met(&grants)
+        {
+            return Ok(());
+        }
+        self.look(|_| Ok(()))
     }
 
     /// The caller's permissions at `now`. The time is read before the view is taken, since calls to ports may not nest.
-    fn grants(&self, view: &dyn View, now: Millis) -> Result<Result<Arc<Grants>, Refusal>, Fault> {
-        let Caller::Token(token) = &self.caller else {
+    fn grants(
+        &self,
+        view: &dyn View,
+        clock: &Clock,
+        now: Millis,
+    ) -> Result<Result<Arc<Grants>, Refusal>, Fault> {
+        let Caller::Token(token) = &self.asker.caller else {
             return Ok(Ok(Arc::new(Grants::All)));
         };
-        let grants = match self.recent.of(view, token, now)? {
+        let grants = match self.node.recent.of(view, clock, token, now)? {
             Ok(grants) => grants,
             Err(refusal) => return Ok(Err(refusal)),
         };
-        let missing = match &self.need {
+        let missing = match &self.asker.need {
             Some(need) => need.missing(view, &grants)?,
             None => None,
         };
@@ -229,9 +285,9 @@ impl Session {
 
     /// Whether the caller is still authorized: for work that continues after admission.
     pub fn is_good(&self) -> bool {
-        match self.caller {
+        match self.asker.caller {
             Caller::Trusted => true,
-            Caller::Anybody => !self.reader.read(|view| is_required(view)),
+            Caller::Anybody => !self.node.reader.read(|view| is_required(view)),
             Caller::Token(_) => {
                 self.note_use();
                 self.look(|_| Ok(())).is_ok()
@@ -244,13 +300,25 @@ impl Session {
     /// # Errors
     /// Where the caller may not.
     pub fn look<T>(&self, read: impl FnOnce(&AuthorizedView<'_>) -> Result<T, Fault>) -> Result<T, Refusal> {
-        let now = self.proposer.now();
-        self.reader.read(|view| {
-            Ok(match self.grants(view, now)? {
-                Ok(grants) => Ok(read(&AuthorizedView {
-                    view,
-                    grants: &grants,
-                })?),
+        self.look_stamped(read).map(|(_, value)| value)
+    }
+
+    /// As [`Session::look`], with the revision that was read.
+    fn look_stamped<T>(
+        &self,
+        read: impl FnOnce(&AuthorizedView<'_>) -> Result<T, Fault>,
+    ) -> Result<(Revision, T), Refusal> {
+        let now = self.node.proposer.now();
+        self.node.reader.read(|view| {
+            let clock = system::clock(view)?;
+            Ok(match self.grants(view, &clock, now)? {
+                Ok(grants) => Ok((
+                    clock.revision,
+                    read(&AuthorizedView {
+                        view,
+                        grants: &grants,
+                    })?,
+                )),
                 Err(refusal) => Err(refusal),
             })
         })
@@ -266,11 +334,11 @@ impl Session {
         at: Option<Revision>,
         read: impl FnOnce(&AuthorizedView<'_>) -> Result<T, Fault> + Send,
     ) -> Result<ReadResult<T>, Denied> {
-        let stamp = self.reader.barrier(freshness).await?;
+        let stamp = self.node.reader.barrier(freshness).await?;
         if let Some(at) = at {
             let value = self.read_at(at, read).await?;
             // Past state is reconstructed from the present state.
-            let head = self.reader.read(|view| Ok(system::clock(view)?.revision));
+            let head = self.node.reader.read(|view| Ok(system::clock(view)?.revision));
             self.confirm_state(freshness, head).await?;
             return Ok(ReadResult {
                 value,
@@ -278,7 +346,7 @@ impl Session {
                 age_ms: None,
             });
         }
-        let (revision, value) = self.look(|view| Ok((system::clock(view)?.revision, read(view)?)))?;
+        let (revision, value) = self.look_stamped(read)?;
         self.confirm_state(freshness, revision).await?;
         let age_ms = (freshness == Freshness::Local).then_some(stamp.age_ms);
         Ok(ReadResult {
@@ -291,7 +359,7 @@ impl Session {
     /// Waits until other members confirm the state read at `seen`, unless the caller accepts local reads.
     async fn confirm_state(&self, freshness: Freshness, seen: Revision) -> Result<(), ReadError> {
         if freshness == Freshness::Linearizable {
-            self.reader.confirm_state(seen).await?;
+            self.node.reader.confirm_state(seen).await?;
         }
         Ok(())
     }
@@ -303,9 +371,9 @@ impl Session {
         at: Revision,
         read: impl FnOnce(&AuthorizedView<'_>) -> Result<T, Fault> + Send,
     ) -> Result<T, Denied> {
-        let (head, now) = (self.reader.stamp().applied, self.proposer.now());
-        let found = self.reader.read(|view| {
-            let grants = match self.grants(view, now)? {
+        let (head, now) = (self.node.reader.stamp().applied, self.node.proposer.now());
+        let found = self.node.reader.read(|view| {
+            let grants = match self.grants(view, &system::clock(view)?, now)? {
                 Ok(grants) => grants,
                 Err(refusal) => return Ok(Err(refusal)),
             };
@@ -336,7 +404,7 @@ impl Session {
     /// # Errors
     /// Where it cannot be put together.
     pub async fn past(&self, at: Revision) -> Result<Arc<dyn Past>, PastError> {
-        self.reader.past(at).await
+        self.node.reader.past(at).await
     }
 
     /// Proposes a command, if the caller may, and waits for its outcome. The log checks the permission again.
@@ -345,7 +413,7 @@ impl Session {
     /// Where the caller may not, or there is no outcome.
     pub async fn propose(&self, proposal: Proposal, deadline_ms: u64) -> Result<Outcome, NotProposed> {
         self.permit(&proposal.command)?;
-        Ok(self.proposer.propose(proposal, deadline_ms).await?)
+        Ok(self.node.proposer.propose(proposal, deadline_ms).await?)
     }
 
     /// Whether the caller may propose this.
@@ -353,10 +421,10 @@ impl Session {
     /// # Errors
     /// Where not.
     pub fn permit(&self, command: &Command) -> Result<(), Refusal> {
-        let token = match &self.caller {
+        let token = match &self.asker.caller {
             Caller::Trusted => return Ok(()),
             Caller::Anybody => {
-                let missing = self.reader.read(|view| missing(view, &OPEN, command));
+                let missing = self.node.reader.read(|view| missing(view, &OPEN, command));
                 return missing.map_or(Ok(()), |missing| Err(Refusal::OnlyLocally { missing }));
             }
             Caller::Token(token) => token,

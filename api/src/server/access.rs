@@ -188,7 +188,7 @@ impl Gate {
             }
         };
         let session = self.app.session.of(caller, need);
-        session.look(|_| Ok(())).map_err(Problem::from)?;
+        session.admit()?;
         if let Some(peer) = request.extensions().get::<Peer>() {
             peer.signs_in();
         }
@@ -222,6 +222,9 @@ impl Gate {
             return self.resumed(secret, peer).await;
         }
         let hash = hash(secret);
+        if let Some(name) = self.app.session.token_of(&hash) {
+            return Ok(name);
+        }
         let found = self.app.look_up(|view| Ok(token_of(view, &hash)?.ok_or(())));
         if let Ok(name) = found.await? {
             return Ok(name);

@@ -343,6 +343,37 @@ async fn an_idempotency_key_is_that_of_one_token() {
         .problem(422, "idempotency_key_reused", &["another command"]);
 }
 
+/// A node remembers whom it admitted. The metrics are a route that nothing but the gate guards.
+#[tokio::test]
+async fn one_who_was_admitted_is_refused_once_the_token_allows_less() {
+    let site = Site::closed().await;
+    site.role("watch", &["read cluster"]).await;
+    let hash = hash("onward_brief").to_vec();
+    let token = json!({"name": "brief", "hash": hash, "roles": ["watch"], "expires": 1000});
+    site.propose(json!({"Access": {"CreateToken": token}})).await;
+    site.token("watcher", "onward_watcher", "watch").await;
+    let statuses = async |name: &str, path: &str| {
+        let bearer = format!("Bearer onward_{name}");
+        let ask = async || {
+            site.raw("GET", path, &[("authorization", &bearer)], "")
+                .await
+                .status()
+                .as_u16()
+        };
+        [ask().await, ask().await]
+    };
+    assert_eq!(statuses("brief", "/metrics").await, [200; 2]);
+    assert_eq!(statuses("brief", "/v1/cluster/backups").await, [403; 2]);
+    site.node.set_now(Millis(1000));
+    assert_eq!(statuses("brief", "/metrics").await, [401; 2], "it has ended");
+    assert_eq!(statuses("watcher", "/metrics").await, [200; 2]);
+    site.role("watch", &[]).await;
+    assert_eq!(statuses("watcher", "/metrics").await, [403; 2]);
+    site.propose(json!({"Access": {"RevokeToken": {"name": "watcher"}}}))
+        .await;
+    assert_eq!(statuses("watcher", "/metrics").await, [401; 2]);
+}
+
 /// Its own node is asked again and again: a token that another node has just made is found, and one that ends, ends streams.
 #[tokio::test]
 async fn a_revoked_token_ends_its_streams() {
