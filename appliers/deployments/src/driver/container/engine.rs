@@ -1,9 +1,10 @@
 //! The container engine of this machine: Docker, or Podman, which has the same API.
 
 use bollard::errors::Error;
-use bollard::models::ContainerInspectResponse;
-use bollard::query_parameters::InspectContainerOptions;
+use bollard::models::{ContainerInspectResponse, ContainerSummary};
+use bollard::query_parameters::{InspectContainerOptions, ListContainersOptionsBuilder};
 use bollard::{API_DEFAULT_VERSION, Docker};
+use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -127,6 +128,19 @@ impl Engine {
             .iter()
             .flatten()
             .any(|part| part.name.contains("Podman")))
+    }
+
+    /// The containers with a label, `NAME` or `NAME=VALUE`, whether they run or not.
+    pub(crate) async fn labelled(&self, label: &str) -> Result<Vec<ContainerSummary>, EngineError> {
+        let filters = HashMap::from([("label", vec![label])]);
+        let options = ListContainersOptionsBuilder::default()
+            .all(true)
+            .filters(&filters)
+            .build();
+        self.ask("listing containers", async |docker| {
+            docker.list_containers(Some(options)).await
+        })
+        .await
     }
 
     /// A container, if it is there.

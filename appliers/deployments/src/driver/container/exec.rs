@@ -8,8 +8,8 @@ use bollard::container::LogOutput;
 use bollard::exec::{StartExecOptions, StartExecResults};
 use bollard::models::{ContainerCreateBody, ExecConfig};
 use bollard::query_parameters::{
-    AttachContainerOptionsBuilder, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder,
-    ResizeContainerTTYOptionsBuilder, ResizeExecOptionsBuilder, StartContainerOptions,
+    AttachContainerOptionsBuilder, RemoveContainerOptionsBuilder, ResizeContainerTTYOptionsBuilder,
+    ResizeExecOptionsBuilder, StartContainerOptions,
 };
 use futures::{Stream, StreamExt};
 use nix::sys::signal::{Signal, kill};
@@ -176,15 +176,8 @@ impl ContainerDriver {
 
     /// Removes the containers of commands that an earlier process of this node left behind.
     pub(super) async fn end_unwatched(&self) -> Result<(), DriverError> {
-        let filters = HashMap::from([("label", vec![format!("{COMMAND}={}", self.shared.scope)])]);
-        let options = ListContainersOptionsBuilder::default()
-            .all(true)
-            .filters(&filters)
-            .build();
-        let listed = self.shared.engine.ask("listing containers", async |docker| {
-            docker.list_containers(Some(options)).await
-        });
-        for container in listed.await? {
+        let label = format!("{COMMAND}={}", self.shared.scope);
+        for container in self.shared.engine.labelled(&label).await? {
             let names = container.names.unwrap_or_default();
             let Some(name) = names.first().map(|name| name.trim_start_matches('/')) else {
                 continue;

@@ -32,15 +32,13 @@ use super::{DriverError, InstanceId, Status, procfs};
 use crate::data::Store;
 use crate::logs::with_output;
 use bollard::models::ContainerState;
-use bollard::query_parameters::{
-    ListContainersOptionsBuilder, RemoveContainerOptionsBuilder, StopContainerOptionsBuilder,
-};
+use bollard::query_parameters::{RemoveContainerOptionsBuilder, StopContainerOptionsBuilder};
 use ipnet::Ipv4Net;
 use onward_node::Live;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Process;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -317,18 +315,14 @@ impl ContainerDriver {
     }
 
     async fn look(&self) -> Result<(), DriverError> {
-        let filter = format!("{SCOPE}={}", self.shared.scope);
-        let filters = HashMap::from([("label", vec![filter])]);
-        let options = ListContainersOptionsBuilder::default()
-            .all(true)
-            .filters(&filters)
-            .build();
         let before = self.known();
-        let listed = self.shared.engine.ask("listing containers", async |docker| {
-            docker.list_containers(Some(options)).await
-        });
+        let listed = self
+            .shared
+            .engine
+            .labelled(&format!("{SCOPE}={}", self.shared.scope))
+            .await?;
         let mut there = BTreeMap::new();
-        for container in listed.await? {
+        for container in listed {
             let label = container.labels.and_then(|mut labels| labels.remove(INSTANCE));
             let id = label.and_then(|label| InstanceId::parse(label.strip_prefix(&self.shared.scope)?));
             if let Some(id) = id {

@@ -8,8 +8,7 @@ use crate::driver::DriverError;
 use crate::environment;
 use bollard::models::{ContainerCreateBody, ImageConfig};
 use bollard::query_parameters::{
-    CreateContainerOptions, DownloadFromContainerOptionsBuilder, ListContainersOptionsBuilder,
-    RemoveContainerOptionsBuilder,
+    CreateContainerOptions, DownloadFromContainerOptionsBuilder, RemoveContainerOptionsBuilder,
 };
 use futures::StreamExt;
 use onward_statemachine::deployments::apps::Name;
@@ -179,16 +178,8 @@ async fn close(engine: &Engine, container: &str) {
 
 /// Removes what [`export`] left when its node or the engine died in the middle.
 pub(super) async fn close_forgotten(engine: &Engine) -> Result<(), EngineError> {
-    let filters = HashMap::from([("label", vec![OPENED])]);
-    let options = ListContainersOptionsBuilder::default()
-        .all(true)
-        .filters(&filters)
-        .build();
-    let listed = engine.ask("listing containers", async |docker| {
-        docker.list_containers(Some(options)).await
-    });
     let before = chrono::Utc::now().timestamp() - OPENED_MAX_S;
-    for container in listed.await? {
+    for container in engine.labelled(OPENED).await? {
         if let Some(id) = container.id
             && container.created.is_some_and(|created| created < before)
         {
@@ -196,4 +187,62 @@ pub(super) async fn close_forgotten(engine: &Engine) -> Result<(), EngineError> 
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+    use tokio::io::{AsyncBufReadExt, BufReader};
+    use tokio::net::UnixListener;
+
+    /// Answers a request as an engine with these containers would, and returns its first line.
+    async fn answer(listener: &UnixListener, containers: &serde_json::Value) -> String {
+        let mut stream = BufReader::new(listener.accept().await.expect("a client").0);
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            assert_ne!(stream.read_line(&mut head).await.expect("a request"), 0);
+        }
+        let body = match head.contains("/containers/json") {
+            true => containers.to_string(),
+            false => json!({"ApiVersion": "1.41"}).to_string(),
+        };
+        let length = body.len();
+        let answer =
+            format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}");
+        stream
+            .write_all(answer.as_bytes())
+            .await
+            .expect("the client reads");
+        head.lines().next().unwrap_or_default().to_owned()
+    }
+
+    /// No engine can be told that a container is an hour old, so a mock says so.
+    #[tokio::test]
+    async fn only_old_containers_that_read_an_image_are_removed() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let socket = dir.path().join("engine.sock");
+        let listener = UnixListener::bind(&socket).expect("a socket");
+        let now = chrono::Utc::now().timestamp();
+        let containers =
+            json!([{"Id": "young", "Created": now}, {"Id": "old", "Created": now - 2 * OPENED_MAX_S}]);
+        let engine = Engine::new(Some(format!("unix://{}", socket.display())));
+        let mut asked = Vec::new();
+        tokio::select! {
+            closed = close_forgotten(&engine) => closed.expect("the engine answers"),
+            () = async {
+                loop {
+                    asked.push(answer(&listener, &containers).await);
+                }
+            } => {}
+        }
+        let [_version, listed, removed] = asked.as_slice() else {
+            panic!("{asked:?}");
+        };
+        assert!(listed.contains(OPENED), "{listed}");
+        assert!(
+            removed.starts_with("DELETE ") && removed.contains("/containers/old?"),
+            "{removed}"
+        );
+    }
 }
