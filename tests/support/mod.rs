@@ -9,17 +9,17 @@ pub mod load;
 pub mod machine;
 pub mod newcomer;
 pub mod peers;
+mod ports;
 pub mod secure;
 pub mod site;
+
+pub use ports::free_ports;
 
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// The binary under test.
@@ -434,26 +434,6 @@ impl Drop for Process {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
-}
-
-/// The port range for tests: neither `onward dev` nor outgoing connections use it.
-const FREE_PORTS: std::ops::Range<u16> = 12_000..16_000;
-
-/// Where the search for the next port starts: a port given to a test is taken, even if nothing listens there yet.
-static NEXT_PORT: LazyLock<AtomicUsize> =
-    LazyLock::new(|| AtomicUsize::new(uuid::Uuid::new_v4().as_fields().1.into()));
-
-/// Addresses of loopback that are free for TCP and UDP now, and that this process was not given before.
-pub fn free_ports<const N: usize>() -> [SocketAddr; N] {
-    [(); N].map(|()| {
-        let mut next = (0..FREE_PORTS.len()).map(|_| {
-            let next = NEXT_PORT.fetch_add(1, Ordering::Relaxed) % FREE_PORTS.len();
-            SocketAddr::from((Ipv4Addr::LOCALHOST, FREE_PORTS.start + next as u16))
-        });
-        let free =
-            |address: &SocketAddr| TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok();
-        next.find(free).expect("a port that is free for both TCP and UDP")
-    })
 }
 
 pub fn signal(pid: u32, signal: nix::sys::signal::Signal) {
