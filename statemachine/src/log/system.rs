@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 /// The highest feature level that this build can apply. New behaviour of a `decide` rides on a higher level, so that
 /// all nodes of a cluster with mixed versions decide alike.
-pub const FEATURE_LEVEL_MAX: u32 = 10;
+pub const FEATURE_LEVEL_MAX: u32 = 11;
 
 /// The level that the first release knew: every member of a cluster knows it, whatever release it runs.
 pub const FEATURE_LEVEL_OLDEST: u32 = 3;
