@@ -37,9 +37,11 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("ONWARD_COMMIT"), ")");
+
 /// One replicated control plane for a data center: machines, services, objects and deployments in one Raft log.
 #[derive(Debug, Parser)]
-#[command(name = "onward", version, propagate_version = true, max_term_width = 110, after_help = onward_cli::EXIT_CODES)]
+#[command(name = "onward", version = VERSION, propagate_version = true, max_term_width = 110, after_help = onward_cli::EXIT_CODES)]
 struct Arguments {
     #[command(flatten)]
     global: onward_cli::Global,

@@ -243,7 +243,7 @@ impl Bench<'_> {
             load_before: machine::load_average()?,
             steal: None,
             file_system: machine::file_system(self.dir)?,
-            onward: format!("{version}, commit {}", self.commit),
+            onward: format!("{version}, checkout {}", self.commit),
             etcd: etcd.map(|program| first_line_of(Command::new(program).arg("--version"))),
             quick: self.quick,
         };
