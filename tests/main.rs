@@ -41,6 +41,7 @@ mod package;
 mod ports;
 mod power;
 mod private;
+mod prometheus;
 mod pushes;
 mod renewal;
 mod replacement;

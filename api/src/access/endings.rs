@@ -19,23 +19,38 @@ const PAGE: usize = 1000;
 /// The alarm for expiring tokens that the caller may see, with the remedy.
 pub(crate) fn alarm(app: &App) -> Option<String> {
     let now = app.dependencies.proposer.now();
-    let ending = app.session.look(|view| {
-        let mut ending = Vec::new();
-        for token in every(|after| access::tokens(view, after, PAGE)) {
-            let (name, token) = token?;
-            if view.may_read(Kind::Token, name.as_bytes())
-                && let Some(when) = ending_of(view, now, &name, &token)?
-            {
-                ending.push(format!("`{name}` {when}"));
-            }
+    let visible = app
+        .session
+        .look(|view| expiring(view, now, |name| view.may_read(Kind::Token, name.as_bytes())));
+    visible.ok().flatten()
+}
+
+/// The same alarm whoever asks, for metrics: they count it and name no token.
+pub(crate) fn alarm_for_all_tokens(app: &App) -> Option<String> {
+    let now = app.dependencies.proposer.now();
+    app.dependencies.reader.read(|view| expiring(view, now, |_| true))
+}
+
+fn expiring(
+    view: &dyn View,
+    now: Millis,
+    is_visible: impl Fn(&str) -> bool,
+) -> Result<Option<String>, Fault> {
+    let mut ending = Vec::new();
+    for token in every(|after| access::tokens(view, after, PAGE)) {
+        let (name, token) = token?;
+        if is_visible(&name)
+            && let Some(when) = ending_of(view, now, &name, &token)?
+        {
+            ending.push(format!("`{name}` {when}"));
         }
-        Ok(ending)
-    });
-    let ending = ending.ok().filter(|ending| !ending.is_empty())?;
-    Some(format!(
-        "tokens in use: {}; `onward token create` makes others in their place",
-        ending.join(", ")
-    ))
+    }
+    Ok((!ending.is_empty()).then(|| {
+        format!(
+            "tokens in use: {}; `onward token create` makes others in their place",
+            ending.join(", ")
+        )
+    }))
 }
 
 /// When a token expires or expired, as text, if its users will notice.

@@ -1,12 +1,15 @@
-//! The part of a summary that the log has, as metrics. Every node shows the same.
+//! The summary as metrics. Every node shows the same numbers, except that it also counts its own alarms.
 
+use super::servers;
 use super::wire::{Summary, TOPICS};
+use crate::access::endings;
+use crate::server::app::App;
 use onward_node::{Metric, Reading};
 
-/// The topics whose alarms only running servers know. They have metrics of their own.
-const OF_SERVERS: [&str; 4] = ["members", "certificates", "backups", "access"];
-
-pub(crate) fn metrics(summary: &Summary) -> Vec<Metric> {
+/// The metrics of `summary`, a census of the log, and of the alarms that only this server knows.
+pub(crate) fn metrics(app: &App, mut summary: Summary) -> Vec<Metric> {
+    summary.alarms.extend(servers::own(app).alarms);
+    summary.raise("access", endings::alarm_for_all_tokens(app));
     let gauge = |name, help, value| Metric::new(name, help, Reading::Gauge(value));
     let Summary {
         zones,
@@ -15,7 +18,7 @@ pub(crate) fn metrics(summary: &Summary) -> Vec<Metric> {
         storages,
         files,
         ..
-    } = summary;
+    } = &summary;
     let mut all = vec![
         gauge("onward_dns_zones", "Zones of DNS.", zones.count),
         gauge(
@@ -35,19 +38,14 @@ pub(crate) fn metrics(summary: &Summary) -> Vec<Metric> {
             .quota_bytes
             .map(|quota| gauge("onward_files_quota_bytes", "The quota of all files.", quota)),
     );
-    all.extend(
-        TOPICS
+    all.extend(TOPICS.iter().map(|topic| {
+        let count = summary
+            .alarms
             .iter()
-            .filter(|topic| !OF_SERVERS.contains(topic))
-            .map(|topic| {
-                let count = summary
-                    .alarms
-                    .iter()
-                    .filter(|alarm| alarm.topic == *topic)
-                    .count();
-                gauge("onward_alarms", "Alarms of `onward status`.", count as u64).labelled("topic", topic)
-            }),
-    );
+            .filter(|alarm| alarm.topic == *topic)
+            .count();
+        gauge("onward_alarms", "Alarms of `onward status`.", count as u64).labelled("topic", topic)
+    }));
     all.extend(summary.machines.iter().map(|(state, count)| {
         gauge("onward_machines", "Machines in a state.", *count).labelled("state", state)
     }));

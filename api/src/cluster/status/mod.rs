@@ -203,7 +203,7 @@ async fn metrics(app: App) -> Response {
     );
     all.extend(condition::metrics(&app));
     all.extend(crate::deployments::figures::metrics(&app));
-    all.extend(summary::metrics(&census(&app).await));
+    all.extend(summary::metrics(&app, census(&app).await));
     all.extend(certificates::metrics(&app));
     all.push(app.receiving.metric());
     let text = app.metrics.render(&all);
