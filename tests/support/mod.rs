@@ -238,6 +238,10 @@ impl Cluster {
     }
 
     fn serve(&self, node: &Node, arguments: &[&str], environment: &[(&str, &str)]) -> Process {
+        // A child that the killed node had just forked holds the node's sockets until it calls exec.
+        eventually("the previous process has released its ports", || {
+            std::net::TcpListener::bind(&node.peer).is_ok()
+        });
         let mut process = self.spawn_with(node, arguments, environment);
         let url = format!("{}/readyz", node.http);
         let deadline = Instant::now() + TIMEOUT;
@@ -246,16 +250,7 @@ impl Cluster {
             if answer.is_ok_and(|answer| answer.status().is_success()) {
                 return process;
             }
-            let mut ended = process.0.try_wait().expect("a child");
-            // A port of the killed node can stay taken for a moment.
-            let is_held = || {
-                last_lines(&node.dir, 20)
-                    .unwrap_or_default()
-                    .contains("the port is in use")
-            };
-            if ended.is_some() && is_held() {
-                (process, ended) = (self.spawn_with(node, arguments, environment), None);
-            }
+            let ended = process.0.try_wait().expect("a child");
             assert!(
                 ended.is_none() && Instant::now() < deadline,
                 "node {} is not ready ({ended:?}); the end of its log:\n{}",

@@ -29,6 +29,8 @@ use tokio::sync::Mutex;
 
 /// Where free ports of loopback are looked for.
 const FREE_PORTS: std::ops::Range<u16> = 16_000..20_000;
+/// A socket on this address reserves the same port of 127.0.0.1.
+const CLAIM_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 255, 1);
 
 /// How nodes are kept apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +82,8 @@ pub struct Network {
     links: Links,
     proxied: bool,
     processes: Processes,
+    /// The claims on the loopback ports of the nodes; see [`free_port`].
+    port_claims: Vec<TcpListener>,
     /// Last, so that nodes leave before the bridge does.
     bridge: Option<Bridge>,
 }
@@ -108,18 +112,18 @@ impl Network {
             links: proxy::links(nodes),
             proxied: proxied || isolation == Isolation::Loopback,
             processes: Processes::new()?,
+            port_claims: Vec::new(),
             bridge,
         };
-        let mut taken = Vec::new();
         for node in 1..=nodes {
-            let seat = network.seat(node, &mut taken).await?;
+            let seat = network.seat(node).await?;
             network.seats.insert(node, seat);
         }
         network.open_fronts().await?;
         Ok(network)
     }
 
-    async fn seat(&self, node: u64, taken: &mut Vec<(TcpListener, UdpSocket)>) -> anyhow::Result<Seat> {
+    async fn seat(&mut self, node: u64) -> anyhow::Result<Seat> {
         let name = format!("jepsen-node{node}");
         let (place, addresses) = match &self.bridge {
             Some(bridge) => {
@@ -137,7 +141,7 @@ impl Network {
                 (place, addresses)
             }
             None => {
-                let mut free = || free_port(taken);
+                let mut free = || free_port(&mut self.port_claims);
                 let addresses = Addresses {
                     http: free()?,
                     peer: free()?,
@@ -294,14 +298,19 @@ impl Network {
     }
 }
 
-/// A port of loopback that is free for TCP and UDP now, drawn from below those that Linux gives to outgoing connections,
-/// one of which might take it while its node is down. The sockets stay open until all are chosen, so that no two are alike.
-fn free_port(taken: &mut Vec<(TcpListener, UdpSocket)>) -> anyhow::Result<SocketAddr> {
+/// A loopback port that is free for TCP and UDP, and stays reserved while its node is down.
+///
+/// The port is below the range of outgoing connections. Other clusters skip it, because a socket in `claims` holds the same
+/// port on another loopback address.
+fn free_port(claims: &mut Vec<TcpListener>) -> anyhow::Result<SocketAddr> {
     for _ in 0..1000 {
         let port = rand::random_range(FREE_PORTS);
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        if let (Ok(tcp), Ok(udp)) = (TcpListener::bind(address), UdpSocket::bind(address)) {
-            taken.push((tcp, udp));
+        if let Ok(claim) = TcpListener::bind((CLAIM_ADDRESS, port))
+            && TcpListener::bind(address).is_ok()
+            && UdpSocket::bind(address).is_ok()
+        {
+            claims.push(claim);
             return Ok(address);
         }
     }
