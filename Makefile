@@ -24,13 +24,14 @@ test: ## Everything that CI runs: install what the tests lack, verify, all tests
 	@scripts/test
 
 .PHONY: nightly
-nightly: ## What takes too long for every change: the longest tests, then jepsen-nightly.
+nightly: ## A share of the long tests and of the fault matrix that rotates daily; at most 60 minutes.
 	@scripts/install-deps test
-	@$(MAKE) --no-print-directory --keep-going long-tests jepsen-nightly
+	@scripts/nightly
 
 .PHONY: long-tests
-long-tests: # Those that say `#[ignore]`.
-	$(cargo) test --workspace --locked --lib --bins --tests --no-fail-fast -- --ignored
+long-tests: ## All tests that are too long for `make test`.
+	@scripts/install-deps test
+	@scripts/long-tests
 
 .PHONY: verify
 verify: fmt-check shellcheck clippy doc deny ## Format, lints, documentation, licenses. Never writes.
