@@ -3,6 +3,7 @@
 #[cfg(test)]
 pub mod packaged;
 pub mod template;
+mod upgrade;
 
 use crate::http::tls;
 use crate::join::Admission;
@@ -23,6 +24,7 @@ use onward_servers_zeo as zeo;
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use upgrade::Upgrade;
 
 /// Flags of `onward serve`. Each stands above the same setting of the file.
 #[derive(Debug, Default, Args)]
@@ -170,6 +172,9 @@ pub struct Config {
     pub files: files::Config,
     /// The settings of scheduled backups.
     pub backup: Backup,
+    /// The settings for upgrades.
+    #[serde(skip_serializing_if = "Upgrade::is_default")]
+    pub upgrade: Upgrade,
     /// The initial members of the cluster; the list is the same on each of them.
     pub members: Vec<Member>,
 }
@@ -272,6 +277,7 @@ impl Default for Config {
             disk: Disk::default(),
             files: files::Config::default(),
             backup: Backup::default(),
+            upgrade: Upgrade::default(),
             members: Vec::new(),
         }
     }
@@ -434,6 +440,7 @@ impl Config {
         self.dns.check().map_err(Error::msg)?;
         self.dhcp.check()?;
         self.acme.check().map_err(Error::msg)?;
+        self.upgrade.check()?;
         let silent_s = self.boot.silent_after_s;
         ensure!(
             silent_s == 0 || silent_s >= 120,

@@ -232,6 +232,7 @@ fn raft_config(config: &Config, peers: std::net::TcpListener) -> onward_raft::Co
         ..SnapshotPolicy::default()
     };
     raft.limits.in_flight_max = config.peer.proposals_max;
+    raft.limits.feature_level_hold = config.upgrade.feature_level;
     raft.limits.disk_reserve_bytes = config.disk.reserve_mib.map(|mib| mib << 20);
     raft
 }

@@ -1,26 +1,32 @@
-//! Three servers with access go from the last release to this one, one after the other, while clients write.
+//! Rolling upgrades of three servers with access control from the released binaries, while a client writes.
+//!
+//! The binaries are not in the repository. `scripts/test` skips a test whose binary is missing, and says so.
 
-use crate::support::command::said;
-use crate::support::machine::{Machine, onward};
+use crate::support::command::{said, words};
+use crate::support::machine::{Machine, onward, refused};
 use crate::support::peers::told;
-use crate::support::{Process, eventually, signal};
+use crate::support::{ONWARD, Process, eventually, signal};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::process::{Command, Output, Stdio};
 use std::thread;
 
-/// The binary of the last release, unpacked into `dir`; `None` where this machine does not have it.
-fn last_release(dir: &Path) -> Option<PathBuf> {
+/// Unpacks the binary of a release into `dir`.
+fn unpack(release: &str, dir: &Path) -> PathBuf {
     let prebuilt =
         std::env::var_os("ONWARD_PREBUILT").map_or_else(|| "../shared/prebuilt".into(), PathBuf::from);
-    let packed = prebuilt.join("onward-49babb1-x86_64-linux-gnu.zst");
-    if !packed.exists() {
-        eprintln!("left out: {} is not there", packed.display());
-        return None;
-    }
+    let packed = prebuilt.join(format!(
+        "onward-{release}-{}-linux-gnu.zst",
+        std::env::consts::ARCH
+    ));
+    assert!(
+        packed.exists(),
+        "{} is missing: set ONWARD_PREBUILT, or pass `--skip upgrade::from_{release}`",
+        packed.display()
+    );
     let binary = dir.join("onward");
     let unpacked = Command::new("zstd")
         .args(["-q", "-d"])
@@ -29,19 +35,21 @@ fn last_release(dir: &Path) -> Option<PathBuf> {
         .arg(&binary)
         .status();
     assert!(unpacked.expect("zstd runs").success());
-    let made = Command::new("chmod").arg("755").arg(&binary).status();
-    assert!(made.expect("chmod runs").success());
-    Some(binary)
+    fs::set_permissions(&binary, fs::Permissions::from_mode(0o755)).expect("our file");
+    binary
 }
 
-/// The members as a machine's server sees them, if it answers.
+/// The cluster status as a machine's server reports it; null if it does not respond.
+fn status(machine: &Machine) -> Value {
+    let status = machine.cli(&words("cluster status -o json"));
+    serde_json::from_slice(&status.stdout).unwrap_or_default()
+}
+
 fn members(machine: &Machine) -> Vec<Value> {
-    let status = machine.cli(&["cluster", "status", "-o", "json"]);
-    let status: Value = serde_json::from_slice(&status.stdout).unwrap_or_default();
-    status["members"].as_array().cloned().unwrap_or_default()
+    status(machine)["members"].as_array().cloned().unwrap_or_default()
 }
 
-/// Waits until a machine's server leads or follows with nothing missing, beside as many others.
+/// Waits until a machine's server has caught up in a cluster of `count` voters.
 fn until_all_vote(machine: &Machine, count: usize) {
     eventually("all servers vote and have caught up", || {
         let members = members(machine);
@@ -51,112 +59,161 @@ fn until_all_vote(machine: &Machine, count: usize) {
     });
 }
 
-#[test]
-fn a_cluster_with_access_is_upgraded_while_it_serves() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let Some(before) = last_release(dir.path()) else {
-        return;
-    };
-    let machines = [1, 2, 3].map(|number| Machine::new(dir.path(), number).with(&before));
-    let first = &machines[0];
-    let mut servers = vec![first.serve(&["init", "--cluster", "north"], "")];
-    eventually("the first server is ready", || {
-        first.cli(&["cluster", "status"]).status.success()
-    });
-    said(&first.cli(&["kv", "put", "written/0", "0"]));
-    let token = said(&first.cli(&["token", "create", "ann", "--role", "admin"]));
-    for (machine, count) in machines[1..].iter().zip(2..) {
-        let invited = said(&first.cli(&["cluster", "invite", "-o", "json"]));
-        let invited: Value = serde_json::from_str(&invited).expect("JSON");
-        let text = |field: &str| invited[field].as_str().expect("text").to_owned();
-        let join = ["join", &text("url"), "--authority", &text("authority")];
-        servers.push(machine.serve(&join, &text("secret")));
-        until_all_vote(machine, count);
-    }
-    for machine in &machines {
-        let text = fs::read_to_string(machine.path("onward.toml")).expect("readable");
-        let text = text.replace("#zone = \"onward.internal\"", "zone = \"north.test\"");
-        fs::write(machine.path("onward.toml"), text).expect("writable");
-    }
-    let settings = machines
-        .each_ref()
-        .map(|machine| fs::read(machine.path("onward.toml")).expect("readable"));
+/// Three machines on which a release has formed a cluster.
+struct Site {
+    machines: [Machine; 3],
+    released: PathBuf,
+    ca: PathBuf,
+    token: String,
+}
 
-    let authority = dir.path().join("ca.pem");
-    let keys = fs::read_to_string(first.path("data/keys/api.pem")).expect("readable");
-    let (certificate, _) = keys
-        .split_once("-----BEGIN PRIVATE KEY")
-        .expect("a key behind it");
-    fs::write(&authority, certificate).expect("writable");
-    let urls = machines
-        .each_ref()
-        .map(|machine| format!("https://{}:7400", machine.address))
-        .join(",");
-    let client = |arguments: &[&str]| {
+impl Site {
+    fn start(release: &str, dir: &Path) -> (Site, Vec<Process>) {
+        let released = unpack(release, dir);
+        let machines = [1, 2, 3].map(|number| Machine::new(dir, number).with(&released));
+        let first = &machines[0];
+        let mut servers = vec![first.serve(&["init", "--cluster", "north"], "")];
+        eventually("the first server is ready", || {
+            first.cli(&["cluster", "status"]).status.success()
+        });
+        said(&first.cli(&words("kv put written/0 0")));
+        let token = said(&first.cli(&words("token create ann --role admin")));
+        for (machine, count) in machines[1..].iter().zip(2..) {
+            let invited = said(&first.cli(&words("cluster invite -o json")));
+            let invited: Value = serde_json::from_str(&invited).expect("JSON");
+            let text = |field: &str| invited[field].as_str().expect("text").to_owned();
+            let join = ["join", &text("url"), "--authority", &text("authority")];
+            servers.push(machine.serve(&join, &text("secret")));
+            until_all_vote(machine, count);
+        }
+        let ca = dir.join("ca.pem");
+        let keys = fs::read_to_string(first.path("data/keys/api.pem")).expect("readable");
+        let (certificate, _) = keys.split_once("-----BEGIN PRIVATE KEY").expect("a key after it");
+        fs::write(&ca, certificate).expect("writable");
+        (
+            Site {
+                machines,
+                released,
+                ca,
+                token,
+            },
+            servers,
+        )
+    }
+
+    fn client(&self, arguments: &[&str]) -> Output {
+        let urls = self
+            .machines
+            .each_ref()
+            .map(|machine| format!("https://{}:7400", machine.address));
         onward(arguments)
-            .env("ONWARD_CA", &authority)
-            .env("ONWARD_TOKEN", token.trim())
-            .env("ONWARD_SERVER", &urls)
+            .env("ONWARD_CA", &self.ca)
+            .env("ONWARD_TOKEN", self.token.trim())
+            .env("ONWARD_SERVER", urls.join(","))
             .output()
             .expect("it runs")
-    };
-    let stop = AtomicBool::new(false);
-    let written = thread::scope(|scope| {
-        let writes = scope.spawn(|| {
-            let mut written = 0;
-            while !stop.load(Relaxed) {
-                written += 1;
-                said(&client(&[
-                    "kv",
-                    "put",
-                    &format!("written/{written}"),
-                    &written.to_string(),
-                ]));
-            }
-            written
-        });
-        for (machine, server) in machines.iter().zip(servers.iter_mut()) {
-            signal(server.id(), Signal::SIGTERM);
-            server.ended();
-            let mut serve = onward(&[
+    }
+
+    /// Stops the server of a machine, starts `binary` in its place, and waits until the cluster is whole again.
+    fn restart(&self, servers: &mut [Process], place: usize, binary: impl AsRef<Path>) {
+        let (machine, server) = (&self.machines[place], &mut servers[place]);
+        signal(server.id(), Signal::SIGTERM);
+        server.ended();
+        let log = fs::File::options().append(true).open(machine.dir.join("log"));
+        let serve = Command::new(binary.as_ref())
+            .args([
                 "serve",
                 "--exit-with-parent",
                 "--config",
                 &machine.path("onward.toml"),
-            ]);
-            let log = fs::File::options()
-                .append(true)
-                .open(machine.dir.join("log"))
-                .expect("a log");
-            *server = Process::of(serve.stderr(log).spawn().expect("it starts"));
-            said(&client(&["cluster", "status", "--wait"]));
-        }
-        stop.store(true, Relaxed);
-        writes.join().expect("no write is refused")
-    });
-    let listed = said(&client(&[
-        "kv", "list", "written/", "--limit", "100000", "-o", "json",
-    ]));
-    let listed: Value = serde_json::from_str(&listed).expect("JSON");
-    let items = listed["items"].as_array().or(listed.as_array()).expect("a list");
-    assert_eq!(items.len(), written + 1, "nothing is lost");
-    for (machine, before) in machines.iter().zip(settings) {
-        assert_eq!(fs::read(machine.path("onward.toml")).expect("readable"), before);
+            ])
+            .stdin(Stdio::null())
+            .stderr(log.expect("a log"))
+            .spawn();
+        *server = Process::of(serve.expect("it starts"));
+        said(&self.client(&words("cluster status --wait")));
     }
-    eventually("all members know what is new", || {
-        let level = |machine: &Machine| {
-            let status = machine.cli(&["cluster", "status", "-o", "json"]);
-            let status: Value = serde_json::from_slice(&status.stdout).unwrap_or_default();
-            (
-                status["feature_level"].clone(),
-                status["feature_level_max"].clone(),
-            )
-        };
-        machines
-            .iter()
-            .map(level)
-            .all(|(now, most)| now == most && now.is_u64())
+
+    /// Runs `steps` while a client writes, and checks that no write was refused or lost.
+    fn while_writing(&self, steps: impl FnOnce() + Send) {
+        let mut written = 0;
+        thread::scope(|scope| {
+            let steps = scope.spawn(steps);
+            while !steps.is_finished() {
+                written += 1;
+                said(&self.client(&["kv", "put", &format!("written/{written}"), &written.to_string()]));
+            }
+        });
+        let listed = said(&self.client(&words("kv list written/ --limit 100000 -o json")));
+        let listed: Value = serde_json::from_str(&listed).expect("JSON");
+        let items = listed["items"].as_array().or(listed.as_array()).expect("a list");
+        assert_eq!(items.len(), written + 1, "nothing is lost");
+    }
+
+    fn wait_for_the_highest_level(&self) {
+        eventually("the feature level has risen", || {
+            self.machines.iter().map(status).all(|status| {
+                status["feature_level"].is_u64() && status["feature_level"] == status["feature_level_max"]
+            })
+        });
+    }
+}
+
+#[test]
+fn from_157d1a34_with_the_feature_level_held_so_that_servers_can_go_back() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (site, mut servers) = Site::start("157d1a34", dir.path());
+    let last = &site.machines[2];
+    site.while_writing(|| {
+        site.restart(&mut servers, 2, ONWARD);
+        // Only an upgraded server knows the setting. The others store it and ignore it.
+        said(&last.cli(&words("settings set upgrade.feature_level=10")));
+        site.restart(&mut servers, 1, ONWARD);
+        site.restart(&mut servers, 0, ONWARD);
+        eventually("the leader knows that all servers are upgraded", || {
+            members(last)
+                .iter()
+                .filter(|member| member["feature_level_max"].as_u64() > Some(10))
+                .count()
+                == 3
+        });
+        let shown = said(&site.client(&words("cluster status")));
+        assert!(shown.contains("holds the feature level at 10"), "{shown}");
+
+        site.restart(&mut servers, 2, &site.released);
+        assert_eq!(status(last)["feature_level"], 10);
+        site.restart(&mut servers, 2, ONWARD);
     });
+    said(&site.client(&words("settings reset upgrade.feature_level")));
+    site.wait_for_the_highest_level();
+    let too_late = site.client(&words("settings set upgrade.feature_level=10"));
+    refused(&too_late, "cannot go back");
+}
+
+#[test]
+fn from_49babb1_with_settings_in_the_files() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (site, mut servers) = Site::start("49babb1", dir.path());
+    let machines = &site.machines;
+    let client = |arguments: &[&str]| site.client(arguments);
+    let files = machines.each_ref().map(|machine| {
+        let text = fs::read_to_string(machine.path("onward.toml")).expect("readable");
+        let text = text.replace("#zone = \"onward.internal\"", "zone = \"north.test\"");
+        fs::write(machine.path("onward.toml"), &text).expect("writable");
+        text
+    });
+    site.while_writing(|| {
+        for place in 0..3 {
+            site.restart(&mut servers, place, ONWARD);
+        }
+    });
+    for (machine, before) in machines.iter().zip(files) {
+        assert_eq!(
+            fs::read_to_string(machine.path("onward.toml")).expect("readable"),
+            before
+        );
+    }
+    site.wait_for_the_highest_level();
     said(&client(&[
         "service",
         "register",
@@ -174,7 +231,7 @@ fn a_cluster_with_access_is_upgraded_while_it_serves() {
     );
     let listed: Value = serde_json::from_str(&said(&client(&["settings", "-o", "json"]))).expect("JSON");
     assert_eq!(listed["alarms"], Value::from(Vec::<Value>::new()));
-    for machine in &machines {
+    for machine in machines {
         let server = format!("@{}", machine.address);
         let answer = || told("dig", &[&server, "-p", "7453", "+short", "ntp.svc.north.test"]).1;
         eventually("the zone is that of the files", || {

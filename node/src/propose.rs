@@ -54,8 +54,8 @@ pub enum ProposeError {
     TooLarge { bytes: usize, max: usize },
     /// Nothing was done: a member that runs an earlier release could not read the command.
     #[error(
-        "this needs feature level {needed}, and level {current} is in force: it rises by itself once every member runs a \
-         release that knows it"
+        "this requires feature level {needed}, but the cluster is at level {current}. The level rises once every server is \
+         upgraded and `upgrade.feature_level` does not hold it; see `onward cluster status`"
     )]
     TooNew {
         /// The level that the command needs.

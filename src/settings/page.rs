@@ -14,7 +14,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Objects", &["zeo"]),
     ("Apps", &["ingress", "acme", "apps", "git"]),
     ("Files and backups", &["files", "backup"]),
-    ("Consensus", &["peer"]),
+    ("Consensus", &["peer", "upgrade"]),
 ];
 
 fn row(setting: &Setting, home: &str) -> String {

@@ -5,8 +5,8 @@ use crate::server::app::App;
 use crate::server::problem::{Problem, SETTINGS_CUT_OFF, SETTINGS_INVALID, ZONE_RESERVED};
 use onward_node::settings::Setting;
 use onward_statemachine::dns::zones::{self, Name};
-use onward_statemachine::settings::{self, Changes, Site};
-use onward_statemachine::{Command, Fault, View};
+use onward_statemachine::settings::{self, Changes, FEATURE_LEVEL_HOLD, Site};
+use onward_statemachine::{Command, Fault, View, system};
 
 /// Refuses the commands of one proposal if they leave settings that no server can go by, or cut the caller off.
 pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
@@ -24,6 +24,14 @@ pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
     let values = site.with(&changes);
     (app.dependencies.check_settings)(&values).map_err(|rule| SETTINGS_INVALID.because(rule))?;
     let changes = site.changes_to(&values);
+    let level = reader.read(system::gate).feature_level;
+    if let Some(Some(hold)) = changes.get(FEATURE_LEVEL_HOLD)
+        && hold.parse().is_ok_and(|hold: u32| hold < level)
+    {
+        return Err(SETTINGS_INVALID.because(format!(
+            "{FEATURE_LEVEL_HOLD}: the cluster has already reached feature level {level} and cannot go back to {hold}"
+        )));
+    }
     if let Some(zone) = changes.get("dns.zone").and_then(|json| zone(json.as_deref()))
         && reader.read(|view| zones::get(view, &zone)).is_some()
     {

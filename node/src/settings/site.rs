@@ -164,4 +164,8 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "backup.s3.credentials_file": Text, or "the environment";
     /// Or the [secret](access.md#secrets) that has the same.
     "backup.s3.credentials_secret": Text;
+
+    /// Keeps the cluster's feature level from rising above this value, so that you can
+    /// [try a release and go back](operations.md#try-a-release-and-go-back).
+    "upgrade.feature_level": Number, or "the highest level that all servers support";
 };

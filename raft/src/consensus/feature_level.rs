@@ -1,13 +1,14 @@
 //! Which commands every member can read.
 //!
 //! A release cannot decode commands that came after it, and a node stops at an entry that it cannot decode. The
-//! feature level in force is one that all members know: the leader raises it once each of them has reported.
+//! feature level in force is one that all members know: the leader raises it once each of them has reported, unless
+//! the setting `upgrade.feature_level` holds it so that the site can still return to the earlier release.
 
 use super::read::NodeReader;
 use crate::node::core::NodeCore;
 use crate::node::reports::Report;
 use onward_node::{Freshness, ProposeError, Reader};
-use onward_statemachine::{Command, system};
+use onward_statemachine::{Command, settings, system};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,12 +25,33 @@ impl NodeCore {
 
     /// The highest feature level that every member knows; `None` while a member has not reported, since that may run
     /// an earlier release.
-    pub(crate) fn known_feature_level(&self, reports: &BTreeMap<u64, Report>) -> Option<u32> {
+    fn known_feature_level(&self, reports: &BTreeMap<u64, Report>) -> Option<u32> {
         let members = self.members();
         let known = members
             .iter()
             .map(|(id, _)| Some(reports.get(id)?.feature_level_max));
         known.collect::<Option<Vec<u32>>>()?.into_iter().min()
+    }
+
+    /// The level at which this node's configuration or the site's settings hold the cluster.
+    pub(crate) fn feature_level_hold(&self) -> Option<u32> {
+        let of_site = self.state.read(settings::feature_level_hold);
+        of_site.into_iter().chain(self.limits.feature_level_hold).min()
+    }
+
+    /// The level that the leader should raise the cluster to, if that is above the level in force.
+    pub(crate) async fn next_feature_level(self: &Arc<Self>, reports: &BTreeMap<u64, Report>) -> Option<u32> {
+        let known = self.known_feature_level(reports)?;
+        let next = || {
+            let allowed = self.feature_level_hold().map_or(known, |hold| hold.min(known));
+            (allowed > self.feature_level()).then_some(allowed)
+        };
+        next()?;
+        // A raise cannot be undone, and a new leader may not have applied the entry that set the hold yet.
+        let reader = NodeReader(self.clone());
+        let fresh = tokio::time::timeout(LEVEL_TIMEOUT, reader.barrier(Freshness::Linearizable));
+        fresh.await.ok()?.ok()?;
+        next()
     }
 
     /// The level that a command needs and the one in force, if a member may not know the command yet: it must not

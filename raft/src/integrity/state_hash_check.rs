@@ -83,12 +83,10 @@ impl NodeCore {
         let reports = self.reports.fresh();
         self.judge_disk_space(&voters, &reports);
         let level = self.feature_level();
-        if let Some(known) = self.known_feature_level(&reports)
-            && known > level
-        {
-            tracing::info!(from = level, to = known, "every member knows this feature level");
+        if let Some(next) = self.next_feature_level(&reports).await {
+            tracing::info!(from = level, to = next, "raising the feature level");
             return self
-                .command(system::Command::RaiseFeatureLevel { level: known })
+                .command(system::Command::RaiseFeatureLevel { level: next })
                 .await;
         }
         if level >= replica_hash::FEATURE_LEVEL && voters.len() > 1 {

@@ -32,7 +32,26 @@ pub(crate) fn notes(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
     // A new leader has yet to hear the reports of its members.
     let heard_out = core.last_contact.for_how_long(status.term, core.id()) > FRESH;
     let (level, max) = (status.feature_level, status.feature_level_max);
-    Vec::from_iter(held_down(level, max, &status.members, heard_out))
+    let by_setting = core
+        .feature_level_hold()
+        .and_then(|hold| held_by_setting(level, max, hold));
+    let by_members = held_down(level, max, &status.members, heard_out);
+    by_setting.into_iter().chain(by_members).collect()
+}
+
+/// The effect of `upgrade.feature_level = hold` on a cluster at `level` whose leader supports `max`.
+fn held_by_setting(level: u32, max: u32, hold: u32) -> Option<String> {
+    if hold < level {
+        return Some(format!(
+            "upgrade.feature_level is {hold}, but the cluster has already reached feature level {level} and cannot go back"
+        ));
+    }
+    (hold < max).then(|| {
+        format!(
+            "upgrade.feature_level holds the feature level at {hold}, and this release supports {max}. To finish the \
+             upgrade, run `onward settings reset upgrade.feature_level` and remove the setting from configuration files"
+        )
+    })
 }
 
 fn of_member(member: &Member) -> Vec<String> {
@@ -118,6 +137,15 @@ mod tests {
         assert!(!note.contains("node 1") && !note.contains("node 5"), "{note}");
         let early = held_down(2, 3, &members, false).expect("a note");
         assert!(!early.contains("node 3"), "it may say so yet: {early}");
+    }
+
+    #[test]
+    fn a_hold_is_reported_while_it_has_an_effect_or_came_too_late() {
+        let holding = held_by_setting(10, 11, 10).expect("a note");
+        assert!(holding.contains("holds the feature level at 10"), "{holding}");
+        let late = held_by_setting(11, 11, 10).expect("a note");
+        assert!(late.contains("already reached feature level 11"), "{late}");
+        assert_eq!(held_by_setting(11, 11, 11), None);
     }
 
     #[test]

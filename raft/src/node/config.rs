@@ -154,6 +154,8 @@ pub struct Limits {
     /// How much of the disk is kept free, in bytes: with less than that, writes that add are refused. `None` is a
     /// twentieth of the disk, at least 1280 MiB, at most 2 GiB and a quarter of the disk; 0 refuses nothing.
     pub disk_reserve_bytes: Option<u64>,
+    /// As leader, this node does not raise the cluster's feature level above this.
+    pub feature_level_hold: Option<u32>,
 }
 
 impl Default for Limits {
@@ -163,6 +165,7 @@ impl Default for Limits {
             in_flight_bytes_max: 256 << 20,
             reads_waiting_max: 16_384,
             disk_reserve_bytes: None,
+            feature_level_hold: None,
         }
     }
 }

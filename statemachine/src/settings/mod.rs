@@ -18,6 +18,6 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub use query::{reports, site, values_in_force};
+pub use query::{feature_level_hold, reports, site, values_in_force};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -23,3 +23,9 @@ pub fn values_in_force(view: &dyn View, name: &str) -> Result<BTreeSet<String>, 
     let in_force = |report: &mut Report| report.overrides.remove(name).or_else(|| of_site.clone());
     Ok(reports.values_mut().filter_map(in_force).collect())
 }
+
+/// The lowest value of [`FEATURE_LEVEL_HOLD`] that is in force on any server.
+pub fn feature_level_hold(view: &dyn View) -> Result<Option<u32>, Fault> {
+    let values = values_in_force(view, FEATURE_LEVEL_HOLD)?;
+    Ok(values.iter().filter_map(|value| value.parse().ok()).min())
+}

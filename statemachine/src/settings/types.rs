@@ -12,6 +12,9 @@ pub const BYTES_MAX: usize = 256 << 10;
 /// How long after a change a server may revert it, in ms.
 pub const REVERT_WITHIN_MS: u64 = 30_000;
 
+/// The setting that keeps the cluster's feature level from rising above its value.
+pub const FEATURE_LEVEL_HOLD: &str = "upgrade.feature_level";
+
 /// Values in JSON, by the names of their settings.
 pub type Values = BTreeMap<String, String>;
 
