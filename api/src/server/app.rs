@@ -9,6 +9,7 @@ use crate::server::problem::{self, CONTENT_INVALID, Problem};
 use crate::server::receiving::Receiving;
 use crate::server::request::{Call, Fresh};
 use crate::server::sessions::Tickets;
+use crate::server::turns::Turns;
 use crate::wire::inventory::{Inventory, InventoryFile};
 use axum::extract::FromRequestParts;
 use http::request::Parts;
@@ -142,6 +143,10 @@ pub struct Limits {
     pub large_body_bytes: usize,
     /// The bytes of bodies that are being received at a time, in all.
     pub receiving_bytes: usize,
+    /// How long an unauthenticated client may take to send a body, in ms.
+    pub unauthenticated_body_ms: u64,
+    /// How long any other client may pause while it sends a body, in ms.
+    pub body_idle_ms: u64,
     /// How long a write waits for its outcome, in ms.
     pub deadline_ms: u64,
     /// The streams that are open at a time.
@@ -158,6 +163,8 @@ impl Default for Limits {
             body_bytes: 3 << 19,
             large_body_bytes: 6 << 20,
             receiving_bytes: 256 << 20,
+            unauthenticated_body_ms: 10_000,
+            body_idle_ms: 60_000,
             deadline_ms: 10_000,
             streams: 4096,
             progress_ms: 2_000,
@@ -171,6 +178,10 @@ pub(crate) const LIST_LIMIT_DEFAULT: usize = 500;
 pub(crate) const LIST_LIMIT_MAX: usize = 5000;
 /// The bytes of values that one page of a list carries.
 pub(crate) const LIST_BYTES_MAX: usize = 4 << 20;
+
+/// The maximum number of concurrent pushes, and of concurrent fetches: on the node, and for one client.
+const TRANSFERS_MAX: usize = 8;
+const CLIENT_TRANSFERS_MAX: usize = 2;
 
 /// The context of a handler, in the name of the caller.
 #[derive(Clone)]
@@ -191,6 +202,9 @@ pub(crate) struct Inner {
     pub(crate) members: Members,
     pub(crate) questions: Questions,
     pub(crate) tickets: Tickets,
+    /// Each push and each fetch runs git on this node.
+    pub(crate) pushes: Turns,
+    pub(crate) fetches: Turns,
     rules: Rules,
     streams: Arc<Semaphore>,
 }
@@ -239,6 +253,8 @@ impl App {
                 members,
                 questions: Questions::default(),
                 tickets: Tickets::default(),
+                pushes: Turns::new("pushes", TRANSFERS_MAX, CLIENT_TRANSFERS_MAX),
+                fetches: Turns::new("fetches", TRANSFERS_MAX, CLIENT_TRANSFERS_MAX),
                 rules,
                 streams,
             }),

@@ -144,6 +144,8 @@ edge_codes! {
     REPOSITORY_FAILED = 500 "repository_failed";
     /// State moved on since the plan was made.
     PLAN_STALE = 412 "plan_stale";
+    /// The body did not arrive in time.
+    BODY_TIMEOUT = 408 "body_timeout";
     /// The body is larger than the route takes.
     BODY_TOO_LARGE = 413 "body_too_large";
     /// The command is larger than the log takes.

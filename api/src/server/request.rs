@@ -4,14 +4,14 @@
 use crate::server::app::App;
 use crate::server::params::{Pairs, Query};
 use crate::server::problem::{
-    BODY_INVALID, BODY_TOO_LARGE, HEADER_INVALID, MEDIA_TYPE_UNSUPPORTED, PATH_INVALID, Problem,
+    BODY_INVALID, HEADER_INVALID, MEDIA_TYPE_UNSUPPORTED, PATH_INVALID, Problem,
 };
+use crate::server::receiving::{Sender, read_body};
 use axum::body::Body;
 use axum::extract::{FromRequest, FromRequestParts, Request};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, header};
-use http_body_util::BodyExt;
 use onward_access::{Caller, Session};
 use onward_node::Freshness;
 use onward_statemachine::{Actor, CommandId, Revision};
@@ -25,6 +25,8 @@ use uuid::Uuid;
 
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 const ACTOR: HeaderName = HeaderName::from_static("onward-actor");
+/// The largest JSON body of a route that requires no token.
+const UNAUTHENTICATED_BYTES_MAX: usize = 16 << 10;
 
 /// A whole JSON body.
 pub(crate) struct Json<T>(pub T);
@@ -74,7 +76,7 @@ async fn json<T: DeserializeOwned>(request: Request, app: &App, max: usize) -> R
              with `-H 'Content-Type: application/json'`)"
         )));
     }
-    let bytes = read_body(&parts.headers, body, app, max).await?;
+    let bytes = whole(&parts, body, app, max).await?;
     parse_json(&bytes)
 }
 
@@ -96,7 +98,7 @@ impl<T: DeserializeOwned> FromRequest<App> for BytesOr<T> {
         let (parts, body) = request.into_parts();
         not_wrapped(&parts.headers)?;
         let is_json = is_json(content_type(&parts.headers));
-        let bytes = read_body(&parts.headers, body, app, app.dependencies.limits.body_bytes).await?;
+        let bytes = whole(&parts, body, app, app.dependencies.limits.body_bytes).await?;
         if !is_json {
             return Ok(BytesOr::Bytes(bytes));
         }
@@ -116,8 +118,7 @@ impl FromRequest<App> for LargeBytes {
     async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
         not_wrapped(&parts.headers)?;
-        let bytes = read_body(
-            &parts.headers,
+        let bytes = whole(&parts,
             body,
             app,
             app.dependencies.limits.large_body_bytes,
@@ -141,8 +142,7 @@ impl<T: DeserializeOwned> FromRequest<App> for TextOr<T> {
         let (parts, body) = request.into_parts();
         not_wrapped(&parts.headers)?;
         if is_json(content_type(&parts.headers)) {
-            let bytes = read_body(
-                &parts.headers,
+            let bytes = whole(&parts,
                 body,
                 app,
                 app.dependencies.limits.large_body_bytes,
@@ -150,7 +150,7 @@ impl<T: DeserializeOwned> FromRequest<App> for TextOr<T> {
             .await?;
             return parse_json(&bytes).map(TextOr::Json);
         }
-        let bytes = read_body(&parts.headers, body, app, TEXT_BYTES_MAX).await?;
+        let bytes = whole(&parts, body, app, TEXT_BYTES_MAX).await?;
         let text = String::from_utf8(bytes.into());
         text.map(TextOr::Text).map_err(|error| {
             BODY_INVALID.because(format!("the body is no text in UTF-8: {}", error.utf8_error()))
@@ -175,7 +175,7 @@ pub(crate) fn sent_as_it_is(headers: &HeaderMap) -> Result<(), Problem> {
     not_encoded(headers)
 }
 
-fn not_encoded(headers: &HeaderMap) -> Result<(), Problem> {
+pub(super) fn not_encoded(headers: &HeaderMap) -> Result<(), Problem> {
     match text(headers, &header::CONTENT_ENCODING)? {
         Some(coding) if !coding.trim().eq_ignore_ascii_case("identity") => {
             let rule = format!("the body has Content-Encoding `{coding}`; send it without, as it is");
@@ -204,67 +204,16 @@ pub(crate) fn wants_bytes(headers: &HeaderMap) -> bool {
     accept.is_some_and(|accept| accept.contains("application/octet-stream"))
 }
 
-/// The most bytes of a refused body that are read, so that its sender gets to see the answer.
-const DISCARD_BYTES_MAX: usize = 32 << 20;
-
-/// Reads and discards the body: a client that is cut off while it sends sees a broken pipe and not the reason.
-async fn discard(mut body: Body) {
-    let mut seen = 0;
-    while let Some(Ok(frame)) = body.frame().await {
-        seen += frame.data_ref().map_or(0, Bytes::len);
-        if seen > DISCARD_BYTES_MAX {
-            break;
-        }
-    }
-}
-
-pub(crate) async fn read_body(
-    headers: &HeaderMap,
-    mut body: Body,
-    app: &App,
-    max: usize,
-) -> Result<Bytes, Problem> {
-    not_encoded(headers)?;
-    let too_large = || {
-        BODY_TOO_LARGE.because(format!(
-            "the body is larger than the {max} bytes that this route takes"
-        ))
+/// Reads the whole body of a request.
+async fn whole(parts: &Parts, body: Body, app: &App, max: usize) -> Result<Bytes, Problem> {
+    let sender = Sender::of(parts.extensions.get());
+    // Before a client has authenticated, it sends no more than a secret.
+    let max = if sender == Sender::Unauthenticated {
+        max.min(UNAUTHENTICATED_BYTES_MAX)
+    } else {
+        max
     };
-    let announced = headers
-        .get(header::CONTENT_LENGTH)
-        .and_then(|value| value.to_str().ok()?.parse::<usize>().ok());
-    if announced.is_some_and(|length| length > max) {
-        // A client that waits for `100 Continue` has sent nothing yet.
-        if !headers.contains_key(header::EXPECT) {
-            discard(body).await;
-        }
-        return Err(too_large());
-    }
-    let mut held = app.receiving.none();
-    let mut whole: Option<Bytes> = None;
-    let mut parts = BytesMut::new();
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| BODY_INVALID.because(format!("the body broke off: {error}")))?;
-        let Ok(bytes) = frame.into_data() else { continue };
-        if parts.len() + whole.as_ref().map_or(0, Bytes::len) + bytes.len() > max {
-            discard(body).await;
-            return Err(too_large());
-        }
-        if let Err(problem) = held.add(bytes.len()) {
-            drop((bytes, whole, parts));
-            discard(body).await;
-            return Err(problem);
-        }
-        // Most bodies come in one piece, which needs no copy.
-        match (whole.take(), parts.is_empty()) {
-            (None, true) => whole = Some(bytes),
-            (first, _) => {
-                parts.extend_from_slice(&first.unwrap_or_default());
-                parts.extend_from_slice(&bytes);
-            }
-        }
-    }
-    Ok(whole.unwrap_or_else(|| parts.freeze()))
+    read_body(&parts.headers, body, app, &sender, max).await
 }
 
 /// The peer of a connection: an extension of its requests, which names callers who do not name themselves.

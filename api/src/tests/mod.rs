@@ -4,6 +4,7 @@ mod access;
 mod areas;
 mod backups;
 mod batch;
+mod bodies;
 mod certificates;
 mod client;
 mod connections;

@@ -1,4 +1,4 @@
-//! Hooks as GitHub, Gitea, Forgejo and GitLab send them. One has the leader look at the app's own repository, whatever it says of
+//! Hooks as GitHub, Gitea, Forgejo, GitLab and Bitbucket send them. One has the leader look at the app's own repository, whatever it says of
 //! commits; only whether a pull request is open is taken from it.
 
 use super::wire::{Hook, Receipt};
@@ -9,7 +9,8 @@ use crate::deployments::missing;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::problem::{BODY_INVALID, HOOK_SIGNATURE, NOT_FOLLOWING, NOT_READY, Problem};
-use crate::server::request::{Call, Fresh, Path, read_body};
+use crate::server::receiving::{Sender, read_body};
+use crate::server::request::{Call, Fresh, Path};
 use axum::body::Body;
 use http::HeaderMap;
 use onward_access::{hash, hash_digits};
@@ -20,8 +21,10 @@ use ring::hmac;
 use serde_json::Value;
 
 /// The headers with the HMAC-SHA256 of the body in hexadecimal digits, and what stands before those.
-const SIGNATURES: [(&str, &str); 3] = [
+const SIGNATURES: [(&str, &str); 4] = [
     ("x-hub-signature-256", "sha256="),
+    // Bitbucket. Other servers send this header with `sha1=`.
+    ("x-hub-signature", "sha256="),
     ("x-forgejo-signature", ""),
     ("x-gitea-signature", ""),
 ];
@@ -81,14 +84,20 @@ pub(super) async fn post(app: App, Path(name): Path<String>, headers: HeaderMap,
             "the hook is not signed with the secret that `onward app hook {name}` shows"
         ))
     };
-    let body = read_body(&headers, body, &app, app.dependencies.limits.large_body_bytes).await?;
     let read = app
         .read(Fresh::default(), |view| {
             Ok((apps::get(view, &name)?, apps::children(view, &name)?))
         })
         .await?;
-    let row = read.value.0.clone().ok_or_else(unsigned)?;
-    if !is_signed(&headers, &body, &secret(&app, &name, row.created).await?) {
+    let signer = match &read.value.0 {
+        Some(row) => Some((row.clone(), secret(&app, &name, row.created).await?)),
+        None => None,
+    };
+    // The body is read last, so that an unsigned one is never held while the handler waits for something else.
+    let max = app.dependencies.limits.large_body_bytes;
+    let body = read_body(&headers, body, &app, &Sender::Unauthenticated, max).await?;
+    let (row, secret) = signer.ok_or_else(unsigned)?;
+    if !is_signed(&headers, &body, &secret) {
         return Err(unsigned());
     }
     // All apps of a repository share one look at it.
