@@ -2,6 +2,10 @@
 
 use super::Site;
 use super::access::{SECRET, give_keys};
+use onward_statemachine::apply::rehearse;
+use onward_statemachine::deployments::apps::{Name, SourceId};
+use onward_statemachine::deployments::pushes;
+use onward_statemachine::{Actor, Command, Millis, Stop};
 use serde_json::{Value, json};
 
 /// A site whose servers have secrets, and a developer.
@@ -185,4 +189,61 @@ async fn a_setting_takes_the_permission_for_what_it_opens() {
             .ok()["update"],
         1
     );
+}
+
+#[tokio::test]
+async fn a_push_requires_the_right_to_deploy_every_app_that_follows_its_ref() {
+    let site = site().await;
+    let shop = json!({
+        "source": {"repository": "onward:shop", "ref": "main"}, "run": "./serve",
+        "environments": {"stage": {"ref": "next", "secrets": {"X": "bmc"}}},
+        "previews": {"branches": "fix*", "secrets": {"X": "bmc"}},
+    });
+    site.as_token(SECRET, "PUT", "/v1/apps/shop", &shop).await.ok();
+    site.role("narrow", &["read,write app/shop"]).await;
+    site.token("narrow", "onward_narrow", "narrow").await;
+    // The log's own decision, which does not rely on the server that took the push.
+    let refusal = |token: &str, branch: &str| {
+        let command = Command::Pushes(pushes::Command::Move {
+            app: Name("shop".to_owned()),
+            reference: format!("refs/heads/{branch}"),
+            from: None,
+            to: SourceId::parse(&"a".repeat(40)),
+        });
+        let actor = Actor::signed_in(token, None);
+        site.dependencies.reader.read(|view| {
+            Ok(match rehearse(view, Millis(0), &actor, &command) {
+                Err(Stop::Refuse(refusal)) => refusal.to_string(),
+                _ => String::new(),
+            })
+        })
+    };
+    for (token, branch) in [
+        ("dev", "main"),
+        ("dev", "other"),
+        ("narrow", "main"),
+        ("root", "next"),
+    ] {
+        assert_eq!(refusal(token, branch), "");
+    }
+    for (token, branch, missing) in [
+        ("dev", "next", "read secret/bmc"),
+        ("dev", "fix", "read secret/bmc"),
+        ("narrow", "next", "write app/shop-stage"),
+        ("narrow", "fix", "write app/shop-fix"),
+    ] {
+        assert!(refusal(token, branch).contains(missing), "{token} {branch}");
+    }
+
+    // A reader of the repository cannot add a follower, which would block its owner's pushes.
+    site.role("bob", &["read app/shop", "read,write app/bob"]).await;
+    site.token("bob", "onward_bob", "bob").await;
+    let mut copy = json!({"source": {"repository": "onward:shop", "ref": "main"}, "run": "./serve"});
+    let refused = site.as_token("onward_bob", "PUT", "/v1/apps/bob", &copy).await;
+    refused.problem(403, "forbidden", &["write app/shop"]);
+    copy["push"] = json!({"deploy": false});
+    site.as_token("onward_bob", "PUT", "/v1/apps/bob", &copy)
+        .await
+        .ok();
+    assert_eq!(refusal("narrow", "main"), "");
 }

@@ -1,6 +1,7 @@
 //! A caller's permissions: the rules of all their roles, and checks against those rules.
 
 use super::command::Refusal;
+use super::pushes;
 use super::query::{is_required, rules_of};
 use super::rules::{Kind, Rule, Verb, is_above_booted, is_booted};
 use crate::areas::Command;
@@ -163,9 +164,16 @@ impl Grants {
             return Ok(None);
         }
         let app = Name(String::from_utf8_lossy(app).into_owned());
-        let given = releases::secrets_of(view, &app)?;
+        Ok(self.first_withheld(releases::secrets_of(view, &app)?))
+    }
+
+    /// The first of these secrets that servers work with and that these grants do not allow reading.
+    pub(super) fn first_withheld(&self, given: impl IntoIterator<Item = String>) -> Option<String> {
+        let Grants::Rules { of_servers, .. } = self else {
+            return None;
+        };
         let mut given = given.into_iter().filter(|name| of_servers.contains(name));
-        Ok(given.find(|name| !self.allow(Verb::Read, Kind::Secret, Objects::named(name))))
+        given.find(|name| !self.allow(Verb::Read, Kind::Secret, Objects::named(name)))
     }
 }
 
@@ -202,6 +210,14 @@ pub fn missing(view: &dyn View, grants: &Grants, command: &Command) -> Result<Op
     if *grants == Grants::All {
         return Ok(None);
     }
+    match missing_for_objects(view, grants, command)? {
+        None => pushes::missing(view, grants, command),
+        missing => Ok(missing),
+    }
+}
+
+/// As [`missing`], for the objects that the command itself names.
+fn missing_for_objects(view: &dyn View, grants: &Grants, command: &Command) -> Result<Option<String>, Fault> {
     let (mut missing, mut written) = (None, BTreeSet::new());
     command.needs(&mut |verb, kind, objects| {
         if missing.is_none() && !grants.allow(verb, kind, objects) {
@@ -240,7 +256,12 @@ pub(crate) fn authorize(view: &dyn View, ctx: &Context, command: &Command) -> Re
         true => Grants::of(view, rules)?,
         false => Grants::rules(rules),
     };
-    match missing(view, &grants, command)? {
+    let missing = if is_about_secrets && crate::system::gate(view)?.feature_level >= pushes::FEATURE_LEVEL {
+        missing(view, &grants, command)?
+    } else {
+        missing_for_objects(view, &grants, command)?
+    };
+    match missing {
         None => Ok(()),
         Some(missing) => Err(Stop::Refuse(Refusal::Forbidden {
             token: token.to_owned(),

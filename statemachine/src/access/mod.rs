@@ -14,6 +14,7 @@ mod check;
 mod command;
 mod event;
 mod grants;
+mod pushes;
 mod query;
 mod rules;
 mod types;

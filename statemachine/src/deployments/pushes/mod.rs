@@ -11,11 +11,14 @@
 mod check;
 mod command;
 mod event;
+mod followers;
 mod types;
 
 pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
+pub(crate) use followers::{Follower, followed_repository, followers};
+pub use followers::{follows_ref, previewed_branch, runs_ref, users};
 pub(crate) use types::TABLES;
 pub use types::*;
