@@ -44,6 +44,9 @@ impl Logins {
         let Some((host, path)) = place(url) else {
             return Ok(None);
         };
+        if !is_plain(&path) {
+            return Ok(None);
+        }
         let covers = |login: &Login| {
             let below = path.strip_prefix(login.path.as_str());
             login.host == host
@@ -110,6 +113,13 @@ fn place(url: &str) -> Option<(String, String)> {
     let host = host.strip_suffix(":443").unwrap_or(&host).to_owned();
     let path = path.trim_matches('/');
     Some((host, path.strip_suffix(".git").unwrap_or(path).to_owned()))
+}
+
+/// Whether a request for this path stays below it. With `..` or a query, whoever declares a repository could send the
+/// site's login to any other path of the server.
+fn is_plain(path: &str) -> bool {
+    let decoded = percent_decode_str(path).decode_utf8_lossy();
+    !decoded.contains(['?', '#', '\\', ';']) && !decoded.split('/').any(|segment| segment == "..")
 }
 
 fn load(file: &Path) -> Result<Vec<Login>, GitError> {
@@ -204,6 +214,9 @@ mod tests {
         assert_eq!(login("https://git.test/team/one/").await, is("one", "o"));
         assert_eq!(login("https://git.test:8443/team/one").await, is("port", "p"));
         assert_eq!(login("https://elsewhere.test/team").await, None);
+        for path in ["team/../other", "team/%2e%2e/other", "api/v4/call?rest="] {
+            assert_eq!(login(&format!("https://git.test/{path}")).await, None);
+        }
         assert_eq!(login("ssh://git@git.test/team").await, None);
 
         write("https://all:hush@git.test\n", 0o644);

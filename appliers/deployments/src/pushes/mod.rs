@@ -3,6 +3,8 @@
 mod plan;
 mod polls;
 mod status;
+#[cfg(test)]
+mod tests;
 
 use crate::rollout::Worker;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
@@ -10,6 +12,7 @@ use onward_servers_ingress::deployments_changed;
 use onward_statemachine::deployments::apps::{self, App, Name};
 use onward_statemachine::deployments::instances::{self, Kind, RolloutNumber};
 use onward_statemachine::deployments::pushes::{self, Refs};
+use onward_statemachine::deployments::releases;
 use onward_statemachine::{Command, Fault, Millis, Outcome, Revision, View, deployments, files};
 use plan::{Step, Watcher};
 use polls::{Demand, Polls};
@@ -132,14 +135,29 @@ impl Snapshot {
     }
 
     fn add_statuses(&mut self, view: &dyn View, app: &Name, row: &App) -> Result<(), Fault> {
-        let (Some(forge), Some(repository)) = (row.spec.delivery.push.report, row.spec.source.repository())
-        else {
+        let Some(declared_forge) = row.spec.delivery.push.report else {
             return Ok(());
         };
         for (number, rollout) in instances::rollouts(view, app, None, 3)?.items.into_iter().rev() {
-            if let (Kind::Deploy { .. }, Some(commit), Some(last)) =
+            let (Kind::Deploy { spec, .. }, Some(commit), Some(last)) =
                 (rollout.kind, rollout.commit, rollout.trail.last())
-            {
+            else {
+                continue;
+            };
+            // The commit belongs to the repository that the rollout fetched, which may no longer be the declared one.
+            let spec = match rollout.release {
+                Some(release) => releases::get(view, app, release)?.map(|release| release.spec),
+                None => spec.map(|spec| *spec),
+            };
+            let Some(spec) = spec else { continue };
+            let forge = if spec.origin().has_commits_of(&row.spec.source) {
+                Some(declared_forge)
+            } else if spec.origin().has_commits_of(&spec.source) {
+                spec.delivery.push.report
+            } else {
+                None
+            };
+            if let (Some(forge), Some(repository)) = (forge, spec.origin().repository()) {
                 let status = Status {
                     app: app.clone(),
                     forge,
@@ -212,10 +230,12 @@ impl Pushes {
                 .any(|(other, status, _)| (app, number) == (&status.app, other))
         });
         untold.retain(|app, _| recent.iter().any(|(_, status, _)| status.app == *app));
-        let due = recent.into_iter().find(|(number, status, _)| {
+        let due = recent.into_iter().filter(|(number, status, _)| {
             told.get(&(status.app.clone(), *number)) != Some(&status.state)
                 && untold.get(&status.app).is_none_or(|(until, _)| *until <= now)
         });
+        // Apps whose last report failed come last, so that an unresponsive server does not starve the others.
+        let due = due.min_by_key(|(_, status, _)| untold.get(&status.app).map(|(until, _)| *until));
         if let Some((number, status, _)) = due.filter(|_| telling.is_empty()).cloned() {
             let worker = Arc::clone(&self.worker);
             telling.spawn(async move {
@@ -237,6 +257,7 @@ impl Applier for Pushes {
         let (snapshot, now, none) = (self.snapshot(pass), pass.now(), Refs::new());
         self.term.polls.start(&self.worker, &snapshot.demands);
         let mut steps = snapshot.leftovers.clone();
+        let mut missing_refs = Vec::new();
         for watcher in &snapshot.watchers {
             let refs = match watcher.spec.source.pushed_to() {
                 Some(app) => Some(snapshot.kept.get(&app).unwrap_or(&none)),
@@ -247,6 +268,7 @@ impl Applier for Pushes {
                     .and_then(|url| self.term.polls.refs(url)),
             };
             steps.extend(refs.into_iter().flat_map(|refs| plan::plan(watcher, refs, now)));
+            missing_refs.extend(refs.and_then(|refs| plan::missing_ref(watcher, refs)));
         }
         self.take(pass, steps).await?;
         self.tell(&snapshot, now);
@@ -260,11 +282,11 @@ impl Applier for Pushes {
             .iter()
             .map(|(app, (.., why))| format!("what was pushed is not deployed as app `{app}`: {why}"));
         let untold = untold.iter().map(|(app, (_, why))| {
-            format!("the git server of app `{app}` is not told of its deploys: {why}")
+            format!("cannot report the deploys of app `{app}` to its git server: {why}")
         });
         pass.set_alarms(
             "apps",
-            BTreeSet::from_iter(polls.alarms().chain(refused).chain(untold)).into_iter(),
+            BTreeSet::from_iter(polls.alarms().chain(refused).chain(untold).chain(missing_refs)).into_iter(),
         );
         Ok(Next::new("waits for pushes"))
     }

@@ -59,7 +59,13 @@ pub(super) fn plan(watcher: &Watcher, refs: &Refs, now: Millis) -> Vec<Step> {
     if let Some((name, head)) = own.and_then(|own| refs.get_key_value(&own)).map(head) {
         let known = watch.heads.get(&name);
         if watcher.running && known != Some(&head) && watcher.rolled_out.as_ref() != Some(&head.commit) {
-            commands.push(deploy(app));
+            // A deploy that names no ref skips commits that were rolled back. Whoever moves a ref of the cluster's own
+            // repository to such a commit asks for it; a poll may only be late in noticing it.
+            let is_requested = known.is_some() && spec.source.pushed_to().is_some();
+            commands.push(Command::Instances(instances::Command::Deploy {
+                app: app.clone(),
+                reference: is_requested.then(|| spec.source.reference().to_owned()),
+            }));
         }
         heads.extend(
             if watcher.running {
@@ -88,6 +94,25 @@ pub(super) fn plan(watcher: &Watcher, refs: &Refs, now: Millis) -> Vec<Step> {
         steps.push((app.clone(), commands));
     }
     steps
+}
+
+/// The alarm for an app whose branch was renamed or deleted on its git server. A push to the cluster reports that itself.
+pub(super) fn missing_ref(watcher: &Watcher, refs: &Refs) -> Option<String> {
+    let Watcher { app, spec, .. } = watcher;
+    let reference = spec.source.reference();
+    let parent = spec.delivery.parent.as_ref();
+    let is_preview = parent.is_some_and(|parent| parent.branch.is_some());
+    let is_commit = reference.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if !watcher.running || !spec.follows() || spec.source.pushed_to().is_some() || is_preview || is_commit {
+        return None;
+    }
+    if watcher.rolled_out.is_none() || full_names(reference).iter().any(|name| refs.contains_key(name)) {
+        return None;
+    }
+    Some(format!(
+        "app `{app}` gets no new commits: its repository has no branch or tag `{reference}`; if the branch was renamed, \
+         change the app's ref (`onward app set {app} --ref BRANCH`)"
+    ))
 }
 
 /// The branches that were pushed to last have previews, up to the limit and until their end.
@@ -238,6 +263,30 @@ mod tests {
             )
             .is_empty()
         );
+    }
+
+    #[test]
+    fn a_push_to_the_cluster_deploys_its_commit_even_if_that_was_rolled_back() {
+        let refs = Refs::from([(format!("{BRANCHES}main"), id('2'))]);
+        let steps = plan(&shop(&[("main", 0)], &[]), &refs, Millis(1));
+        let Command::Instances(instances::Command::Deploy { reference, .. }) = &steps[0].1[0] else {
+            panic!("{steps:?}");
+        };
+        assert_eq!(reference.as_deref(), Some("main"));
+    }
+
+    #[test]
+    fn a_branch_that_is_gone_from_a_git_server_is_an_alarm() {
+        let mut watcher = shop(&[], &[]);
+        watcher.spec.source = Source::Repository {
+            url: "https://git.test/o/r".to_owned(),
+            reference: "master".to_owned(),
+        };
+        watcher.spec.delivery.push.deploy = Some(true);
+        watcher.rolled_out = Some(id('1'));
+        let refs = |branch: &str| Refs::from([(format!("{BRANCHES}{branch}"), id('1'))]);
+        assert_eq!(missing_ref(&watcher, &refs("master")), None);
+        assert!(missing_ref(&watcher, &refs("main")).unwrap().contains("`master`"));
     }
 
     #[test]

@@ -10,7 +10,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// The most repositories that are asked at once.
-const AT_ONCE: usize = 4;
+const AT_ONCE: usize = 8;
+/// How many of these may be repositories whose last poll was slow, so that unresponsive servers do not delay the rest.
+const SLOW_AT_ONCE: usize = 4;
+const SLOW: Duration = Duration::from_secs(10);
 /// The pause grows to so many times the shortest.
 const BACKOFF_MAX: u32 = 10;
 /// The shortest pause after a failure where hooks alone count.
@@ -39,7 +42,11 @@ struct Poll {
     refs: Option<Refs>,
     error: Option<String>,
     hinted: Revision,
-    is_under_way: bool,
+    /// Since when it has been due and waiting for its turn.
+    queued: Option<Instant>,
+    /// When the poll that is in progress began.
+    started: Option<Instant>,
+    was_slow: bool,
     ended: Option<Instant>,
     /// Looks in a row that brought nothing new.
     quiet: u32,
@@ -52,29 +59,54 @@ impl Poll {
         let has_rested = self
             .ended
             .is_none_or(|ended| pause.is_some_and(|pause| ended.elapsed() >= pause));
-        !self.is_under_way && (demand.hinted > self.hinted || has_rested)
+        self.started.is_none() && (demand.hinted > self.hinted || has_rested)
     }
 }
 
 impl Polls {
     /// Begins the looks that are due, and forgets all other repositories than these.
     pub(super) fn start(&mut self, worker: &Arc<Worker>, demands: &BTreeMap<String, Demand>) {
+        for url in self.take_due(demands, AT_ONCE.saturating_sub(self.tasks.len())) {
+            let worker = Arc::clone(worker);
+            self.tasks.spawn(async move {
+                let refs = worker.git.refs(&url).await.map_err(|error| error.to_string());
+                (url, refs)
+            });
+        }
+    }
+
+    /// Chooses at most `count` repositories and marks them as being polled: those with a hook first, then those that have
+    /// waited longest.
+    fn take_due(&mut self, demands: &BTreeMap<String, Demand>, count: usize) -> Vec<String> {
         self.known.retain(|url, _| demands.contains_key(url));
+        let now = Instant::now();
+        let mut queue = Vec::new();
         for (url, demand) in demands {
             let poll = self.known.entry(url.clone()).or_default();
-            if poll.is_due(*demand) && self.tasks.len() < AT_ONCE {
-                if demand.hinted > poll.hinted {
-                    // What was listed before a hook or a new declaration is not acted on.
-                    (poll.hinted, poll.refs) = (demand.hinted, None);
-                }
-                poll.is_under_way = true;
-                let (worker, url) = (Arc::clone(worker), url.clone());
-                self.tasks.spawn(async move {
-                    let refs = worker.git.refs(&url).await.map_err(|error| error.to_string());
-                    (url, refs)
-                });
+            if poll.is_due(*demand) {
+                let has_no_hook = demand.hinted <= poll.hinted;
+                queue.push((has_no_hook, *poll.queued.get_or_insert(now), url, demand.hinted));
             }
         }
+        queue.sort();
+        let in_progress = self.known.values().filter(|poll| poll.started.is_some());
+        let mut slow = in_progress.filter(|poll| poll.was_slow).count();
+        let mut chosen = Vec::new();
+        for (_, _, url, hinted) in queue {
+            let poll = self.known.get_mut(url).expect("it was added above");
+            if chosen.len() == count || (poll.was_slow && slow >= SLOW_AT_ONCE) {
+                continue;
+            }
+            if hinted > poll.hinted {
+                // What was listed before a hook or a new declaration is not acted on.
+                (poll.hinted, poll.refs) = (hinted, None);
+            }
+            slow += usize::from(poll.was_slow);
+            poll.queued = None;
+            poll.started = Some(now);
+            chosen.push(url.clone());
+        }
+        chosen
     }
 
     /// Resolves when a look has ended.
@@ -82,18 +114,22 @@ impl Polls {
         let Some(ended) = self.tasks.join_next().await else {
             return std::future::pending().await;
         };
-        let Some((poll, listed)) = ended
-            .ok()
-            .and_then(|(url, listed)| Some((self.known.get_mut(&url)?, listed)))
-        else {
+        if let Ok((url, listed)) = ended {
+            self.finish(&url, listed);
+        }
+    }
+
+    fn finish(&mut self, url: &str, listed: Result<Refs, String>) {
+        let Some(poll) = self.known.get_mut(url) else {
             return;
         };
         let is_new = listed.as_ref().is_ok_and(|refs| poll.refs.as_ref() != Some(refs));
-        (poll.is_under_way, poll.ended, poll.quiet) = (
-            false,
-            Some(Instant::now()),
-            if is_new { 0 } else { poll.quiet.saturating_add(1) },
-        );
+        poll.was_slow = poll
+            .started
+            .take()
+            .is_some_and(|started| started.elapsed() >= SLOW);
+        poll.ended = Some(Instant::now());
+        poll.quiet = if is_new { 0 } else { poll.quiet.saturating_add(1) };
         match listed {
             Ok(refs) => (poll.refs, poll.error) = (Some(refs), None),
             Err(error) => poll.error = Some(error),
@@ -116,6 +152,44 @@ impl Polls {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const EVERY_SECOND: Demand = Demand {
+        pause: Some(Duration::from_secs(1)),
+        hinted: Revision(0),
+    };
+
+    #[tokio::test(start_paused = true)]
+    async fn hooks_come_first_and_then_the_longest_waiting() {
+        let mut demands = BTreeMap::from(["a", "b", "c", "z"].map(|url| (url.to_owned(), EVERY_SECOND)));
+        let mut polls = Polls::default();
+        let mut order = Vec::new();
+        for round in 0..5 {
+            if round == 1 {
+                demands.get_mut("z").unwrap().hinted = Revision(1);
+            }
+            let url = polls.take_due(&demands, 1).remove(0);
+            polls.finish(&url, Ok(Refs::new()));
+            order.push(url);
+            tokio::time::sleep(Duration::from_secs(5)).await;
+        }
+        assert_eq!(order, ["a", "z", "b", "c", "a"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unresponsive_repositories_leave_capacity_for_the_others() {
+        let mut demands =
+            BTreeMap::from_iter((0..16).map(|number| (format!("hangs-{number}"), EVERY_SECOND)));
+        let mut polls = Polls::default();
+        let first = polls.take_due(&demands, 16);
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        for url in first {
+            polls.finish(&url, Err("timed out".to_owned()));
+        }
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        assert_eq!(polls.take_due(&demands, AT_ONCE).len(), SLOW_AT_ONCE);
+        demands.insert("responds".to_owned(), EVERY_SECOND);
+        assert_eq!(polls.take_due(&demands, AT_ONCE - SLOW_AT_ONCE), ["responds"]);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_quiet_repository_is_asked_less_often_and_at_once_after_a_hook() {
