@@ -44,7 +44,7 @@ pub use names::{Names, QueryTrace, RecentQuery};
 pub use programs::{Program, Programs};
 pub use propose::{Proposal, ProposeError, Proposer};
 pub use read::{Freshness, Past, PastError, ReadError, Reader, Stamp};
-pub use repositories::{Bytestream, Pack, Received, Repositories};
+pub use repositories::{Bytestream, Contents, IncomingPush, Pack, Received, Repositories};
 pub use secrets::{Secrets, Unsealed};
 pub use tasks::{Task, TaskError, TaskStatus, Tasks};
 

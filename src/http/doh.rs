@@ -64,7 +64,10 @@ async fn by_post(State(queries): State<Queries>, request: Request) -> Response {
     match tokio::time::timeout(BODY_TIMEOUT, read_message(request.into_body())).await {
         Ok(Ok(query)) => answer(&queries, &query, client).await,
         Ok(Err((status, why))) => refuse(status, why),
-        Err(_) => refuse(StatusCode::REQUEST_TIMEOUT, "the DNS message did not arrive within 10 s"),
+        Err(_) => refuse(
+            StatusCode::REQUEST_TIMEOUT,
+            "the DNS message did not arrive within 10 s",
+        ),
     }
 }
 
@@ -75,12 +78,19 @@ async fn read_message(mut body: Body) -> Result<Vec<u8>, (StatusCode, &'static s
         let frame = frame.map_err(|_| (StatusCode::BAD_REQUEST, "the request body is incomplete"))?;
         let Ok(bytes) = frame.into_data() else { continue };
         if message.len() + bytes.len() > BYTES_MAX {
-            return Err((StatusCode::PAYLOAD_TOO_LARGE, "DNS message too large (maximum 65535 bytes)"));
+            return Err((
+                StatusCode::PAYLOAD_TOO_LARGE,
+                "DNS message too large (maximum 65535 bytes)",
+            ));
         }
         message.extend_from_slice(&bytes);
         if message.len() > SMALL_BYTES && permit.is_none() {
             let busy = "too many large DNS messages are being received; retry in a moment";
-            permit = Some(LARGE_MESSAGES.try_acquire().map_err(|_| (StatusCode::TOO_MANY_REQUESTS, busy))?);
+            permit = Some(
+                LARGE_MESSAGES
+                    .try_acquire()
+                    .map_err(|_| (StatusCode::TOO_MANY_REQUESTS, busy))?,
+            );
         }
     }
     Ok(message)
@@ -131,6 +141,9 @@ mod tests {
         assert!(waiting.iter_mut().all(|read| read.now_or_never().is_none()));
         let refusal = stalled().now_or_never().unwrap().unwrap_err();
         assert_eq!(refusal.0, StatusCode::TOO_MANY_REQUESTS);
-        assert_eq!(read_message(Body::from("query")).now_or_never().unwrap().unwrap(), b"query");
+        assert_eq!(
+            read_message(Body::from("query")).now_or_never().unwrap().unwrap(),
+            b"query"
+        );
     }
 }

@@ -1,6 +1,8 @@
 //! From `git push` to an answer: pushes to the cluster, hooks of git servers, environments and previews.
 
 mod hooks;
+mod limits;
+mod reports;
 mod signed_in;
 
 use crate::https::ask;
@@ -173,7 +175,7 @@ fn a_push_shows_its_build_and_is_refused_where_that_fails() {
     told(&cluster, "rollback shop");
     let said = clone.git("push onward main:other");
     assert!(
-        said.contains("no running app follows it") && page(&cluster, "shop.test") == "one -",
+        said.contains("other is not the production branch") && page(&cluster, "shop.test") == "one -",
         "{said}"
     );
     clone.commit("three");

@@ -57,7 +57,10 @@ impl Sender {
 
     fn timed_out(&self, limits: &Limits, received: usize) -> Problem {
         let rule = if *self == Sender::Unauthenticated {
-            format!("a request without a token must send its body within {} ms", limits.unauthenticated_body_ms)
+            format!(
+                "a request without a token must send its body within {} ms",
+                limits.unauthenticated_body_ms
+            )
         } else {
             format!(
                 "a body must arrive at {} KiB/s or faster, and pause for at most {} ms",
@@ -65,7 +68,9 @@ impl Sender {
                 limits.body_idle_ms
             )
         };
-        BODY_TIMEOUT.because(format!("the request body timed out after {received} bytes: {rule}"))
+        BODY_TIMEOUT.because(format!(
+            "the request body timed out after {received} bytes: {rule}"
+        ))
     }
 }
 

@@ -3,9 +3,7 @@
 
 use crate::server::app::App;
 use crate::server::params::{Pairs, Query};
-use crate::server::problem::{
-    BODY_INVALID, HEADER_INVALID, MEDIA_TYPE_UNSUPPORTED, PATH_INVALID, Problem,
-};
+use crate::server::problem::{BODY_INVALID, HEADER_INVALID, MEDIA_TYPE_UNSUPPORTED, PATH_INVALID, Problem};
 use crate::server::receiving::{Sender, read_body};
 use axum::body::Body;
 use axum::extract::{FromRequest, FromRequestParts, Request};
@@ -118,11 +116,7 @@ impl FromRequest<App> for LargeBytes {
     async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
         not_wrapped(&parts.headers)?;
-        let bytes = whole(&parts,
-            body,
-            app,
-            app.dependencies.limits.large_body_bytes,
-        );
+        let bytes = whole(&parts, body, app, app.dependencies.limits.large_body_bytes);
         bytes.await.map(LargeBytes)
     }
 }
@@ -142,12 +136,7 @@ impl<T: DeserializeOwned> FromRequest<App> for TextOr<T> {
         let (parts, body) = request.into_parts();
         not_wrapped(&parts.headers)?;
         if is_json(content_type(&parts.headers)) {
-            let bytes = whole(&parts,
-                body,
-                app,
-                app.dependencies.limits.large_body_bytes,
-            )
-            .await?;
+            let bytes = whole(&parts, body, app, app.dependencies.limits.large_body_bytes).await?;
             return parse_json(&bytes).map(TextOr::Json);
         }
         let bytes = whole(&parts, body, app, TEXT_BYTES_MAX).await?;

@@ -26,7 +26,10 @@ async fn site(limits: Limits) -> Site {
 
 /// A body that arrives as a stream, so that the server cannot know that its only chunk is the last.
 fn streamed(bytes: usize) -> Body {
-    Body::from_stream(stream::iter([Ok::<_, Infallible>(Bytes::from(vec![b' '; bytes]))]))
+    Body::from_stream(stream::iter([Ok::<_, Infallible>(Bytes::from(vec![
+        b' ';
+        bytes
+    ]))]))
 }
 
 /// Sends the first bytes of a body and then nothing. Returns once the server waits for more.
@@ -37,7 +40,10 @@ async fn stall(site: &Site, request: http::request::Builder, bytes: usize) -> Jo
         std::future::pending().await
     });
     let body = Body::from_stream(streamed(bytes).into_data_stream().chain(rest));
-    let call = site.router.clone().oneshot(request.body(body).expect("a request"));
+    let call = site
+        .router
+        .clone()
+        .oneshot(request.body(body).expect("a request"));
     let response = tokio::spawn(async move { call.await.expect("the router never fails") });
     waiting.await.expect("the body is read");
     response
@@ -66,9 +72,12 @@ async fn stalled_bodies_do_not_block_other_senders() {
     let _write = stall(&site, put(), 400).await;
     let write = async |secret: &str| {
         let bearer = format!("Bearer {secret}");
-        site.send("PUT", "/v1/kv/a", &[("authorization", &bearer)], streamed(300)).await
+        site.send("PUT", "/v1/kv/a", &[("authorization", &bearer)], streamed(300))
+            .await
     };
-    write(SECRET).await.problem(429, "overloaded", &["your token", "400 bytes"]);
+    write(SECRET)
+        .await
+        .problem(429, "overloaded", &["your token", "400 bytes"]);
     write("onward_other").await.ok();
 
     hook.abort();

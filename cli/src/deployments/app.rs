@@ -166,10 +166,17 @@ struct AppView {
 
 async fn hook(session: &mut Session<'_>, Name { app }: Name) -> Result {
     let hook = session.client.hook_get(&app).await?;
-    let server = session.client.answered_by().filter(|url| url.scheme() != "unix");
-    let server = server.map_or("https://SERVER".to_owned(), |url| {
-        url.as_str().trim_end_matches('/').to_owned()
-    });
+    let mut server = session.client.last_server().to_string();
+    // A git server cannot use the local socket, so the node's own URL stands in for it.
+    if session.client.last_server().scheme() == "unix" {
+        let status = session.client.cluster().await?.value;
+        let own = status.members.into_iter().find(|member| member.id == status.node);
+        server = own.map_or(server, |member| member.http_url);
+        if session.client.access_policy().await?.value.required {
+            server = server.replacen("http://", "https://", 1);
+        }
+    }
+    let server = server.trim_end_matches('/');
     session.output.show_secret(&hook, |hook| {
         Details::default()
             .field("url", format!("{server}{}", hook.value.path))

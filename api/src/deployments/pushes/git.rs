@@ -1,30 +1,36 @@
 //! git's smart protocol over HTTP (gitprotocol-http(5)), at `/git/APP` with or without `.git`.
 
+use super::detect;
 use super::packets::{self, FLUSH, packet};
 use super::push::Push;
 use super::{GIT_RECEIVE, GIT_REFS, GIT_UPLOAD};
 use crate::client::{Client, Error};
 use crate::deployments::missing;
+use crate::server::access::own_token;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::params::query;
 use crate::server::problem::{
     BODY_INVALID, MEDIA_TYPE_UNSUPPORTED, NOT_FOUND, Problem, QUERY_INVALID, REPOSITORY_FAILED,
 };
-use crate::server::request::{Call, Fresh, Params, Path, content_type, read_body};
+use crate::server::receiving::{Sender, read_body};
+use crate::server::request::{Call, Fresh, Params, Path, content_type};
+use crate::server::turns::Turn;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::StreamExt;
-use http::{HeaderMap, HeaderName, header};
-use onward_node::Repositories;
+use http::{HeaderMap, HeaderName, StatusCode, header};
+use onward_node::{Bytestream, IncomingPush, Repositories};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::pushes;
-use onward_statemachine::{Command, check_label};
+use onward_statemachine::{Command, check_label, files};
 use std::io::{self, Cursor};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::io::{ReaderStream, StreamReader};
 
 const RECEIVE: &str = "git-receive-pack";
@@ -32,6 +38,10 @@ const UPLOAD: &str = "git-upload-pack";
 const PROTOCOL: HeaderName = HeaderName::from_static("git-protocol");
 /// How long a client may send nothing; git packs while it sends.
 const SILENCE_MAX: Duration = Duration::from_secs(300);
+/// How long the upload of a push or the download of a fetch may take.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+/// How long a push or a fetch waits for its turn.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
 
 query! {
     Service {
@@ -61,6 +71,37 @@ fn answer(service: &str, part: &str, body: Body) -> Response {
         body,
     )
         .into_response()
+}
+
+/// Whom a transfer counts against: its token, or without one its app.
+fn client_of(app: &App, name: &Name) -> String {
+    own_token(&app.session).map_or_else(|| format!("app/{name}"), str::to_owned)
+}
+
+/// Waits for the turn of a fetch. Waiting requests count as streams.
+async fn fetch_turn(app: &App, name: &Name) -> Result<(OwnedSemaphorePermit, Turn), Problem> {
+    let permit = app.stream_permit()?;
+    Ok((
+        permit,
+        app.fetches.take(&client_of(app, name), QUEUE_TIMEOUT).await?,
+    ))
+}
+
+/// Streams git's output to the client. A task of its own does that, so that a client that stops reading loses its turn.
+fn relay(output: Bytestream, turn: (OwnedSemaphorePermit, Turn)) -> Body {
+    let (sender, mut receiver) = mpsc::channel(4);
+    tokio::spawn(timeout(TRANSFER_TIMEOUT, async move {
+        let mut chunks = ReaderStream::new(output);
+        while let Some(chunk) = chunks.next().await {
+            if sender.send_timeout(chunk, SILENCE_MAX).await.is_err() {
+                break;
+            }
+        }
+        drop(turn);
+    }));
+    Body::from_stream(futures::stream::poll_fn(move |context| {
+        receiver.poll_recv(context)
+    }))
 }
 
 fn is_version_2(headers: &HeaderMap) -> bool {
@@ -130,12 +171,12 @@ pub(super) async fn refs(
         }
         UPLOAD => match check_app(&app, &name).await {
             Ok(()) => {
+                let turn = fetch_turn(&app, &name).await?;
                 let said = repositories(&app)?
                     .upload(&name, is_version_2(&headers), None)
                     .await;
-                Body::from_stream(ReaderStream::new(
-                    Cursor::new(head).chain(said.map_err(|why| REPOSITORY_FAILED.because(why))?),
-                ))
+                let said = said.map_err(|why| REPOSITORY_FAILED.because(why))?;
+                relay(Box::pin(Cursor::new(head).chain(said)), turn)
             }
             Err(problem) => Body::from(refused(problem.0.detail)),
         },
@@ -152,21 +193,57 @@ pub(super) async fn upload(app: App, Path(name): Path<String>, mut headers: Head
     check_type(&headers, UPLOAD)?;
     // A compressed request is known by its first bytes.
     headers.remove(header::CONTENT_ENCODING);
-    let (name, request) = (
-        named(&name),
-        read_body(&headers, body, &app, app.dependencies.limits.large_body_bytes).await?,
-    );
+    let name = named(&name);
     check_app(&app, &name).await?;
-    let permit = app.stream_permit()?;
+    let turn = fetch_turn(&app, &name).await?;
+    let sender = own_token(&app.session).map_or(Sender::Trusted, |token| Sender::Token(token.to_owned()));
+    let request = read_body(
+        &headers,
+        body,
+        &app,
+        &sender,
+        app.dependencies.limits.large_body_bytes,
+    )
+    .await?;
     let said = repositories(&app)?
         .upload(&name, is_version_2(&headers), Some(request.into()))
         .await;
-    let said = ReaderStream::new(said.map_err(|why| REPOSITORY_FAILED.because(why))?);
-    Ok(answer(
-        UPLOAD,
-        "result",
-        Body::from_stream(said.inspect(move |_| _ = &permit)),
-    ))
+    let said = said.map_err(|why| REPOSITORY_FAILED.because(why))?;
+    Ok(answer(UPLOAD, "result", relay(said, turn)))
+}
+
+/// git-lfs shows the field `message`, and not a problem document (docs/api/batch.md of git-lfs).
+pub(super) async fn lfs() -> Response {
+    let message = "Git LFS is not supported by this cluster's repositories: commit the files themselves (`git lfs migrate \
+                   export --include='*'`), or set `lfs.url` in .lfsconfig to an LFS server";
+    (
+        StatusCode::UNPROCESSABLE_ENTITY,
+        [(header::CONTENT_TYPE, "application/vnd.git-lfs+json")],
+        serde_json::json!({ "message": message }).to_string(),
+    )
+        .into_response()
+}
+
+/// The body of a push, which fails if it stalls or takes too long.
+fn with_timeouts(body: Body) -> Bytestream {
+    let end = Instant::now() + TRANSFER_TIMEOUT;
+    let chunks = futures::stream::unfold(body.into_data_stream(), move |mut body| async move {
+        match timeout_at(end.min(Instant::now() + SILENCE_MAX), body.next()).await {
+            Ok(chunk) => Some((chunk?.map_err(io::Error::other), body)),
+            Err(_) => {
+                let error =
+                    io::Error::other("the upload timed out (maximum 30 minutes, or 5 minutes without data)");
+                Some((Err(error), body))
+            }
+        }
+    });
+    Box::pin(StreamReader::new(chunks.fuse()))
+}
+
+/// The bytes that the quota for files still allows.
+fn quota_left(app: &App) -> Option<u64> {
+    let quota = app.dependencies.files.as_ref()?.quota()?;
+    Some(quota.saturating_sub(app.dependencies.reader.read(files::total).bytes))
 }
 
 pub(super) async fn receive(
@@ -177,15 +254,16 @@ pub(super) async fn receive(
     body: Body,
 ) -> Answer {
     check_type(&headers, RECEIVE)?;
-    let pieces = futures::stream::unfold(
-        body.into_data_stream(),
-        async |mut body| match tokio::time::timeout(SILENCE_MAX, body.next()).await {
-            Ok(piece) => Some((piece?.map_err(io::Error::other), body)),
-            Err(silence) => Some((Err(silence.into()), body)),
-        },
-    );
-    let mut body = Box::pin(StreamReader::new(pieces.fuse()));
-    let (mut updates, takes_bands) = packets::updates(&mut body)
+    let name = named(&name);
+    let permit = app.stream_permit()?;
+    // Held while the pack is received and checked, but not during the deploys.
+    let _turn = app.pushes.take(&client_of(&app, &name), QUEUE_TIMEOUT).await?;
+    let mut body = with_timeouts(body);
+    let packets::Request {
+        mut updates,
+        takes_bands,
+        is_shallow,
+    } = packets::request(&mut body)
         .await
         .map_err(|error| BODY_INVALID.because(format!("the body is refused: {error}")))?;
     // git asks so before a large push, to learn whether it is admitted.
@@ -199,15 +277,22 @@ pub(super) async fn receive(
             !it.reference.starts_with(pushes::BRANCHES),
         )
     });
-    let (name, commits) = (
-        named(&name),
-        Vec::from_iter(updates.iter().filter_map(|update| update.to.clone())),
-    );
+    let push = Push::begin(app.clone(), name.clone(), call.actor, takes_bands);
     let received = match before_push(&app, &name).await {
-        Ok(_) => repositories(&app)?.receive(&name, body, &commits).await,
+        Ok(_) => {
+            let incoming = IncomingPush {
+                pack: body,
+                tips: updates.iter().filter_map(|update| update.to.clone()).collect(),
+                deployed: push.deployed(&updates),
+                names: detect::NAMES,
+                quota_left: quota_left(&app),
+                is_shallow,
+            };
+            repositories(&app)?.receive(&name, incoming).await
+        }
         Err(why) => Err(why),
     };
-    let said = Push::begin(app, name, call.actor, takes_bands).carry_out(updates, received);
+    let said = push.carry_out(updates, received, permit);
     Ok(answer(
         RECEIVE,
         "result",

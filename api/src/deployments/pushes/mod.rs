@@ -1,9 +1,11 @@
 //! Pushes: the hooks of git servers, and git's own protocol for the repositories that the cluster keeps.
 
+mod detect;
 mod git;
 mod hook;
 mod packets;
 mod push;
+mod summary;
 mod tell;
 pub mod wire;
 
@@ -43,4 +45,8 @@ endpoints! {
     /// Answers a fetch; for git
     GIT_UPLOAD = POST "/git/{app}/git-upload-pack" => git::upload,
         Named(Read, App), body_bytes, answer_bytes;
+
+    /// Refuses every transfer with 422 and the message that Git LFS is not supported; for git-lfs
+    GIT_LFS = POST "/git/{app}/info/lfs/objects/batch" => git::lfs,
+        Named(Read, App), document("application/vnd.git-lfs+json");
 }

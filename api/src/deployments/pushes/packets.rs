@@ -19,6 +19,16 @@ pub(super) struct Update {
     pub(super) to: Option<SourceId>,
 }
 
+/// What a client sends before the pack of a push.
+#[derive(Debug, Default)]
+pub(super) struct Request {
+    pub(super) updates: Vec<Update>,
+    /// Whether the client accepts progress messages.
+    pub(super) takes_bands: bool,
+    /// Whether its clone lacks older history.
+    pub(super) is_shallow: bool,
+}
+
 /// The channels of `side-band-64k`.
 #[derive(Clone, Copy)]
 pub(super) enum Band {
@@ -54,15 +64,15 @@ pub(super) fn advertisement(refs: &Refs) -> Vec<u8> {
         .collect()
 }
 
-/// Reads what stands before the pack of a push: its updates, and whether the client takes bands.
-pub(super) async fn updates(body: &mut (impl AsyncRead + Unpin)) -> io::Result<(Vec<Update>, bool)> {
+/// Reads what stands before the pack of a push.
+pub(super) async fn request(body: &mut (impl AsyncRead + Unpin)) -> io::Result<Request> {
     let invalid = || io::Error::other("it is no push of git");
-    let (mut updates, mut takes_bands) = (Vec::new(), false);
+    let mut request = Request::default();
     for _ in 0..=2 * REFS_MAX {
         let mut length = [0; 4];
         body.read_exact(&mut length).await?;
         if length == FLUSH {
-            return Ok((updates, takes_bands));
+            return Ok(request);
         }
         let length = str::from_utf8(&length)
             .ok()
@@ -71,7 +81,7 @@ pub(super) async fn updates(body: &mut (impl AsyncRead + Unpin)) -> io::Result<(
         body.read_exact(&mut line).await?;
         let line = String::from_utf8(line).map_err(|_| io::Error::other("the name of a ref is not UTF-8"))?;
         let (command, capabilities) = line.split_once('\0').unwrap_or((&line, ""));
-        takes_bands |= capabilities.split_whitespace().any(|it| it == "side-band-64k");
+        request.takes_bands |= capabilities.split_whitespace().any(|it| it == "side-band-64k");
         let commit = |id: &str| {
             (id != NO_COMMIT)
                 .then(|| SourceId::parse(id).filter(|_| id.len() == 40).ok_or_else(invalid))
@@ -79,8 +89,8 @@ pub(super) async fn updates(body: &mut (impl AsyncRead + Unpin)) -> io::Result<(
         };
         match Vec::from_iter(command.trim_end().split(' '))[..] {
             // Where the history of a shallow clone ends; what is missing behind it is found later.
-            ["shallow", _] => {}
-            [from, to, reference] => updates.push(Update {
+            ["shallow", _] => request.is_shallow = true,
+            [from, to, reference] => request.updates.push(Update {
                 reference: reference.to_owned(),
                 from: commit(from)?,
                 to: commit(to)?,
@@ -122,9 +132,14 @@ mod tests {
         );
         let bytes = [&packet(&line)[..], FLUSH, b"PACK"].concat();
         let mut body = &bytes[..];
-        let (found, takes_bands) = updates(&mut body).await.unwrap();
+        let found = request(&mut body).await.unwrap();
         assert_eq!(
-            (found.len(), &found[0].from, takes_bands, body),
+            (
+                found.updates.len(),
+                &found.updates[0].from,
+                found.takes_bands,
+                body
+            ),
             (1, &None, true, &b"PACK"[..])
         );
         for rubbish in [
@@ -135,7 +150,7 @@ mod tests {
             &bytes[..50],
             &packet("a b c"),
         ] {
-            assert!(updates(&mut &*rubbish).await.is_err(), "{rubbish:?}");
+            assert!(request(&mut &*rubbish).await.is_err(), "{rubbish:?}");
         }
     }
 }

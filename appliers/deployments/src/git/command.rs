@@ -28,6 +28,7 @@ pub(super) const CONFIGURATION: &str = "# Written by Onward for its own calls of
 \tdirectory = *
 [core]
 \thooksPath = /dev/null
+\tbigFileThreshold = 64m
 [gc]
 \tauto = 0
 [maintenance]
@@ -77,6 +78,11 @@ const PASSED_ON: [&str; 13] = [
 const MARK: &str = "ONWARD_GIT";
 /// The most that is kept of git's standard error, in bytes.
 const SAID_MAX: usize = 64 * 1024;
+/// The most output of git that is read into memory. A git server decides how much some commands print.
+pub(super) const OUTPUT_BYTES_MAX: usize = 32 << 20;
+/// git's largest single allocation. A small delta can describe an object of any size; git streams large files that are
+/// stored whole.
+const ALLOCATION_MAX: &str = "512m";
 
 /// How git is run on this node.
 #[derive(Debug)]
@@ -162,6 +168,7 @@ impl Runner {
             .env("GIT_SSH_COMMAND", self.ssh.get().command(&self.home, repository))
             .env("GIT_ALLOW_PROTOCOL", "file:https:ssh:git")
             .env("GIT_ADVICE", "0")
+            .env("GIT_ALLOC_LIMIT", ALLOCATION_MAX)
             .current_dir("/")
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -191,29 +198,67 @@ impl Runner {
         what: &'static str,
         after: Duration,
         about: Option<&str>,
-        mut command: Command,
+        command: Command,
     ) -> Result<Vec<u8>, GitError> {
+        self.run_limited(what, after, about, command, OUTPUT_BYTES_MAX)
+            .await
+    }
+
+    /// As [`Runner::run`], but stops the command once its output exceeds `bytes_max`.
+    pub(super) async fn run_limited(
+        &self,
+        what: &'static str,
+        after: Duration,
+        about: Option<&str>,
+        command: Command,
+        bytes_max: usize,
+    ) -> Result<Vec<u8>, GitError> {
+        let mut output = Vec::new();
+        let append = |chunk: &[u8]| {
+            if output.len() + chunk.len() > bytes_max {
+                let limit = bytes_max.div_ceil(1 << 20);
+                return Err(GitError::Refused(format!(
+                    "the output of git {what} is too large (maximum {limit} MiB); the repository has too many refs or files"
+                )));
+            }
+            output.extend_from_slice(chunk);
+            Ok(())
+        };
+        self.stream(what, after, about, command, append).await?;
+        Ok(output)
+    }
+
+    /// Runs a command and passes its output to `consume`, whose first error stops the command.
+    pub(super) async fn stream(
+        &self,
+        what: &'static str,
+        after: Duration,
+        about: Option<&str>,
+        mut command: Command,
+        mut consume: impl FnMut(&[u8]) -> Result<(), GitError>,
+    ) -> Result<(), GitError> {
         let mut child = command.spawn().map_err(GitError::Spawn)?;
         let mut group = Group(child.id());
         let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
-        let ended = async {
-            let mut answer = Vec::new();
-            let answered = async {
-                match stdout {
-                    Some(mut stdout) => stdout.read_to_end(&mut answer).await.map(|_| ()),
-                    None => Ok(()),
-                }
-            };
-            let (answered, said, status) = tokio::join!(answered, last_of(stderr), child.wait());
-            answered.and(status).map(|status| (status, answer, said))
+        let output = async {
+            let Some(mut stdout) = stdout else { return Ok(()) };
+            let mut chunk = Vec::with_capacity(64 << 10);
+            while stdout.read_buf(&mut chunk).await.map_err(GitError::Spawn)? > 0 {
+                consume(&chunk)?;
+                chunk.clear();
+            }
+            Ok::<_, GitError>(())
         };
-        let (status, answer, said) = tokio::time::timeout(after, ended)
+        let exit = async {
+            let (said, status) = tokio::join!(last_of(stderr), child.wait());
+            Ok::<_, GitError>((said, status.map_err(GitError::Spawn)?))
+        };
+        let ((), (said, status)) = tokio::time::timeout(after, futures::future::try_join(output, exit))
             .await
-            .map_err(|_| GitError::TimedOut { what, after })?
-            .map_err(GitError::Spawn)?;
+            .map_err(|_| GitError::TimedOut { what, after })??;
         group.0 = None;
         if status.success() {
-            return Ok(answer);
+            return Ok(());
         }
         let mut message = explain(&said, about);
         if message.is_empty() {

@@ -27,6 +27,9 @@ pub enum GitError {
         /// git's message, and the remedy.
         message: String,
     },
+    /// The source exceeds a limit or cannot be accepted, whoever tries again.
+    #[error("{0}")]
+    Refused(String),
     /// The repository has no such ref.
     #[error("repository {repository} has no branch or tag `{reference}`; {instead}")]
     NoSuchRef {
@@ -105,6 +108,7 @@ impl GitError {
             | GitError::AmbiguousCommit { .. }
             | GitError::NoSuchCommit { .. }
             | GitError::Own(_)
+            | GitError::Refused(_)
             | GitError::SubmoduleRule { .. } => true,
             GitError::Lfs { permanent, .. } => *permanent,
             GitError::Submodule { error, .. } => error.is_permanent(),
@@ -237,6 +241,13 @@ fn remedy(message: &str, repository: Option<&str>) -> Option<String> {
         return Some(
             "Is the certificate of an authority of your own, name that authority's file in the environment of each node: \
              GIT_SSL_CAINFO=FILE"
+                .to_owned(),
+        );
+    }
+    if says("attempting to allocate") {
+        return Some(
+            "git may load at most 512 MiB of one file into memory: remove the file from the repository, or mark it \
+             `binary -delta` in .gitattributes"
                 .to_owned(),
         );
     }

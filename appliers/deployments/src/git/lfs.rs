@@ -20,7 +20,7 @@ pub(super) struct Pointer {
     /// The SHA-256 of its content.
     id: String,
     /// Its length, in bytes.
-    size: u64,
+    pub(super) size: u64,
 }
 
 impl Pointer {

@@ -1,31 +1,23 @@
 //! This node's copies of the repositories that the cluster keeps. A copy is made of what the log says whenever it is needed: the
 //! packs from the cluster's files, and a file with the refs. git never writes to one.
-//!
-//! Limits: [`PUSH_BYTES_MAX`], [`PACKS_MAX`].
 
 use super::command::provide;
 use super::{EXPORT, Git, GitError};
 use crate::rollout::Worker;
 use flate2::read::GzDecoder;
-use onward_node::{BoxFuture, Bytestream, Files, Pack, Reader, Received, Repositories};
-use onward_statemachine::deployments::apps::{self, Name, SourceId};
+use onward_node::{BoxFuture, Bytestream, Files, IncomingPush, Reader, Received, Repositories};
+use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::pushes::{self, BRANCHES};
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::process::Command;
+use tokio::io::AsyncWriteExt;
 
 /// The folder of the copies, in that of deployments.
 pub(crate) const MIRRORS: &str = "pushed";
-/// The most that one push brings, and that a request for objects has.
-const PUSH_BYTES_MAX: u64 = 1 << 30;
+/// The largest request for objects, after decompression.
 const REQUEST_BYTES_MAX: u64 = 16 << 20;
-/// A repository with so many packs gets one in their place.
-const PACKS_MAX: usize = 50;
-/// A pack without objects: its head and its checksum (gitformat-pack(5)).
-const EMPTY_PACK_BYTES: u64 = 32;
 
 pub(crate) struct Mirrors {
     pub(crate) folder: PathBuf,
@@ -54,7 +46,7 @@ impl std::fmt::Debug for Mirrors {
     }
 }
 
-fn failed(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> GitError {
+pub(super) fn failed(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> GitError {
     GitError::Io(
         "the node's copy of the repository".to_owned(),
         io::Error::other(error),
@@ -62,7 +54,7 @@ fn failed(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> GitErro
 }
 
 impl Git {
-    fn mirrors(&self) -> Result<&Mirrors, GitError> {
+    pub(super) fn mirrors(&self) -> Result<&Mirrors, GitError> {
         self.mirrors
             .as_ref()
             .ok_or_else(|| failed("this node keeps none"))
@@ -130,104 +122,6 @@ impl Git {
         Ok(mirror)
     }
 
-    async fn receive(
-        &self,
-        app: &Name,
-        pack: Bytestream,
-        commits: &[SourceId],
-    ) -> Result<Received, GitError> {
-        let Mirrors {
-            folder,
-            reader,
-            files,
-        } = self.mirrors()?;
-        // Before the copy is made, which so has at least these.
-        let earlier = reader.read(|view| pushes::repository(view, app)).packs;
-        let mirror = self.mirror(app).await?;
-        let scratch = tempfile::Builder::new()
-            .prefix(&format!("{app}."))
-            .tempdir_in(folder)
-            .map_err(failed)?;
-        let [came, objects, list] = ["came", "objects", "list"].map(|name| scratch.path().join(name));
-        fs::create_dir_all(objects.join("pack")).map_err(failed)?;
-        let size = save(pack, &came).await?;
-        let git = async |what: &'static str, arguments: &[&str], input: Option<&Path>| {
-            let mut command: Command = self.local(&mirror);
-            command
-                .env("GIT_OBJECT_DIRECTORY", &objects)
-                .env("GIT_ALTERNATE_OBJECT_DIRECTORIES", mirror.join("objects"));
-            if let Some(input) = input {
-                command.stdin(File::open(input).map_err(failed)?);
-            }
-            command.arg(what).args(arguments);
-            Ok::<_, GitError>(
-                String::from_utf8_lossy(&self.runner.run(what, EXPORT, None, command).await?).into_owned(),
-            )
-        };
-        let made = |hash: &str| {
-            objects.join(format!(
-                "pack/pack-{}.pack",
-                hash.split_whitespace().last().unwrap_or_default()
-            ))
-        };
-        let mut new = None;
-        if size > EMPTY_PACK_BYTES {
-            new = Some((
-                made(&git("index-pack", &["--stdin", "--fix-thin"], Some(&came)).await?),
-                Vec::new(),
-            ));
-        }
-        fs::write(
-            &list,
-            String::from_iter(commits.iter().map(|id| format!("{id}\n"))),
-        )
-        .map_err(failed)?;
-        git(
-            "rev-list",
-            &["--objects", "--quiet", "--stdin", "--not", "--all"],
-            Some(&list),
-        )
-        .await?;
-        if new.is_some() && earlier.len() >= PACKS_MAX {
-            let all = git(
-                "cat-file",
-                &["--batch-all-objects", "--batch-check=%(objectname)"],
-                None,
-            )
-            .await?;
-            fs::write(&list, all).map_err(failed)?;
-            let base = objects.join("pack/pack");
-            new = Some((
-                made(
-                    &git(
-                        "pack-objects",
-                        &["--quiet", "--delta-base-offset", &base.to_string_lossy()],
-                        Some(&list),
-                    )
-                    .await?,
-                ),
-                earlier,
-            ));
-        }
-        let mut received = Received::default();
-        if let Some(first) = commits.first() {
-            // A tag may be of something that has no tree.
-            let names = git("ls-tree", &["--name-only", first.as_str()], None)
-                .await
-                .unwrap_or_default();
-            received.files = names.lines().map(str::to_owned).collect();
-        }
-        if let Some((path, instead_of)) = new {
-            let (digest, size) = files.add(&path).await.map_err(failed)?;
-            received.pack = Some(Pack {
-                digest,
-                size,
-                instead_of,
-            });
-        }
-        Ok(received)
-    }
-
     async fn upload(
         &self,
         app: &Name,
@@ -265,32 +159,11 @@ impl Git {
     }
 }
 
-/// Writes a pack into a file, and returns its size.
-async fn save(pack: Bytestream, path: &Path) -> Result<u64, GitError> {
-    let broken = |error| GitError::Io("receiving the push".to_owned(), error);
-    let mut file = tokio::fs::File::create(path).await.map_err(broken)?;
-    let size = tokio::io::copy(&mut pack.take(PUSH_BYTES_MAX + 1), &mut file)
-        .await
-        .map_err(broken)?;
-    file.flush().await.map_err(broken)?;
-    match size <= PUSH_BYTES_MAX {
-        true => Ok(size),
-        false => Err(broken(io::Error::other(
-            "one push brings at most 1 GiB: push older commits first",
-        ))),
-    }
-}
-
 impl Repositories for Worker {
-    fn receive<'a>(
-        &'a self,
-        app: &'a Name,
-        pack: Bytestream,
-        commits: &'a [SourceId],
-    ) -> BoxFuture<'a, Result<Received, String>> {
+    fn receive<'a>(&'a self, app: &'a Name, push: IncomingPush) -> BoxFuture<'a, Result<Received, String>> {
         Box::pin(async move {
             self.git
-                .receive(app, pack, commits)
+                .receive(app, push)
                 .await
                 .map_err(|error| error.to_string())
         })

@@ -7,7 +7,7 @@
 //! Each repository has one bare cache, into which single commits are fetched without their history. Its submodules have
 //! theirs within it.
 //!
-//! Limits: [`FETCHES_MAX`], [`SUBMODULES_MAX`], [`DEPTH_MAX`], and a deadline for each call of git.
+//! Limits: [`FETCHES_MAX`], [`SUBMODULES_MAX`], [`DEPTH_MAX`], those of [`size`], and a deadline for each call of git.
 
 mod command;
 mod credentials;
@@ -15,7 +15,9 @@ mod error;
 mod lfs;
 mod local;
 mod mirrors;
+mod receive;
 mod resolve;
+mod size;
 mod ssh;
 mod submodules;
 #[cfg(test)]
@@ -29,8 +31,9 @@ pub(crate) use ssh::Ssh;
 
 use crate::user::Users;
 use command::Runner;
-use onward_statemachine::deployments::apps::SourceId;
+use onward_statemachine::deployments::apps::{SourceId, pushed_to};
 use sha2::{Digest, Sha256};
+use size::TreeSize;
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -182,8 +185,9 @@ impl Git {
             depth: 0,
         }];
         let mut submodules = 0;
+        let mut size = TreeSize::default();
         while let Some(tree) = left.pop() {
-            let done = self.export_one(&tree, folder, index).await;
+            let done = self.export_one(&tree, folder, index, &mut size).await;
             let found = done.map_err(|error| match tree.depth {
                 0 => error,
                 _ => GitError::Submodule {
@@ -220,9 +224,12 @@ impl Git {
         tree: &Tree,
         folder: &Path,
         index: &Path,
+        size: &mut TreeSize,
     ) -> Result<Vec<(PathBuf, String, SourceId)>, GitError> {
         // The app's own commit was fetched before, unless its cache was begun anew since. Submodules are fetched here.
         self.fetch_into(&tree.cache, &tree.repository, &tree.commit, tree.commit.as_str())
+            .await?;
+        size.add_tree(&self.runner, self.local(&tree.cache), &tree.commit)
             .await?;
         let place = submodules::make_below(folder, &tree.path)
             .map_err(|error| GitError::Io(format!("making {}", tree.path.display()), error))?;
@@ -241,7 +248,7 @@ impl Git {
         git("checkout-index", &["--all", "--force"]).await?;
         let kept_elsewhere = git("ls-files", &["-z", ":(attr:filter=lfs)"]).await?;
         if !kept_elsewhere.is_empty() {
-            self.fill_lfs(tree, &place, kept_elsewhere).await?;
+            self.fill_lfs(tree, &place, kept_elsewhere, size).await?;
         }
         let recorded = submodules::recorded(&git("ls-files", &["-z", "--stage"]).await?);
         if recorded.is_empty() {
@@ -284,12 +291,21 @@ impl Git {
     }
 
     /// Puts the contents of files in Git LFS where their pointers are.
-    async fn fill_lfs(&self, tree: &Tree, place: &Path, listing: Vec<u8>) -> Result<(), GitError> {
+    async fn fill_lfs(
+        &self,
+        tree: &Tree,
+        place: &Path,
+        listing: Vec<u8>,
+        size: &mut TreeSize,
+    ) -> Result<(), GitError> {
         let failed = |error| GitError::Io("reading what Git LFS keeps".to_owned(), error);
         let folder = place.to_owned();
         let pointers = blocking(move || lfs::pointers(&folder, &listing))
             .await
             .map_err(failed)?;
+        pointers
+            .iter()
+            .try_for_each(|pointer| size.add_bytes(pointer.size))?;
         let kept = tree.cache.join("lfs/objects");
         let mut stores = vec![kept.clone()];
         if !pointers.is_empty() {
@@ -325,6 +341,7 @@ impl Git {
                 "this node has no git-lfs to fetch it: install the package git-lfs on each node".to_owned(),
                 true,
             )),
+            Err(GitError::Refused(why)) => Err(problem(why, true)),
             Err(error) => Err(problem(format!("could not be fetched: {error}"), false)),
             Ok(()) => Err(problem("its server does not have it".to_owned(), false)),
         }
@@ -342,6 +359,13 @@ impl Git {
             }
             Err(_) => None,
         };
+        if named.is_none() && pushed_to(&tree.repository).is_some() {
+            return Err(GitError::Refused(
+                "the cluster's repositories do not support Git LFS: commit the files themselves (`git lfs migrate export \
+                 --include='*'`), or set `lfs.url` in .lfsconfig to an LFS server"
+                    .to_owned(),
+            ));
+        }
         let server = named.as_ref().unwrap_or(&tree.repository);
         if self.copy_lfs(server, missing, kept).await? {
             return Ok(());
@@ -520,8 +544,12 @@ impl Git {
             .args(&way.options)
             .args(["--", &way.address])
             .args(refs);
-        let fetched = self.runner.run("fetch", FETCH, Some(repository), command).await;
-        fetched.map(drop).map_err(|error| way.told(error))
+        tokio::select! {
+            fetched = self.runner.run("fetch", FETCH, Some(repository), command) => {
+                fetched.map(drop).map_err(|error| way.told(error))
+            }
+            error = size::oversized_download(cache) => Err(error),
+        }
     }
 }
 

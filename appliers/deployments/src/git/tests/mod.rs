@@ -6,6 +6,7 @@ mod local;
 mod parts;
 mod refs;
 mod servers;
+mod sizes;
 mod ssh;
 
 use super::*;

@@ -1,0 +1,156 @@
+//! A push reports what really happened, and fails if its commit does not serve.
+
+use super::{Clone, page};
+use crate::running::told;
+use crate::support::Cluster;
+
+impl Clone {
+    /// Runs git, which must succeed or fail as given, and print all of `words`.
+    #[track_caller]
+    fn reports(&self, line: &str, succeeds: bool, words: &[&str]) {
+        let (is_done, said) = self.try_git(line);
+        let has_all = words.iter().all(|word| said.contains(word));
+        assert!(is_done == succeeds && has_all, "git {line}: {said}");
+    }
+
+    /// Commits a page, and returns the abbreviated commit.
+    fn publish(&self, text: &str) -> String {
+        self.write("index.html", text);
+        self.commit(text)[..7].to_owned()
+    }
+}
+
+fn site(cluster: &Cluster, app: &str) -> Clone {
+    let clone = Clone::new();
+    clone.git("rm -q Procfile");
+    clone.git(&format!("remote add onward {}/git/{app}", cluster.nodes[0].http));
+    clone
+}
+
+fn index(cluster: &Cluster, app: &str) -> String {
+    page(cluster, &format!("{app}.apps.onward.internal"))
+}
+
+#[test]
+fn a_push_reports_what_happened() {
+    let cluster = Cluster::start(1);
+    branches_and_tags(&cluster);
+    failures(&cluster);
+    unsupported_sources(&cluster);
+}
+
+fn branches_and_tags(cluster: &Cluster) {
+    let clone = site(cluster, "notes");
+    let one = clone.publish("first");
+    let serves = format!("release 1 serves commit {one}");
+    clone.reports(
+        "push onward main:master",
+        true,
+        &["detected a static site", &serves],
+    );
+    let url = format!("{}/v1/apps/notes/hook", cluster.nodes[0].http);
+    assert!(told(cluster, "app hook notes").contains(&url));
+
+    clone.publish("second");
+    let production = format!("Production follows master (commit {one} still serves)");
+    let previews = "push onward main main:b main:c main:d main:e main:f";
+    clone.reports(
+        previews,
+        true,
+        &[
+            &production,
+            "--ref main",
+            "no preview: the app has reached its maximum of 5",
+        ],
+    );
+    clone.reports(
+        "push onward :b :c :d :e :f :main",
+        true,
+        &["notes-b: preview deleted with branch b"],
+    );
+
+    clone.git("-c user.name=test -c user.email=test@onward.test tag -a -m release v1");
+    clone.reports("push onward v1", true, &["onward deploy notes --ref v1"]);
+    clone.reports(
+        "push --force onward v1:master",
+        false,
+        &["TAG^{commit}:refs/heads/master"],
+    );
+    clone.git("push onward v1^{commit}:refs/heads/master");
+    assert_eq!(index(cluster, "notes"), "second");
+
+    // A commit that was rolled back is deployed when it is pushed again, also by the leader.
+    told(cluster, "rollback notes");
+    told(cluster, "app set notes --refuse-failed false");
+    clone.git("push --force onward main~:master");
+    clone.git("push onward main:master");
+    assert_eq!(index(cluster, "notes"), "second");
+    clone.reports(
+        "push onward :master",
+        true,
+        &["deleted master, which this app follows"],
+    );
+}
+
+fn failures(cluster: &Cluster) {
+    let clone = site(cluster, "shop");
+    clone.write("package.json", r#"{"scripts": {"build": "vite build"}}"#);
+    clone.publish("source");
+    clone.reports(
+        "push onward main",
+        false,
+        &["--build 'npm install && npm run build' --static dist"],
+    );
+    assert_eq!(index(cluster, "shop"), "");
+    told(cluster, "app set shop --build false");
+    clone.reports("push onward main", false, &["no release serves", "push again"]);
+    told(cluster, "app set shop --build true");
+    clone.git("push onward main");
+    assert_eq!(index(cluster, "shop"), "source");
+
+    told(cluster, "app set shop --unset build");
+    clone.git("rm -q package.json");
+    clone.write("Procfile", "web: exec python3 app.py\n");
+    clone.publish("program");
+    clone.reports("push onward main", false, &["has a Procfile", "--unset static"]);
+    assert_eq!(index(cluster, "shop"), "source");
+
+    told(cluster, "app set shop --build false --refuse-failed false");
+    clone.reports(
+        "push onward main",
+        true,
+        &["still serves", "onward app set shop --refuse-failed"],
+    );
+}
+
+fn unsupported_sources(cluster: &Cluster) {
+    let clone = site(cluster, "pictures");
+    let remote = format!("{}/git/pictures", cluster.nodes[0].http);
+    let pointer = format!(
+        "version https://git-lfs.github.com/spec/v1\noid sha256:{}\nsize 9\n",
+        "7".repeat(64)
+    );
+    clone.write(".gitattributes", "*.png filter=lfs\n");
+    clone.write("logo.png", &pointer);
+    clone.publish("pictures");
+    clone.git(&format!(
+        "clone -q --depth 1 file://{} shallow",
+        clone.path().display()
+    ));
+    clone.reports(
+        &format!("-C shallow push {remote} main"),
+        false,
+        &["git fetch --unshallow"],
+    );
+    clone.reports("push onward main", false, &["do not support Git LFS"]);
+    let batch = cluster
+        .http
+        .post(format!("{remote}.git/info/lfs/objects/batch"))
+        .send();
+    let batch: serde_json::Value = batch.and_then(|response| response.json()).expect("JSON");
+    assert!(
+        batch["message"]
+            .as_str()
+            .is_some_and(|message| message.contains("LFS is not supported"))
+    );
+}
