@@ -3,6 +3,7 @@
 //! Applying is one atomic batch of the declarations that differ from the current state, each on condition that its
 //! object is unchanged since the comparison. Objects that the manifest does not name are left alone.
 
+mod client;
 pub(crate) mod routes;
 
 use crate::areas::{Comparison, Desired, KINDS, commands};

@@ -144,8 +144,10 @@ async fn write(app: App, Params(what): Params<What>) -> Answer {
     let objects = value.map_err(|TooMuch| {
         EXPORT_TOO_LARGE
             .because(format!(
-                "there are more than {EXPORT_BYTES_MAX} bytes of key-value pairs: choose kinds with `kind`, or pairs \
-                 with `prefix`"
+                "export too large: the key-value entries or the zones exceed {} MiB, the maximum for one response. \
+                 `onward export` and `GET /v1/kv` read any number of entries. For large zones, select the other kinds \
+                 with `--kind`, and run `onward dns zone export ZONE` for each zone",
+                EXPORT_BYTES_MAX >> 20
             ))
             .at(revision)
     })?;

@@ -72,6 +72,9 @@ pub struct Export {
     /// Only objects of this kind; may be repeated
     #[arg(short, long, value_parser = KINDS)]
     kind: Vec<String>,
+    /// Of the key-value entries, only those whose keys begin with this prefix
+    #[arg(long, value_name = "PREFIX")]
+    prefix: Option<String>,
 }
 
 /// Shows what applying manifests would change.
@@ -177,7 +180,8 @@ async fn apply_batch(session: &mut Session<'_>, arguments: Apply) -> Result<Plan
 
 /// Prints everything as a manifest.
 pub(crate) async fn export(session: &mut Session<'_>, arguments: Export) -> Result {
-    let exported = session.client.export(&arguments.kind).await?;
+    let prefix = arguments.prefix.unwrap_or_default();
+    let exported = session.client.export_paged(&arguments.kind, &prefix).await?;
     let objects = &exported.value.objects;
     if session.output.json() {
         return session.output.show(objects, |_| String::new());
