@@ -170,6 +170,17 @@ fn lost_and_stolen_disks_cost_one_line_each_and_found_no_cluster() {
     // The connection that it had is closed, which it may learn by an error.
     let asked = get(&thief).or_else(|_| get(&thief));
     assert_eq!(asked.ok(), Some(401));
+    // OpenSSL builds a chain differently than rustls does. It accepts the server with the old CA and with the new one.
+    for machine in [third, first] {
+        let keys = onward_access::Keys::load(&machine.dir.join("data")).expect("readable");
+        let ca_file = machine.path("ca.pem");
+        fs::write(&ca_file, keys.expect("keys").api_authority_pem()).expect("writable");
+        let mut curl = std::process::Command::new("curl");
+        said(&run(
+            curl.args(["-sS", "--noproxy", "*", "--cacert", &ca_file, &url]),
+            "",
+        ));
+    }
     let keys =
         |machine: &Machine| fs::read_to_string(machine.path("data/keys/members.pem")).expect("readable");
     assert_eq!(keys(first), keys(fourth));

@@ -216,9 +216,11 @@ impl Authority {
         life: Duration,
     ) -> Result<CertifiedKey, CertificateError> {
         let (certificate, key) = self.issue(names, purpose, now, life)?;
-        // With the authority's own certificate, which a server that joins compares with the fingerprint that it was given.
-        let mut chain = vec![certificate.into(), self.certificate.clone()];
+        let mut chain: Vec<CertificateDer<'static>> = vec![certificate.into()];
         chain.extend(CertificateDer::pem_slice_iter(self.vouchers.as_bytes()).flatten());
+        // A joining server compares the CA's own certificate with a fingerprint. It comes last because OpenSSL follows
+        // the first issuer that it finds, and a client with the previous CA needs the cross-certificate.
+        chain.push(self.certificate.clone());
         Ok(CertifiedKey::from_der(
             chain,
             PrivateKeyDer::from(key),

@@ -116,7 +116,9 @@ async fn renew_keys(session: &mut Session<'_>, stolen: u64) -> Result {
         .await?
         .value
         .items;
-    let names: Vec<String> = secrets.into_iter().map(|secret| secret.name).collect();
+    // Users cannot change the secrets that the servers generate for themselves.
+    let names = secrets.into_iter().map(|secret| secret.name);
+    let names: Vec<String> = names.filter(|name| !name.starts_with("onward.")).collect();
     let read = match names.is_empty() {
         true => String::new(),
         false => format!(
