@@ -21,6 +21,12 @@ pub enum Fault {
     /// An invariant between rows does not hold.
     #[error("an invariant is broken: {0}")]
     Invariant(String),
+    /// The state is at a feature level that this build does not support.
+    #[error(
+        "the data was written by a newer release of Onward: it is at feature level {level}, and this release supports \
+         up to {max}; upgrade this server, or restore a backup from before the upgrade"
+    )]
+    Newer { level: u32, max: u32 },
 }
 
 impl Fault {

@@ -122,9 +122,10 @@ pub fn check_level(view: &dyn View) -> Result<(), Fault> {
 }
 
 fn unknown_level(level: u32) -> Fault {
-    Fault::invariant(format!(
-        "the cluster runs at feature level {level}, this build knows {FEATURE_LEVEL_MAX}: upgrade this node"
-    ))
+    Fault::Newer {
+        level,
+        max: FEATURE_LEVEL_MAX,
+    }
 }
 
 /// The highest node id that was given out; initial members have theirs from their configuration.
