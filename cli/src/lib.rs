@@ -216,7 +216,7 @@ commands! {
         #[command(after_help = examples!["plan -f site/", "plan -f - < site.yaml"])]
         Plan(manifest::Plan) => manifest::plan,
         /// Print all declared objects as a manifest, which `apply` reads back
-        #[command(after_help = examples!["export > site.yaml", "export -o json > site.json"])]
+        #[command(after_help = examples!["export > site.yaml", "export --kind kv --prefix site/", "export -o json > site.json"])]
         Export(manifest::Export) => manifest::export,
     }
 }
@@ -315,7 +315,8 @@ async fn dispatch(
 ) -> Result {
     match command {
         Command::Online(command) => {
-            run_online(&mut Session::open(global, environment, output)?, *command).await
+            let result = run_online(&mut Session::open(global, environment, output)?, *command).await;
+            result.map_err(|failure| environment.suggest_socket(global, failure))
         }
         Command::Login(arguments) => login::login(global, environment, output, arguments).await,
         Command::Logout => login::logout(environment, output),

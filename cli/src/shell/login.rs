@@ -13,6 +13,8 @@ use std::path::{Path, PathBuf};
 
 /// The default server address.
 const SERVER_DEFAULT: &str = "http://127.0.0.1:7400";
+/// The default data directory of a server.
+const DATA_DIR_DEFAULT: &str = "/var/lib/onward";
 
 /// The access settings from the process environment.
 #[derive(Default)]
@@ -21,6 +23,8 @@ pub(crate) struct Environment {
     pub(crate) token: Option<String>,
     /// The user's configuration folder.
     pub(crate) settings: Option<PathBuf>,
+    /// The data directory that a server on this machine would have.
+    pub(crate) data_dir: Option<PathBuf>,
 }
 
 /// The login that `onward login` saves.
@@ -45,6 +49,23 @@ impl Environment {
                 .ok()
                 .filter(|token| !token.is_empty()),
             settings: settings.or_else(|| Some(PathBuf::from(set("HOME")?).join(".config"))),
+            data_dir: Some(set("ONWARD_DATA_DIR").map_or(DATA_DIR_DEFAULT.into(), PathBuf::from)),
+        }
+    }
+
+    /// Names the socket of this machine's server, if a command failed to reach the default address. The socket is never
+    /// used unasked: it grants every permission, and the command may have been meant for `onward dev`.
+    pub(crate) fn suggest_socket(&self, global: &Global, failure: Failure) -> Failure {
+        let used_default = global.server.is_empty() && matches!(self.login(), Ok(None));
+        let socket = self.data_dir.as_ref().map(|dir| dir.join("onward.sock"));
+        match socket {
+            Some(socket) if used_default && matches!(failure, Failure::Unreachable(_)) && socket.exists() => {
+                failure.and(&format!(
+                    "; to use the server on this machine, add `--server unix:{}`, or set ONWARD_SERVER to that",
+                    socket.display()
+                ))
+            }
+            _ => failure,
         }
     }
 

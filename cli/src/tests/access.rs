@@ -22,6 +22,7 @@ impl Home {
         Environment {
             token: None,
             settings: Some(self.0.clone()),
+            data_dir: Some(self.0.clone()),
         }
     }
 }
@@ -106,7 +107,7 @@ fn the_token_of_the_environment_counts_first() {
     let server = server();
     let environment = Environment {
         token: Some("onward_right".to_owned()),
-        settings: None,
+        ..Environment::default()
     };
     let setting = Setting {
         environment,
@@ -201,4 +202,25 @@ fn roles_and_tokens_are_shown() {
     for word in ["ci", "site", "never", "read kv/*"] {
         assert!(ran.output.contains(word), "{word}: {}", ran.output);
     }
+}
+
+#[test]
+fn an_unreachable_default_server_names_the_local_socket() {
+    #[derive(clap::Parser)]
+    struct Options {
+        #[command(flatten)]
+        global: crate::Global,
+    }
+    let home = Home::new("socket");
+    let message = |servers: &[&str]| {
+        let mut global = <Options as clap::Parser>::parse_from(["onward"]).global;
+        global.server = servers.iter().map(ToString::to_string).collect();
+        let failure = crate::shell::Failure::Unreachable("no server answered".to_owned());
+        home.environment().suggest_socket(&global, failure).to_string()
+    };
+    assert_eq!(message(&[]), "no server answered");
+    let socket = home.0.join("onward.sock");
+    std::fs::write(&socket, "").expect("writable");
+    assert!(message(&[]).contains(&format!("--server unix:{}", socket.display())));
+    assert_eq!(message(&["elsewhere"]), "no server answered");
 }
