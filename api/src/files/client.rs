@@ -204,12 +204,12 @@ impl Client {
     /// Begins to read the content of a file by its digest, to keep it with the backup of a revision.
     pub async fn backup_file(&self, digest: &str, revision: u64) -> Result<Download, Error> {
         let path = CLUSTER_BACKUP_FILE.path_with(&[&digest])?;
-        let present = self.download(path.clone(), Call::get(&*path)).await;
+        let present = self.download(path.clone(), self.fresh(Call::get(&*path))).await;
         match present {
             // Removed just now: the content is kept for a while.
             Err(error) if error.is_not_found() => {
                 let then = self.clone().as_of(Some(revision));
-                let call = Call::get(&*path).maybe("at", Some(revision));
+                let call = self.fresh(Call::get(&*path)).maybe("at", Some(revision));
                 then.download(path, call).await
             }
             present => present,
@@ -307,7 +307,9 @@ impl Download {
 
     /// Requests the remaining bytes.
     async fn resume(&mut self) -> Result<(), Error> {
-        let call = Call::get(&*self.path)
+        let call = self
+            .client
+            .fresh(Call::get(&*self.path))
             .long()
             .maybe("at", self.client.as_of_revision())
             .header(header::RANGE, format!("bytes={}-", self.received))

@@ -27,6 +27,9 @@ pub struct Backup {
     /// Overwrite an existing file
     #[arg(long)]
     force: bool,
+    /// Finish the backup even if no reachable server has the content of some files
+    #[arg(long)]
+    allow_missing_files: bool,
 }
 
 /// The summary of a finished backup.
@@ -44,6 +47,12 @@ struct Done {
     node: u64,
     /// The number of file contents stored beside the backup.
     files: usize,
+    /// The digests of the file contents that could not be read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing_files: Vec<String>,
+    /// The apps whose data is not in the backup.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    apps_without_backup: Vec<String>,
     took_ms: u64,
 }
 
@@ -60,7 +69,9 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
             session.output.bytes(&piece)?;
         }
         let files = download.files().count() as u64;
+        let apps = download.apps_without_backup();
         let summary = download.finish()?;
+        warn_of_app_data(session, &apps);
         session
             .output
             .message(&format!("backed up revision {}", summary.header.revision));
@@ -87,11 +98,18 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
         session.output.redraw("");
     }
     let files: Vec<_> = download.files().collect();
+    let apps_without_backup = download.apps_without_backup();
     let summary = download.finish()?;
     // Store the files first, so that a backup under its final name is complete.
-    files::store(session, &arguments.file, &summary.header, &files).await?;
+    let missing_files = files::store(session, &arguments, &summary.header, &files).await?;
     target.finish()?;
-    let done = done(&arguments.file, summary, files.len(), begun.elapsed());
+    warn_of_app_data(session, &apps_without_backup);
+    let stored = files.len() - missing_files.len();
+    let done = Done {
+        missing_files,
+        apps_without_backup,
+        ..done(&arguments.file, summary, stored, begun.elapsed())
+    };
     session.output.show(&done, |done| {
         Details::default()
             .field("file", &done.file)
@@ -103,6 +121,15 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
             .field("files beside it", done.files)
             .field("taken from", format!("node {}", done.node))
     })
+}
+
+fn warn_of_app_data(session: &mut Session<'_>, apps: &[String]) {
+    for app in apps {
+        session.output.message(&format!(
+            "warning: this backup does not include the data of app `{app}`; run `onward app backup {app}`, then back up \
+             the cluster again"
+        ));
+    }
 }
 
 /// Shows the scheduled backups as reported by the leader, which takes them.
@@ -170,6 +197,8 @@ fn done(file: &Path, summary: Summary, files: usize, took: Duration) -> Done {
         cluster_name: header.cluster_name,
         node: header.node,
         files,
+        missing_files: Vec::new(),
+        apps_without_backup: Vec::new(),
         took_ms: took.as_millis() as u64,
     }
 }

@@ -4,6 +4,7 @@ use super::wire::Backups;
 use super::{CLUSTER_BACKUP, CLUSTER_BACKUPS};
 use crate::client::{Answer, Client, Error, innermost};
 use onward_statemachine::backup::{Part, Reader, Summary};
+use onward_statemachine::deployments::data::Coverage;
 use onward_statemachine::files::{Digest, content_in};
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ pub struct Download {
     reader: Reader,
     bytes: u64,
     files: Vec<(Digest, u64)>,
+    app_data: Coverage,
 }
 
 impl Client {
@@ -42,6 +44,7 @@ impl Client {
             reader: Reader::new(),
             bytes: 0,
             files: Vec::new(),
+            app_data: Coverage::default(),
         })
     }
 }
@@ -70,6 +73,11 @@ impl Download {
             .map(|(digest, size)| (digest.to_string(), *size))
     }
 
+    /// The apps that have data, but no backup of that data in this backup. Complete once all rows are received.
+    pub fn apps_without_backup(&self) -> Vec<String> {
+        self.app_data.uncovered().map(|app| app.0.clone()).collect()
+    }
+
     /// The next bytes, checked as far as they go; `None` at the end, where [`Download::finish`] tells whether all is
     /// there.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>, Error> {
@@ -91,6 +99,9 @@ impl Download {
         {
             if let Part::Rows(rows) = part {
                 self.files.extend(rows.iter().filter_map(content_in));
+                for row in &rows {
+                    self.app_data.add(row);
+                }
             }
         }
         Ok(Some(piece.to_vec()))

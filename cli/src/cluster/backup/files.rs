@@ -1,24 +1,25 @@
 //! File contents beside a backup, named by digest: unchanged content is stored once for all backups of a cluster.
 
-use super::unwritable;
-use crate::shell::{Result, Session, size};
+use super::{Backup, unwritable};
+use crate::shell::{Failure, Result, Session, size};
 use onward_api::backup::{Header, files_folder};
+use onward_api::client::Error;
 use std::fs::{DirBuilder, File, Permissions};
 use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
-use std::path::Path;
 
-/// Stores the content that is not there yet.
+/// Stores the content that is not there yet. Returns the digests that `--allow-missing-files` skipped.
 pub(super) async fn store(
     session: &mut Session<'_>,
-    backup: &Path,
+    arguments: &Backup,
     header: &Header,
     files: &[(String, u64)],
-) -> Result {
+) -> Result<Vec<String>> {
+    let mut missing = Vec::new();
     if files.is_empty() {
-        return Ok(());
+        return Ok(missing);
     }
-    let folder = backup.with_file_name(files_folder(header.cluster_id));
+    let folder = arguments.file.with_file_name(files_folder(header.cluster_id));
     let made = DirBuilder::new().recursive(true).mode(0o700).create(&folder);
     // Earlier releases let others read it.
     made.and_then(|()| std::fs::set_permissions(&folder, Permissions::from_mode(0o700)))
@@ -32,11 +33,26 @@ pub(super) async fn store(
             let line = format!("  file {} of {}, {}", place + 1, files.len(), size(*bytes));
             session.output.redraw(&line);
         }
+        let mut download = match session.client.backup_file(digest, header.revision).await {
+            Ok(download) => download,
+            Err(error @ Error::Unreachable(_)) if arguments.allow_missing_files => {
+                session
+                    .output
+                    .message(&format!("warning: skipped the file content {digest}: {error}"));
+                missing.push(digest.clone());
+                continue;
+            }
+            Err(error @ Error::Unreachable(_)) => {
+                let advice =
+                    "; no backup was written. If this file content is lost, add `--allow-missing-files`";
+                return Err(Failure::from(error).and(advice));
+            }
+            Err(error) => return Err(error.into()),
+        };
         let part = path.with_added_extension("part");
         let mut options = File::options();
         let options = options.create(true).truncate(true).write(true).mode(0o600);
         let mut file = options.open(&part).map_err(|error| unwritable(&part, &error))?;
-        let mut download = session.client.backup_file(digest, header.revision).await?;
         while let Some(piece) = download.next().await? {
             file.write_all(&piece)
                 .map_err(|error| unwritable(&part, &error))?;
@@ -48,5 +64,6 @@ pub(super) async fn store(
         session.output.redraw("");
     }
     let synced = File::open(&folder).and_then(|folder| folder.sync_all());
-    synced.map_err(|error| unwritable(&folder, &error))
+    synced.map_err(|error| unwritable(&folder, &error))?;
+    Ok(missing)
 }

@@ -16,6 +16,7 @@
 mod backups;
 mod check;
 mod command;
+mod coverage;
 mod event;
 mod types;
 
@@ -24,6 +25,7 @@ pub use backups::{
 };
 pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
+pub use coverage::Coverage;
 pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use types::TABLES;
