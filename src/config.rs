@@ -1,5 +1,6 @@
 //! The configuration of one server: a TOML file, flags on top of it, defaults under it.
 
+mod members;
 #[cfg(test)]
 pub mod packaged;
 pub mod template;
@@ -354,7 +355,7 @@ impl Config {
     }
 
     /// Checks that the settings are consistent.
-    fn check(&mut self) -> anyhow::Result<()> {
+    pub fn check(&mut self) -> anyhow::Result<()> {
         ensure!(
             !self.cluster.is_empty() && self.cluster.len() <= 63,
             "cluster: a name of 1 to 63 bytes is needed"
@@ -370,29 +371,18 @@ impl Config {
             );
         } else {
             // A data directory in use records its node id; a fresh one is the first of its cluster.
+            let recorded = onward_raft::node_of(&self.data_dir);
+            let is_fresh = matches!(recorded, Ok(None));
             let id = match self.node_id {
                 Some(id) => id,
-                None => onward_raft::node_of(&self.data_dir)?.map_or(1, |id| id.0),
+                None => recorded?.map_or(1, |id| id.0),
             };
             self.node_id = Some(id);
             ensure!(id > 0, "node_id: ids begin at 1");
-            let members = self.initial_members();
-            let mut ids: Vec<u64> = members.iter().map(|member| member.id).collect();
-            ensure!(
-                ids.contains(&id),
-                "node_id: {id} is not among the members {ids:?}"
-            );
-            ids.sort_unstable();
-            ids.dedup();
-            ensure!(
-                ids.len() == members.len(),
-                "members: two of them have the same id"
-            );
-            ensure!(
-                ids.len() <= 7,
-                "members: {} are too many, a cluster takes 1, 3, 5 or 7",
-                ids.len()
-            );
+            members::check_ids(&self.initial_members(), id)?;
+            if is_fresh {
+                members::check_addresses(self, id)?;
+            }
         }
         ensure!(
             self.replaces.is_none() || self.join.is_some(),

@@ -66,7 +66,7 @@ fn is_alone(config: &Config) -> bool {
 }
 
 /// Whether `host:port`, or a URL of it, is on this machine alone.
-fn is_loopback(address: &str) -> bool {
+pub fn is_loopback(address: &str) -> bool {
     let authority = address.split_once("://").map_or(address, |(_, rest)| rest);
     let authority = authority.split('/').next().unwrap_or_default();
     let host = match authority.parse::<SocketAddr>() {
@@ -139,7 +139,8 @@ mod tests {
         let member = |id| {
             format!("[[members]]\nid = {id}\npeer = '10.0.0.{id}:7401'\nhttp = 'http://10.0.0.{id}:7400'\n")
         };
-        assert_eq!(told(dir, &(member(1) + &member(2)), false), None);
+        let members = format!("[peer]\nlisten = '10.0.0.1:7401'\n{}{}", member(1), member(2));
+        assert_eq!(told(dir, &members, false), None);
     }
 
     #[test]

@@ -27,6 +27,8 @@ pub struct Arguments {
 
 /// The default data directory of a server.
 pub const DATA_DIR: &str = "/var/lib/onward";
+/// The default configuration file of a server.
+pub const CONFIG_FILE: &str = "/etc/onward.toml";
 
 /// Where a new server has its files.
 #[derive(Debug, Args)]
@@ -45,7 +47,7 @@ pub struct ServerPaths {
         short,
         env = "ONWARD_CONFIG",
         value_name = "FILE",
-        default_value = "/etc/onward.toml"
+        default_value = CONFIG_FILE
     )]
     pub config: PathBuf,
     /// Run the server at once
@@ -177,7 +179,7 @@ fn text(made: &InitOutput, serves: bool) -> String {
     };
     format!(
         "The cluster `{cluster}` begins here, with its configuration in {config} and its keys in {data_dir}/keys.\n\n\
-         Keep this recovery key away from the servers. It opens the secrets in a backup, and is not shown again:\n  \
+         Store this recovery key away from the servers; it is not shown again. It decrypts the secrets and the CA in a backup:\n  \
          {recovery_key}\n\n\
          {start}\n\n\
          Make a token for its administrator, on this machine, and sign in with it, on any:\n  \

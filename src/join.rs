@@ -237,14 +237,8 @@ fn take_over(
         config.cluster,
         admission.cluster
     );
-    let mut listens = config.clone();
-    let found: BTreeSet<IpAddr> = PORTS
-        .iter()
-        .map(|port| (port.setting)(&mut listens).ip())
-        .chain(config.address)
-        .collect();
     let (mut text, mut changed) = (config::text_of(path)?, Vec::new());
-    for there in found.into_iter().filter(|there| !is_own(*there)) {
+    for there in foreign_addresses(config) {
         text = template::with_address(&text, there, address);
         changed.push(format!("{there} is {address}"));
     }
@@ -262,8 +256,19 @@ fn take_over(
     Ok(changed)
 }
 
+/// The addresses that a configuration listens on, but that this machine does not have.
+pub fn foreign_addresses(config: &Config) -> BTreeSet<IpAddr> {
+    let mut listens = config.clone();
+    PORTS
+        .iter()
+        .map(|port| (port.setting)(&mut listens).ip())
+        .chain(config.address)
+        .filter(|address| !is_own(*address))
+        .collect()
+}
+
 /// Whether an address belongs to this machine, or is the wildcard address.
-fn is_own(address: IpAddr) -> bool {
+pub fn is_own(address: IpAddr) -> bool {
     UdpSocket::bind((address, 0)).is_ok()
 }
 

@@ -132,8 +132,8 @@ const DEV_EXAMPLES: &str = "Examples:
   onward dev --nodes 3 --base-port 0 --json   for programs: free ports, one line of JSON";
 
 const RESTORE_EXAMPLES: &str = "Examples:
-  onward restore north.backup --dir /var/lib/onward           then start it, and let others join it
-  onward restore north.backup --config /etc/onward.toml       with its name, directory and addresses
+  onward restore north.backup --address 10.0.0.1              on a new machine; then start it and invite the others
+  onward restore north.backup --config /etc/onward.toml       with the name, directory and addresses in that file
   onward restore north.backup --dir D --cluster trial --stop-apps   to look at, beside the old one";
 
 const VERIFY_EXAMPLES: &str = "Examples:
@@ -192,7 +192,7 @@ fn main() -> ExitCode {
             }
             Command::Restore(arguments) => {
                 start_logging("warn");
-                restore::run(&global, arguments)
+                restore::run(&global, &arguments)
             }
             Command::Verify(arguments) => {
                 start_logging("warn");

@@ -1,18 +1,23 @@
 //! `onward restore`: the data directory of the first member of a new cluster, out of a backup.
 
 mod files;
+mod target;
 
-use crate::config;
-use anyhow::{Context, Result};
+use crate::founding;
+use anyhow::{Context, Result, bail};
 use clap::Args;
 use onward_access::Keys;
 use onward_cli::Global;
 use onward_raft::{Restore, Restored};
+use onward_statemachine::backup::{Header, Reader};
 use onward_statemachine::{Command, View, access, secrets};
 use serde::Serialize;
-use std::io::{IsTerminal, Write};
+use std::fs::File;
+use std::io::{IsTerminal, Read, Write};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use target::Target;
 
 /// Arguments of `onward restore`.
 #[derive(Debug, Args)]
@@ -20,35 +25,45 @@ pub struct Arguments {
     /// The backup
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Where to make the data directory: empty, or not there yet
+    /// This machine's address, at which clients and other servers reach it. Like `onward init`, writes it and the
+    /// cluster's name to the configuration file (by default ONWARD_CONFIG, or /etc/onward.toml)
+    #[arg(long, value_name = "IP", conflicts_with_all = ["peer_advertise", "http_advertise"])]
+    address: Option<IpAddr>,
+    /// The data directory to create, which must be empty or missing; by default the one in the configuration file
     #[arg(
         long,
         visible_alias = "data-dir",
         value_name = "DIR",
-        required_unless_present = "config"
+        required_unless_present_any = ["config", "address"]
     )]
     dir: Option<PathBuf>,
-    /// Take the directory, the cluster's name and the addresses from the configuration of the member-to-be
+    /// The server's configuration file. Without --address it is only read, for the directory, name and addresses
     #[arg(long, short, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// The name of the new cluster; that of the backup without
+    /// Rename the cluster; by default it keeps the name in the backup
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
-    /// The address under which peers will reach the member
+    /// The address at which other servers will reach this one
     #[arg(long, value_name = "HOST:PORT")]
     peer_advertise: Option<String>,
-    /// The URL under which others will reach its HTTP API
+    /// The URL at which others will reach its HTTP API
     #[arg(long, value_name = "URL")]
     http_advertise: Option<String>,
-    /// Stop all apps: nothing is started until somebody starts it
+    /// Stop all apps: none runs until you start it
     #[arg(long)]
     stop_apps: bool,
-    /// Restore without the recovery key, which opens the secrets: they lose their values, and are put anew
+    /// Restore without the recovery key: all secrets lose their values, and the cluster gets a new CA
     #[arg(long)]
     without_secrets: bool,
-    /// Restore without the content of files, which lies in a folder beside the backup: they are put anew
+    /// Create a new CA instead of keeping the one in the backup, for example after a server was stolen
+    #[arg(long)]
+    new_ca: bool,
+    /// Restore without the content of files, which is in a directory beside the backup; upload the files again
     #[arg(long)]
     without_files: bool,
+    /// Restore the file contents that are beside the backup, and skip those that are missing
+    #[arg(long, conflicts_with = "without_files")]
+    allow_missing_files: bool,
 }
 
 /// The result of a restore, as machine-readable output.
@@ -69,6 +84,13 @@ struct Done {
     apps_stopped: usize,
     /// How many files' contents were restored.
     files: usize,
+    /// How many file contents `--allow-missing-files` skipped.
+    files_missing: usize,
+    /// The address at which other servers reach this one.
+    peer_address: String,
+    /// Whether the cluster still has the CA of the backup, if it requires access.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ca_kept: Option<bool>,
     /// The fingerprint of the authority of the new cluster, where it requires access.
     #[serde(skip_serializing_if = "Option::is_none")]
     authority: Option<String>,
@@ -81,10 +103,17 @@ struct Done {
 const DRAW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Restores.
-pub fn run(global: &Global, arguments: Arguments) -> Result<()> {
-    let next = Next::after(&arguments);
-    let (without_secrets, without_files) = (arguments.without_secrets, arguments.without_files);
-    let options = options(arguments)?;
+pub fn run(global: &Global, arguments: &Arguments) -> Result<()> {
+    let header = read_header(&arguments.file).with_context(|| arguments.file.display().to_string())?;
+    let target = Target::plan(arguments, &header.cluster_name)?;
+    let options = Restore {
+        file: arguments.file.clone(),
+        data_dir: target.config.data_dir.clone(),
+        cluster_name: Some(target.config.cluster.clone()),
+        peer_address: target.config.peer_advertise(),
+        http_url: target.config.http_advertise(),
+        stop_apps: arguments.stop_apps,
+    };
     let animated = std::io::stderr().is_terminal() && !global.quiet;
     let mut drawn = Instant::now();
     let mut draw = |rows: u64| {
@@ -94,79 +123,154 @@ pub fn run(global: &Global, arguments: Arguments) -> Result<()> {
             let _ = write!(std::io::stderr(), "\r\x1b[K  {rows} rows");
         }
     };
-    let mut own = Own::new()?;
-    let mut fit = |view: &dyn View| {
-        let fitted = own.fit(view, &options.data_dir, without_secrets, || {
-            onward_cli::secret(global, "recovery key of the backup")
-        });
-        if !without_files {
-            own.files = files::restore(view, &options).map_err(|error| format!("{error:#}"))?;
+    let mut keys = RestoredKeys::new()?;
+    let mut contents = files::Counts::default();
+    let mut prepare = |view: &dyn View| -> Result<Vec<Command>> {
+        let commands = keys.restore(view, global, arguments, &header, &options.data_dir)?;
+        if !arguments.without_files {
+            contents = files::restore(view, &options, header.cluster_id, arguments.allow_missing_files)?;
         }
-        fitted.map_err(|error| format!("{error:#}"))
+        // Last, so that a wrong key or a missing file leaves the configuration unchanged.
+        target.write_configuration()?;
+        Ok(commands)
     };
+    let mut fit = |view: &dyn View| prepare(view).map_err(|error| format!("{error:#}"));
     let restored = onward_raft::restore(&options, &mut fit, &mut draw);
     if animated {
         let _ = write!(std::io::stderr(), "\r\x1b[K");
     }
     let restored = restored?;
-    if own.recovery_key.is_some() {
+    target.hand_over()?;
+    if keys.recovery_key.is_some() {
         onward_cli::warn_of_readers(global);
     }
-    onward_cli::show(global, &done(&options, &restored, own), |done| {
-        text(done, &options, &next)
-    })?;
+    let next = Next::after(arguments, target.file.as_deref());
+    let done = done(&options, &restored, keys, &contents);
+    onward_cli::show(global, &done, |done| text(done, &next))?;
+    for warning in warnings(&done, arguments, &header) {
+        // The restore has succeeded, even if this cannot be written.
+        let _ = writeln!(std::io::stderr(), "warning: {warning}");
+    }
     Ok(())
 }
 
-/// The new cluster's own keys, and perhaps a recovery key.
-struct Own {
-    keys: Keys,
-    requires_access: bool,
-    recovery_key: Option<String>,
-    files: usize,
+/// Reads the header of a backup.
+fn read_header(path: &Path) -> Result<Header> {
+    let mut file = File::open(path)?;
+    let mut reader = Reader::new();
+    let mut chunk = [0; 4096];
+    loop {
+        let count = file.read(&mut chunk)?;
+        if count == 0 {
+            reader.finish()?;
+            bail!("the backup has no header");
+        }
+        reader.feed(&chunk[..count]);
+        reader.next_part()?;
+        if let Some(header) = reader.header() {
+            return Ok(header.clone());
+        }
+    }
 }
 
-impl Own {
+/// The keys of the restored cluster.
+struct RestoredKeys {
+    keys: Keys,
+    requires_access: bool,
+    ca_kept: bool,
+    /// The new recovery key, if the old one was not given.
+    recovery_key: Option<String>,
+}
+
+impl RestoredKeys {
     fn new() -> Result<Self> {
-        Ok(Own {
+        Ok(RestoredKeys {
             keys: Keys::new()?,
             requires_access: false,
+            ca_kept: false,
             recovery_key: None,
-            files: 0,
         })
     }
 
-    /// Gives the data directory keys that open its secrets, if the backup is of a cluster with keys.
-    fn fit(
+    /// Saves the keys if the backup is of a cluster with keys. Returns the commands that let them decrypt its secrets.
+    fn restore(
         &mut self,
         view: &dyn View,
+        global: &Global,
+        arguments: &Arguments,
+        header: &Header,
         data_dir: &Path,
-        without_secrets: bool,
-        ask: impl FnOnce() -> std::io::Result<String>,
     ) -> Result<Vec<Command>> {
         self.requires_access = access::is_required(view)?;
-        let has_key = secrets::sealing_key(view)?.is_some();
-        if !self.requires_access && !has_key {
+        if !self.requires_access && secrets::sealing_key(view)?.is_none() {
             return Ok(Vec::new());
         }
+        let sealed_ca = if arguments.new_ca {
+            None
+        } else {
+            header.sealed_ca.as_deref()
+        };
+        let has_secrets = !secrets::all(view)?.is_empty();
+        let mut recovery = None;
+        if !arguments.without_secrets && (has_secrets || sealed_ca.is_some()) {
+            recovery = ask_for_recovery_key(global, has_secrets)?;
+        }
+        let vault = self.keys.vault();
+        let command = if let Some(recovery) = recovery {
+            if let Some(sealed_ca) = sealed_ca {
+                self.keys.restore_ca(view, sealed_ca, &recovery)?;
+                self.ca_kept = true;
+            }
+            vault.take_over(view, &recovery)?
+        } else {
+            let (command, recovery) = vault.start_over(view)?;
+            self.recovery_key = Some(recovery);
+            Some(command)
+        };
         self.keys.save(data_dir)?;
         if self.requires_access {
             Keys::require(data_dir)?;
         }
-        let vault = self.keys.vault();
-        let command = match has_key {
-            true if !without_secrets && !secrets::all(view)?.is_empty() => {
-                let recovery = ask().context("or restore `--without-secrets`")?;
-                vault.take_over(view, &recovery)?
-            }
-            _ => {
-                let (command, recovery) = vault.start_over(view)?;
-                self.recovery_key = Some(recovery);
-                Some(command)
-            }
-        };
         Ok(command.into_iter().map(Command::Secrets).collect())
     }
+}
+
+/// Reads the recovery key from standard input. A script may omit the key if the backup has no secrets to lose.
+fn ask_for_recovery_key(global: &Global, has_secrets: bool) -> Result<Option<String>> {
+    match onward_cli::secret(global, "recovery key of the backup") {
+        Ok(key) => Ok(Some(key)),
+        Err(_) if !has_secrets && !std::io::stdin().is_terminal() => Ok(None),
+        Err(error) => bail!("{error}; to restore without the secrets and the CA, add `--without-secrets`"),
+    }
+}
+
+/// The results of a restore that the user may not expect.
+fn warnings(done: &Done, arguments: &Arguments, header: &Header) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if arguments.address.is_none() && founding::is_loopback(&done.peer_address) {
+        warnings.push(format!(
+            "the server's recorded address is {} (loopback), so servers on other machines cannot join, even if you edit the \
+             configuration later. If they must, empty {} and restore again with `--address IP`",
+            done.peer_address, done.dir
+        ));
+    }
+    if done.ca_kept == Some(false) && !arguments.new_ca {
+        let reason = if header.sealed_ca.is_some() {
+            "no recovery key was given"
+        } else {
+            "this backup does not include the old one"
+        };
+        warnings.push(format!(
+            "the cluster has a new CA because {reason}. Clients that trust the old CA cannot connect until they get the new one"
+        ));
+    }
+    if done.files_missing > 0 {
+        warnings.push(format!(
+            "file contents missing from the backup: {}. Upload those files again",
+            done.files_missing
+        ));
+    }
+    warnings
 }
 
 /// How members are started after a restore: `serve` with the arguments of the restore.
@@ -179,7 +283,16 @@ struct Next {
 }
 
 impl Next {
-    fn after(arguments: &Arguments) -> Next {
+    fn after(arguments: &Arguments, config: Option<&Path>) -> Next {
+        let config = config.map(|path| path.display().to_string());
+        if arguments.address.is_some() {
+            // The configuration file has everything.
+            return Next {
+                config,
+                cluster: None,
+                first: String::new(),
+            };
+        }
         let path = |path: &PathBuf| path.display().to_string();
         let flags = [
             ("--data-dir", arguments.dir.as_ref().map(path)),
@@ -190,7 +303,7 @@ impl Next {
             .into_iter()
             .filter_map(|(flag, value)| Some(format!(" {flag} {}", word(&value?))));
         Next {
-            config: arguments.config.as_ref().map(path),
+            config,
             cluster: arguments.cluster.clone(),
             first: given.collect(),
         }
@@ -225,30 +338,7 @@ fn word(text: &str) -> String {
     }
 }
 
-fn options(arguments: Arguments) -> Result<Restore> {
-    let configured = arguments
-        .config
-        .map(|path| config::Config::load(&config::Flags::file(path)));
-    let config = configured.transpose()?;
-    let default = config::Config::default();
-    let addresses = config.as_ref().unwrap_or(&default);
-    Ok(Restore {
-        file: arguments.file,
-        data_dir: arguments.dir.unwrap_or_else(|| addresses.data_dir.clone()),
-        cluster_name: arguments
-            .cluster
-            .or_else(|| config.as_ref().map(|config| config.cluster.clone())),
-        peer_address: arguments
-            .peer_advertise
-            .unwrap_or_else(|| addresses.peer_advertise()),
-        http_url: arguments
-            .http_advertise
-            .unwrap_or_else(|| addresses.http_advertise()),
-        stop_apps: arguments.stop_apps,
-    })
-}
-
-fn done(options: &Restore, restored: &Restored, own: Own) -> Done {
+fn done(options: &Restore, restored: &Restored, keys: RestoredKeys, contents: &files::Counts) -> Done {
     let of = &restored.backup;
     Done {
         dir: options.data_dir.display().to_string(),
@@ -264,13 +354,16 @@ fn done(options: &Restore, restored: &Restored, own: Own) -> Done {
         services_renewed: restored.services_renewed,
         instances_ended: restored.instances_ended,
         apps_stopped: restored.apps_stopped,
-        files: own.files,
-        authority: own.requires_access.then(|| own.keys.fingerprint()),
-        recovery_key: own.recovery_key,
+        files: contents.restored,
+        files_missing: contents.missing,
+        peer_address: options.peer_address.clone(),
+        ca_kept: keys.requires_access.then_some(keys.ca_kept),
+        authority: keys.requires_access.then(|| keys.keys.fingerprint()),
+        recovery_key: keys.recovery_key,
     }
 }
 
-fn text(done: &Done, options: &Restore, next: &Next) -> String {
+fn text(done: &Done, next: &Next) -> String {
     let Done {
         dir,
         cluster_id,
@@ -280,11 +373,12 @@ fn text(done: &Done, options: &Restore, next: &Next) -> String {
         from_cluster_name,
         from_revision,
         rows,
+        peer_address,
         ..
     } = done;
     let mut text = format!(
         "restored {rows} rows of `{from_cluster_name}` as of revision {from_revision} into {dir}\n\
-         cluster {cluster_name} ({cluster_id}), node {node}, at revision {revision}\n"
+         cluster {cluster_name} ({cluster_id}), node {node} at {peer_address}, at revision {revision}\n"
     );
     let changes = [
         (
@@ -303,20 +397,28 @@ fn text(done: &Done, options: &Restore, next: &Next) -> String {
     }
     if let Some(key) = &done.recovery_key {
         text.push_str(&format!(
-            "\nKeep this recovery key away from the servers. It opens the secrets in backups of the new cluster:\n  {key}\n"
+            "\nStore this new recovery key away from the servers. It decrypts the secrets and the CA in later backups:\n  {key}\n"
         ));
     }
-    let [first, others] = next.commands(cluster_name, &options.peer_address);
-    if let Some(authority) = &done.authority {
+    let [first, others] = next.commands(cluster_name, peer_address);
+    text.push_str(&format!("\nStart the server:\n  {first}\n"));
+    if first == format!("onward serve --config {}", crate::init::CONFIG_FILE) {
+        text.push_str("or, with the package:\n  systemctl enable --now onward\n");
+    }
+    let Some(authority) = &done.authority else {
         text.push_str(&format!(
-            "\nStart it:\n  {first}\n\nThe cluster has keys of its own. Tokens are good as before; sign in to the new \
-             authority with them:\n  onward login URL --authority {authority}\n\nFor each further server, print the line to \
-             paste there:\n  onward --server unix:{dir}/onward.sock cluster invite\n"
+            "\nStart each further server with an empty data directory:\n  {others}\n"
         ));
         return text;
-    }
+    };
+    let clients = if done.ca_kept == Some(true) {
+        "The CA and the tokens are unchanged. If the server's address is new, sign in there"
+    } else {
+        "Tokens are still valid, but the CA is new. Sign in again"
+    };
     text.push_str(&format!(
-        "\nStart it, and let the others join it with empty directories:\n  {first}\n  {others}\n"
+        "\n{clients}:\n  onward login URL --authority {authority}\n\nFor each further server, print the line to paste \
+         there:\n  onward --server unix:{dir}/onward.sock cluster invite\n"
     ));
     text
 }
@@ -330,6 +432,11 @@ mod tests {
     struct Program {
         #[command(flatten)]
         arguments: Arguments,
+    }
+
+    pub(super) fn arguments(flags: &str) -> Arguments {
+        let line = format!("restore north.backup {flags}");
+        Program::parse_from(line.split_whitespace()).arguments
     }
 
     #[test]
@@ -351,9 +458,8 @@ mod tests {
                 "onward serve --cluster trial --data-dir DIR --join a:1",
             ),
         ] {
-            let line = format!("restore north.backup {given}");
-            let program = Program::parse_from(line.split(' '));
-            let commands = Next::after(&program.arguments).commands("trial", "a:1");
+            let arguments = arguments(given);
+            let commands = Next::after(&arguments, arguments.config.as_deref()).commands("trial", "a:1");
             assert_eq!(commands, [first, others], "{given}");
         }
         assert_eq!(word("it's here"), r"'it'\''s here'");

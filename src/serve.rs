@@ -17,7 +17,7 @@ use onward_appliers_deployments::stop_instances;
 use onward_node::{Live, NodeContext, Secrets, Task, Tasks};
 use onward_raft::{InitialMember, Join, Node, PeerTls, SnapshotPolicy, StartError, Timings};
 use onward_servers_ingress::Drain;
-use onward_statemachine::NodeId;
+use onward_statemachine::{NodeId, View};
 use sd_notify::NotifyState;
 use std::num::NonZeroU64;
 use std::path::Path;
@@ -134,12 +134,17 @@ impl Server {
         founding::reach_newest_level(&context).await;
         let peers = context.tasks.add("peer", vec![peer_address]);
         peers.set("serves");
+        warn_of_changed_address(&config, &context);
+        let backups = match keys.clone() {
+            Some(keys) => node.backups_with_ca(Arc::new(move |view: &dyn View| keys.seal_ca(view))),
+            None => node.backups(),
+        };
         let starting = servers::Node {
             layers,
             config: Live::new(config.clone()),
             context,
             members: Arc::new(ByStreams(node.streams())),
-            backups: node.backups(),
+            backups,
             keys,
             required,
             running: TaskTracker::new(),
@@ -175,6 +180,28 @@ impl Server {
         self.running.wait().await;
         self.node.shutdown().await;
         tracing::info!("stopped");
+    }
+}
+
+/// Warns if the cluster has recorded another peer address for this server than the configuration specifies. Changing the
+/// file does not change the record.
+fn warn_of_changed_address(config: &Config, context: &NodeContext) {
+    let status = context.cluster.status();
+    let configured = config.peer_advertise();
+    let Some(own) = status.members.iter().find(|member| member.id == status.node) else {
+        return;
+    };
+    let is_listed = config
+        .members
+        .iter()
+        .any(|member| member.peer == own.peer_address);
+    if own.peer_address != configured && !is_listed {
+        tracing::warn!(
+            recorded = %own.peer_address, %configured,
+            "other servers connect to this server at its recorded peer address, not at the configured one. To move it, \
+             replace the member (`onward cluster replace`); if it is the only member, take a backup and run `onward \
+             restore FILE --address IP`"
+        );
     }
 }
 
@@ -220,6 +247,7 @@ fn raft_config(config: &Config, peers: std::net::TcpListener) -> onward_raft::Co
             http_url: member.http,
         })
         .collect();
+    raft.random_cluster_id = config.members.is_empty();
     raft.timings = Timings {
         heartbeat_ms: config.peer.heartbeat_ms,
         election_min_ms: config.peer.election_ms,

@@ -287,6 +287,11 @@ fn a_restored_cluster_runs_its_apps_itself_and_once() {
     assert_eq!(live.len(), 1, "{here}");
     assert_eq!(live[0]["node"], restored["node"]);
     assert_eq!(
+        site.get("/v1/apps/web")["serving"]["crashes"],
+        0,
+        "a restore is not a crash"
+    );
+    assert_eq!(
         cluster.ok(&["app", "instances", "web", "-o", "json"]),
         before,
         "the old cluster's is as it was"

@@ -43,6 +43,7 @@ mod power;
 mod private;
 mod prometheus;
 mod pushes;
+mod recovery;
 mod renewal;
 mod replacement;
 mod resolving;

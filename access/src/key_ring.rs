@@ -159,6 +159,11 @@ impl KeyRing {
         self.held().shown().clone()
     }
 
+    /// The present keys and, during a renewal, the next ones.
+    pub(crate) fn trusted(&self) -> Vec<Keys> {
+        self.held().trusted().cloned().collect()
+    }
+
     /// The keys that are to take the place of the present ones.
     pub fn next(&self) -> Option<Keys> {
         self.held().next.clone()

@@ -11,6 +11,7 @@ mod networks;
 mod opener;
 mod pem;
 mod renewal;
+mod sealed_ca;
 mod secret;
 mod session;
 mod signatures;

@@ -36,10 +36,12 @@ pub enum VaultError {
     OtherCluster,
     #[error("secret `{0}` has lost its value: `onward secret put {0}`")]
     Lost(String),
-    #[error("a recovery key has {} hexadecimal digits, as `onward init` printed them", 2 * RECOVERY_BYTES)]
+    #[error("invalid recovery key: expected {} hexadecimal digits, as `onward init` printed them", 2 * RECOVERY_BYTES)]
     NoRecoveryKey,
-    #[error("this recovery key is not the one of the backup: there is one for each sealing key")]
+    #[error("wrong recovery key: use the key that was current when this backup was taken")]
     OtherRecoveryKey,
+    #[error("the CA in this backup is damaged: use another backup, or restore with `--new-ca`")]
+    DamagedCa,
     #[error(transparent)]
     Fault(#[from] Fault),
 }
@@ -91,6 +93,24 @@ const SEALING_KEY: &str = "onward sealing key";
 
 fn purpose(name: &str) -> String {
     format!("onward secret {name}")
+}
+
+/// Decrypts the sealing key with a recovery key, as the user typed it.
+pub(crate) fn recover_key(stored: &SealingKey, recovery: &str) -> Result<Key, VaultError> {
+    let digits: String = recovery.chars().filter(char::is_ascii_alphanumeric).collect();
+    let bytes = digits.as_bytes().as_chunks::<2>();
+    let byte = |pair: &[u8; 2]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
+    let recovery: Option<Vec<u8>> = bytes.0.iter().map(byte).collect();
+    let recovery = recovery
+        .filter(|recovery| recovery.len() == RECOVERY_BYTES && bytes.1.is_empty())
+        .ok_or(VaultError::NoRecoveryKey)?;
+    let key = open(
+        &derive(&recovery, "onward recovery"),
+        SEALING_KEY,
+        &stored.by_recovery,
+    );
+    key.and_then(|key| key.try_into().ok())
+        .ok_or(VaultError::OtherRecoveryKey)
 }
 
 /// A sealing key as it is stored.
@@ -277,7 +297,7 @@ impl Vault {
         Ok((command, recovery))
     }
 
-    fn open_key(&self, stored: &SealingKey) -> Result<Key, VaultError> {
+    pub(crate) fn open_key(&self, stored: &SealingKey) -> Result<Key, VaultError> {
         let Own { key, next, .. } = self.own();
         let mut known = [Some(key), next].into_iter().flatten();
         let key = known.find_map(|own| open(&own, SEALING_KEY, &stored.by_servers));
@@ -348,19 +368,7 @@ impl Vault {
         let Some(stored) = secrets::sealing_key(view)? else {
             return Ok(None);
         };
-        let digits: String = recovery.chars().filter(char::is_ascii_alphanumeric).collect();
-        let bytes = digits.as_bytes().as_chunks::<2>();
-        let byte = |pair: &[u8; 2]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-        let recovery: Option<Vec<u8>> = bytes.0.iter().map(byte).collect();
-        let recovery = recovery
-            .filter(|recovery| recovery.len() == RECOVERY_BYTES && bytes.1.is_empty())
-            .ok_or(VaultError::NoRecoveryKey)?;
-        let key = open(
-            &derive(&recovery, "onward recovery"),
-            SEALING_KEY,
-            &stored.by_recovery,
-        )
-        .ok_or(VaultError::OtherRecoveryKey)?;
+        let key = recover_key(&stored, recovery)?;
         Ok(Some(Command::HandKeyOver {
             by_servers: seal(&self.own().key, SEALING_KEY, &key),
         }))

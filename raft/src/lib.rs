@@ -46,6 +46,7 @@ mod testing;
 mod types;
 
 pub use backup::restore::{Fit, Restore, RestoreError, Restored, restore};
+pub use backup::take::SealCa;
 pub use backup::verify::{Finding, Looked, Verdict, VerifyError, verify};
 pub use membership::Removal;
 pub use node::config::{Config, InitialMember, Join, Limits, SnapshotPolicy, Timings};

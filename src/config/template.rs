@@ -10,11 +10,24 @@ use std::path::Path;
 /// Each setting with a comment, behind a `#` where it is at its default.
 pub const PACKAGED: &str = include_str!("../../packaging/onward.toml");
 
-/// The text with these settings, `section.name` or `name`, set to texts.
-fn with(settings: &[(&str, String)]) -> String {
+/// Whether a configuration sets a setting, given as `section.name` or `name`.
+pub fn is_set(text: &str, setting: &str) -> bool {
+    let Ok(table) = text.parse::<toml::Table>() else {
+        return false;
+    };
+    match setting.split_once('.') {
+        Some((section, name)) => table
+            .get(section)
+            .is_some_and(|section| section.get(name).is_some()),
+        None => table.contains_key(setting),
+    }
+}
+
+/// Sets these settings, given as `section.name` or `name`, on their lines in `template`, which may be commented out.
+pub fn with(template: &str, settings: &[(&str, String)]) -> String {
     let mut section = String::new();
     let mut text = String::new();
-    for line in PACKAGED.lines() {
+    for line in template.lines() {
         let heading = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
         if let Some(heading) = heading {
             section = format!("{heading}.");
@@ -37,17 +50,10 @@ fn with(settings: &[(&str, String)]) -> String {
 /// Whether `onward init` or `onward join` wrote this file, in which the addresses of a server with keys are in force.
 pub fn is_of_init(text: &str) -> bool {
     let of_template = PACKAGED.lines().next().is_some_and(|first| text.contains(first));
-    let is_set = |settings: &toml::Table, section: &str| {
-        let section = settings.get(section).and_then(toml::Value::as_table);
-        section.is_some_and(|section| section.contains_key("listen"))
-    };
-    of_template
-        && text.parse().is_ok_and(|settings: toml::Table| {
-            let listen = |sections: [&str; 2]| sections.iter().all(|section| is_set(&settings, section));
-            // Earlier releases wrote the address into each section.
-            let has_address = settings.contains_key("address") || listen(["dns", "ingress"]);
-            settings.contains_key("cluster") && listen(["http", "peer"]) && has_address
-        })
+    let all_set = |settings: &[&str]| settings.iter().all(|setting| is_set(text, setting));
+    // Earlier releases wrote the address into each section.
+    let has_address = is_set(text, "address") || all_set(&["dns.listen", "ingress.listen"]);
+    of_template && has_address && all_set(&["cluster", "http.listen", "peer.listen"])
 }
 
 /// The configuration in an edited file; `None` if the file is missing, or still as a package installed it.
@@ -90,7 +96,7 @@ pub fn with_address(text: &str, from: IpAddr, to: IpAddr) -> String {
 /// package installed it.
 pub fn write(path: &Path, settings: &[(&str, String)]) -> anyhow::Result<Config> {
     let file = path.display();
-    let text = with(settings);
+    let text = with(PACKAGED, settings);
     let mut config: Config = toml::from_str(&text).with_context(|| format!("for {file}"))?;
     config.check()?;
     match std::fs::read_to_string(path) {

@@ -38,7 +38,7 @@ endpoints! {
 
     /// Seals all secrets with a new key, and returns its recovery key
     SEALING_KEY_ROTATE = POST "/v1/sealing-key" => rotate,
-        All(Write, Secret), writes, answer<Rotated>;
+        Only(Write, Invitation), writes, answer<Rotated>;
 }
 
 async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
@@ -135,6 +135,8 @@ async fn remove(app: App, Path(name): Path<String>, call: Call) -> Answer {
         .answer()
 }
 
+/// The recovery key decrypts the CA in a backup, and the CA can sign in as any token. So the route requires the same
+/// permission as an invitation, which also hands out the cluster's keys.
 async fn rotate(app: App, call: Call) -> Answer {
     let (done, recovery_key) = propose(&app, call, |vault, view| vault.rotate(view)).await?;
     done.answer_with(&Rotated { recovery_key })

@@ -90,8 +90,8 @@ async fn rotate_key(session: &mut Session<'_>, (): ()) -> Result {
     let rotated = session.client.sealing_key_rotate().await?;
     if !session.output.structured() {
         session.output.message(
-            "a new key seals all secrets. Keep its recovery key away from the servers: `onward restore` asks for it, and it \
-             is not shown again:",
+            "all secrets are encrypted with a new key. Store this recovery key away from the servers; it is not shown \
+             again. `onward restore` needs it for later backups, and the previous key for earlier ones:",
         );
     }
     session

@@ -365,6 +365,7 @@ impl SingleNode {
             taken_at_ms: state.now,
             journal_floor: 0,
             node_max: 1,
+            sealed_ca: None,
         };
         let mut bytes = Vec::new();
         let mut writer = backup::Writer::new(&header, &mut bytes);

@@ -243,9 +243,9 @@ fn ended(
         release,
         ordinal,
         node: instance.node,
-        // A serving instance cannot be given up as lost, since no other has replaced it.
+        // A serving instance cannot be reported as lost before it is replaced, and `Exited` would count as a crash.
         ending: match instance.state {
-            instances::State::Active => Ending::Exited,
+            instances::State::Active => Ending::Stopped,
             _ => Ending::Lost,
         },
         reason: format!("it ran in the cluster of the backup ({actor})"),

@@ -9,7 +9,7 @@ use crate::types::revision_of;
 use onward_node::{Backup, BackupError, BackupPieces, Backups, BoxFuture, Freshness, Reader};
 use onward_statemachine::backup::{Header, Writer};
 use onward_statemachine::mutant::{self, Mutant};
-use onward_statemachine::{Fault, Order, keys, system};
+use onward_statemachine::{Fault, Order, View, keys, system};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -26,16 +26,21 @@ const PIECES_MAX: usize = 4;
 /// How long the planted bug of this name waits before it reads on.
 const TORN_PAUSE: Duration = Duration::from_millis(200);
 
+/// Encrypts the cluster's CA for the header of a backup of the given state.
+pub type SealCa = Arc<dyn Fn(&dyn View) -> Result<Option<String>, Fault> + Send + Sync>;
+
 /// Backups of one node.
 pub(crate) struct NodeBackups {
     core: Arc<NodeCore>,
+    seal_ca: Option<SealCa>,
     places: Arc<Semaphore>,
 }
 
 impl NodeBackups {
-    pub(crate) fn new(core: Arc<NodeCore>) -> Self {
+    pub(crate) fn new(core: Arc<NodeCore>, seal_ca: Option<SealCa>) -> Self {
         NodeBackups {
             core,
+            seal_ca,
             places: Arc::new(Semaphore::new(BACKUPS_MAX)),
         }
     }
@@ -49,9 +54,11 @@ impl Backups for NodeBackups {
             let busy = |_| BackupError::Busy { max: BACKUPS_MAX };
             let place = self.places.clone().try_acquire_owned().map_err(busy)?;
             let core = self.core.clone();
+            let seal_ca = self.seal_ca.clone();
             let begun = blocking(move || {
                 let frozen = core.state().freeze().map_err(|error| error.to_string())?;
-                let header = header_of(&core, &frozen).map_err(|fault| fault.to_string())?;
+                let header =
+                    header_of(&core, &frozen, seal_ca.as_ref()).map_err(|fault| fault.to_string())?;
                 let clock = frozen
                     .disk()
                     .read(system::clock)
@@ -92,7 +99,7 @@ impl BackupPieces for Pieces {
     }
 }
 
-fn header_of(core: &NodeCore, frozen: &Checkpoint) -> Result<Header, Fault> {
+fn header_of(core: &NodeCore, frozen: &Checkpoint, seal_ca: Option<&SealCa>) -> Result<Header, Fault> {
     let standing = frozen.standing();
     let members = standing.membership.membership().nodes().map(|(id, _)| *id);
     let node_max = members.max().unwrap_or_default().max(core.id());
@@ -110,6 +117,10 @@ fn header_of(core: &NodeCore, frozen: &Checkpoint) -> Result<Header, Fault> {
             taken_at_ms: core.clock.now().0,
             journal_floor: gate.journal_floor.0,
             node_max,
+            sealed_ca: match seal_ca {
+                Some(seal) => seal(view)?,
+                None => None,
+            },
         })
     })
 }

@@ -77,7 +77,13 @@ pub(crate) async fn establish(
             .iter()
             .any(|member| member.id == known.node);
         let founded = identity::cluster_id(&config.cluster_name, &config.initial_members);
-        let joined = !initial && known.cluster_id == founded;
+        let is_same_cluster = if config.random_cluster_id && known.cluster_id != founded {
+            // A random id cannot be compared. A node that joined has a higher id than the one that it replaced.
+            config.node_id < Some(known.node)
+        } else {
+            known.cluster_id == founded
+        };
+        let joined = !initial && is_same_cluster;
         return match config.node_id {
             Some(wanted) if wanted != known.node && !joined => Err(StartError::OtherNode {
                 path: path(),
@@ -101,8 +107,13 @@ pub(crate) async fn establish(
             ask_whether_known(config, environment, id).await?;
             LogLoss::begin(files, &config.data_dir)
                 .map_err(|error| StartError::Unwritable { path: path(), error })?;
+            let cluster_id = if config.random_cluster_id {
+                Uuid::new_v4()
+            } else {
+                identity::cluster_id(&config.cluster_name, &config.initial_members)
+            };
             Identity {
-                cluster_id: identity::cluster_id(&config.cluster_name, &config.initial_members),
+                cluster_id,
                 cluster_name: config.cluster_name.clone(),
                 node: id,
             }

@@ -33,6 +33,9 @@ pub struct Config {
     pub http_url: String,
     /// The members that form the cluster, the same list on each of them; empty on a node that joins.
     pub initial_members: Vec<InitialMember>,
+    /// Whether a cluster that this node creates gets a random id. Only a sole initial member may set this: several
+    /// must each derive the same id from their list.
+    pub random_cluster_id: bool,
     /// Heartbeats and elections.
     pub timings: Timings,
     /// When the log is compacted.
@@ -55,6 +58,7 @@ impl Config {
             peer_tls: None,
             http_url: "http://127.0.0.1:7400".to_owned(),
             initial_members: Vec::new(),
+            random_cluster_id: false,
             timings: Timings::default(),
             snapshots: SnapshotPolicy::default(),
             limits: Limits::default(),

@@ -16,7 +16,7 @@ mod status;
 
 pub use error::StartError;
 
-use crate::backup::take::NodeBackups;
+use crate::backup::take::{NodeBackups, SealCa};
 use crate::consensus::cluster_clock::ClusterClock;
 use crate::consensus::propose::NodeProposer;
 use crate::consensus::read::NodeReader;
@@ -224,7 +224,12 @@ impl Node {
 
     /// Takes backups of this node's replica.
     pub fn backups(&self) -> Arc<dyn Backups> {
-        Arc::new(NodeBackups::new(self.core.clone()))
+        Arc::new(NodeBackups::new(self.core.clone(), None))
+    }
+
+    /// Like [`Node::backups`], for a cluster with keys: each backup includes the encrypted CA.
+    pub fn backups_with_ca(&self, seal_ca: SealCa) -> Arc<dyn Backups> {
+        Arc::new(NodeBackups::new(self.core.clone(), Some(seal_ca)))
     }
 
     /// Opens streams to other members, and serves theirs.

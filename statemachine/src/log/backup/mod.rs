@@ -73,6 +73,10 @@ pub struct Header {
     pub journal_floor: u64,
     /// The highest id that a node of the cluster ever had, as far as its membership tells.
     pub node_max: u64,
+    /// The cluster's CA with its private key, encrypted with the sealing key, in base64. Missing if the cluster has no
+    /// keys, and in backups of release 0.1.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sealed_ca: Option<String>,
 }
 
 /// The folder beside a cluster's backups that holds file content by digest: an unchanged file is stored once for all

@@ -18,6 +18,7 @@ fn header() -> Header {
         taken_at_ms: 1_700_000_000_001,
         journal_floor: 4,
         node_max: 3,
+        sealed_ca: None,
     }
 }
 
