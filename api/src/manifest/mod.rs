@@ -16,13 +16,18 @@ use onward_statemachine::apply::apply_envelope;
 use onward_statemachine::{Actor, Command, CommandId, Envelope, Fault, Outcome, Revision, Txn, View, system};
 pub(crate) use routes::{routes, shown};
 use serde_json::Value;
+use similar::TextDiff;
 use std::collections::BTreeSet;
+use std::time::Duration;
 use uuid::Uuid;
 
 /// The most bytes of key-value pairs that one export holds.
 pub(crate) const EXPORT_BYTES_MAX: usize = 64 << 20;
 /// The rows that an export reads at once.
 pub(crate) const PAGE_ROWS: usize = 1000;
+
+/// After this time the diff of two texts is completed coarsely: it is still correct, but longer than necessary.
+const TEXT_DIFF_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The data exceed the limit of one export.
 #[derive(Debug, PartialEq, Eq)]
@@ -251,6 +256,19 @@ pub(crate) fn compare(field: String, from: Option<&Value>, to: Option<&Value>, f
             field,
             from: from.cloned().unwrap_or_default(),
             to: to.cloned().unwrap_or_default(),
+            diff: text_diff(from, to),
         }),
     }
+}
+
+fn text_diff(from: Option<&Value>, to: Option<&Value>) -> Option<String> {
+    let from = from?.as_str()?;
+    let to = to?.as_str()?;
+    if !from.contains('\n') && !to.contains('\n') {
+        return None;
+    }
+    let diff = TextDiff::configure()
+        .timeout(TEXT_DIFF_TIMEOUT)
+        .diff_lines(from, to);
+    Some(diff.unified_diff().context_radius(2).to_string())
 }

@@ -38,6 +38,12 @@ fn of_kind(setting: &Setting, value: Value) -> Result<Value, Invalid> {
     let takes = match (setting.kind, value) {
         (Kind::Text, Value::Number(number)) => return Ok(number.to_string().into()),
         (Kind::List, item @ Value::String(_)) => return Ok(vec![item].into()),
+        (Kind::Table, Value::String(text)) => match inline_table(&text) {
+            Some(table) => return Ok(table),
+            None => {
+                r#"a table in JSON or TOML, such as `{"name": "value"}` or `{name = "value"}`"#.to_owned()
+            }
+        },
         (Kind::Number, number) if number.as_u64().is_some_and(|number| number <= NUMBER_MAX) => {
             return Ok(number);
         }
@@ -52,6 +58,12 @@ fn of_kind(setting: &Setting, value: Value) -> Result<Value, Invalid> {
         (Kind::Table, _) => "a table of names and values".to_owned(),
     };
     Err(Invalid::new(setting.name, format!("it takes {takes}")))
+}
+
+/// A table in the TOML syntax that the descriptions of settings use for their examples.
+fn inline_table(text: &str) -> Option<Value> {
+    let mut file: Value = toml::from_str(&format!("value = {}", text.trim())).ok()?;
+    Some(file["value"].take()).filter(Value::is_object)
 }
 
 /// Settings by their whole names, of sections, of whole names, or of both. A null stays one.

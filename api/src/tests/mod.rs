@@ -16,6 +16,7 @@ mod lists;
 mod logs;
 mod manifests;
 mod revert;
+mod reviews;
 mod roles;
 mod routes;
 mod search;

@@ -88,6 +88,9 @@ pub struct Difference {
     /// The new value, or null.
     #[schema(value_type = Object)]
     pub to: Value,
+    /// A unified diff without file headers, if both values are texts and at least one has several lines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub diff: Option<String>,
 }
 
 /// Objects as a manifest declares them.

@@ -6,7 +6,7 @@ use crate::shell::{Cell, Details, Table, Tone, age, exact, joined, size};
 use onward_api::wire::Time;
 use onward_api::wire::app_data::Data;
 use onward_api::wire::app_figures::{Addresses, Figures};
-use onward_api::wire::latest::apps::{App, PublishedPort, Route, Spec};
+use onward_api::wire::latest::apps::{App, AppSeverity, PublishedPort, Route, Spec};
 use onward_api::wire::rollouts::{Build, Instance, Release};
 
 pub(super) fn apps(apps: &[App], now: Time) -> Table {
@@ -53,36 +53,14 @@ pub(super) fn waits(data: &Data) -> Option<String> {
 }
 
 fn state(app: &App) -> Cell {
-    let serving = &app.serving;
-    if let Some(data) = app.data.as_ref().filter(|data| data.waiting_since.is_some()) {
-        return Cell::toned(format!("waits for node {}", data.node), Tone::Bad);
-    }
-    match app.trouble.as_deref() {
-        Some("crashing") => return Cell::toned(format!("crashing, {} times", serving.crashes), Tone::Bad),
-        Some("incomplete") => return Cell::toned("a process is down", Tone::Bad),
-        Some("unwell") if serving.active.is_some() => {
-            return Cell::toned("serving, a copy was unwell", Tone::Fair);
-        }
-        Some("never_served") => return Cell::toned("deploy failed", Tone::Bad),
-        _ => {}
-    }
-    match (app.deleting, app.running, &serving.active) {
-        (true, ..) => Cell::toned("deleting", Tone::Fair),
-        (_, false, None) => Cell::toned("stopped", Tone::Dim),
-        (_, false, Some(_)) => Cell::toned("stopping", Tone::Fair),
-        (_, true, Some(_)) if app.spec.replicas > 1 && !app.spec.every_node => {
-            let (count, wanted) = (
-                serving.copies().filter(|copy| copy.process.is_none()).count(),
-                app.spec.replicas as usize,
-            );
-            let tone = if count < wanted { Tone::Fair } else { Tone::Good };
-            Cell::toned(format!("serving, {count} of {wanted}"), tone)
-        }
-        (_, true, Some(_)) => Cell::toned("serving", Tone::Good),
-        (_, true, None) if serving.release.is_some() => Cell::toned("down", Tone::Bad),
-        (_, true, None) if serving.rollout.is_some() => Cell::toned("rolling out", Tone::Fair),
-        (_, true, None) => Cell::toned("never deployed", Tone::Dim),
-    }
+    let (text, severity) = app.condition();
+    let tone = match severity {
+        AppSeverity::Failing => Tone::Bad,
+        AppSeverity::Changing => Tone::Fair,
+        AppSeverity::Healthy => Tone::Good,
+        AppSeverity::Inactive => Tone::Dim,
+    };
+    Cell::toned(text, tone)
 }
 
 fn routes(routes: &[Route]) -> String {

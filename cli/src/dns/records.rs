@@ -3,11 +3,8 @@
 use super::{InView, records, records_at, reverse};
 use crate::shell::{Cell, Failure, Result, Session, Table, commands, examples};
 use clap::Args;
-use onward_api::wire::zones::{Change, Changes, Records, Text};
+use onward_api::wire::zones::{AmbiguousTarget, Change, Changes, Records, Text, qualified_name};
 use onward_api::wire::{Batch, Command, Nothing, Stamped};
-
-/// The types whose data ends with a name.
-const WITH_TARGET: [&str; 6] = ["CNAME", "DNAME", "MX", "NS", "PTR", "SRV"];
 
 commands! {
     /// Commands on records.
@@ -57,24 +54,10 @@ pub struct Set {
     ttl: u32,
 }
 
-/// A name in a zone as the cluster lists it.
-fn whole(name: &str, zone: &str) -> String {
-    let (name, zone) = (
-        name.to_ascii_lowercase(),
-        zone.trim_end_matches('.').to_ascii_lowercase(),
-    );
-    match name.as_str() {
-        "@" => format!("{zone}."),
-        _ if name.ends_with('.') => name,
-        _ if name.contains('.') && format!(".{name}").ends_with(&format!(".{zone}")) => format!("{name}."),
-        _ => format!("{name}.{zone}."),
-    }
-}
-
 impl Which {
     /// Their data as it is.
     async fn present(&self, session: &Session<'_>) -> Result<Vec<String>> {
-        let mut name = whole(&self.name, &self.zone.zone);
+        let mut name = qualified_name(&self.name, &self.zone.zone);
         if let Some(view) = &self.zone.view {
             name += &format!("{view}._view.");
         }
@@ -87,39 +70,22 @@ impl Which {
 }
 
 async fn set(session: &mut Session<'_>, Set { which, mut data, ttl }: Set) -> Result {
-    if WITH_TARGET
-        .iter()
-        .any(|kind| which.kind.eq_ignore_ascii_case(kind))
-    {
-        for data in &mut data {
-            complete(session, &which.zone.zone, data).await?;
+    for data in &mut data {
+        let zone = &which.zone.zone;
+        if let Some(target) = AmbiguousTarget::of(&which.kind, data, zone)
+            && records_at(session, zone, &target.in_zone).await?.is_empty()
+        {
+            session.output.message(&target.qualify(data));
         }
     }
     if which.zone.view.is_some() {
         let soa = format!(
             "@ SOA {} hostmaster 1 1d 2h 4w 5m\n",
-            whole("@", &which.zone.zone)
+            qualified_name("@", &which.zone.zone)
         );
         create(session, &which.zone.stored(), soa).await?;
     }
     change(session, which, ttl, data).await
-}
-
-/// Ends a target as `shop.cdn.example` with a dot, unless the zone has such a name.
-async fn complete(session: &mut Session<'_>, zone: &str, data: &mut String) -> Result {
-    let target = data.rsplit(' ').next().unwrap_or_default().to_ascii_lowercase();
-    let relative = whole(&target, zone);
-    let is_top = |top: &str| top.starts_with(|letter: char| letter.is_ascii_alphabetic());
-    if !target.rsplit_once('.').is_some_and(|(_, top)| is_top(top)) || relative == format!("{target}.") {
-        return Ok(());
-    }
-    if records_at(session, zone, &relative).await?.is_empty() {
-        session.output.message(&format!(
-            "`{target}` counts as a whole name, since there is no `{relative}`"
-        ));
-        data.push('.');
-    }
-    Ok(())
 }
 
 /// Makes a zone of a master file unless it exists; returns whether it is new.
@@ -157,7 +123,8 @@ async fn change(session: &mut Session<'_>, which: Which, ttl: u32, data: Vec<Str
     };
     let done = if which.ptr {
         let before = which.present(session).await?;
-        let mut changes = reverse::changes(session, &zone, &whole(&which.name, &zone), &before, &set).await?;
+        let mut changes =
+            reverse::changes(session, &zone, &qualified_name(&which.name, &zone), &before, &set).await?;
         changes.push(Change {
             zone: zone.clone(),
             records: vec![set],

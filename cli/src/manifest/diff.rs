@@ -92,6 +92,7 @@ mod tests {
             field: field.to_owned(),
             from,
             to,
+            diff: None,
         }
     }
 

@@ -59,6 +59,9 @@ fn alarms_of(conditions: &[Condition]) -> Vec<String> {
                 format!("app `{app}` has no copy of `{process}` that runs: see `onward app failures {app}`")
             }
             Trouble::Unwell { reason } => format!("app `{app}`: {reason}; see `onward app failures {app}`"),
+            Trouble::DeployFailed { rollout } => format!(
+                "the last deploy of app `{app}` failed, and the previous release still serves: see `onward rollout get {app} {rollout}`"
+            ),
             Trouble::NeverServed { rollout } => format!(
                 "app `{app}` never served, and its rollout {rollout} failed: see `onward rollout get {app} {rollout}`"
             ),

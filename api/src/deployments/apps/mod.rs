@@ -7,6 +7,7 @@ pub(crate) mod manifest;
 mod parts;
 mod routes;
 mod spec;
+mod state;
 pub mod wire;
 
 use super::app_of;

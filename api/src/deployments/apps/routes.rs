@@ -7,10 +7,10 @@ use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{CursorKey, List as Cursors, visible};
-use crate::server::params::{List, Read};
-use crate::server::request::{Conditional, Json, Params, Path};
+use crate::server::params::{Page, query};
+use crate::server::request::{Conditional, Fresh, Json, Params, Path};
 use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::{Command as AnyCommand, Fault};
+use onward_statemachine::{Command as AnyCommand, Fault, View};
 use std::borrow::Cow;
 
 const APPS: Cursors = Cursors("apps");
@@ -20,11 +20,11 @@ endpoints! {
 
     /// Lists apps
     APP_LIST = GET "/v1/apps" => list,
-        Some(Read, App), query<List>, list<WireApp>;
+        Some(Read, App), query<ListApps>, list<WireApp>;
 
     /// Reads an app
     APP_GET = GET "/v1/apps/{app}" => get,
-        Named(Read, App), query<Read>, answer<WireApp>;
+        Named(Read, App), query<ReadApp>, answer<WireApp>;
 
     /// Creates an app, or replaces its declaration
     APP_SET = PUT "/v1/apps/{app}" => set,
@@ -43,14 +43,47 @@ endpoints! {
         Named(Write, App), writes_if_match, done;
 }
 
-async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
+query! {
+    ListApps {
+        /// include the `state` of each app
+        state: Option<bool>,
+        fresh: Fresh,
+        page: Page,
+    }
+}
+query! {
+    ReadApp {
+        /// include the app's `state`
+        state: Option<bool>,
+        fresh: Fresh,
+    }
+}
+
+/// `state` is opt-in: clients of the first release expect no further fields in an app.
+fn wire_app(view: &dyn View, name: Name, row: apps::App, state: Option<bool>) -> Result<WireApp, Fault> {
+    let app = WireApp::read(view, name, row)?;
+    if state == Some(true) {
+        app.with_state(view)
+    } else {
+        Ok(app)
+    }
+}
+
+async fn list(
+    app: App,
+    Params(ListApps {
+        state,
+        fresh,
+        page: which,
+    }): Params<ListApps>,
+) -> Answer {
     let after = APPS.text(which.cursor.as_deref())?.map(Name);
     let listing = app
         .read(fresh, |view| {
             let read = |after: Option<&Name>| apps::list(view, after, which.limit);
             let listing = visible(view, Kind::App, after, read, |(name, _)| name.clone())?;
             let apps = listing.items.into_iter();
-            let rows = apps.map(|(name, row)| WireApp::read(view, name, row));
+            let rows = apps.map(|(name, row)| wire_app(view, name, row, state));
             Ok((rows.collect::<Result<Vec<_>, Fault>>()?, listing.next))
         })
         .await?;
@@ -65,11 +98,11 @@ impl CursorKey for Name {
     }
 }
 
-async fn get(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
+async fn get(app: App, Path(name): Path<String>, Params(read): Params<ReadApp>) -> Answer {
     let name = Name(name);
     let found = app
         .read(read.fresh, |view| match apps::get(view, &name)? {
-            Some(row) => WireApp::read(view, name.clone(), row).map(Some),
+            Some(row) => wire_app(view, name.clone(), row, read.state).map(Some),
             None => Ok(None),
         })
         .await?;

@@ -3,6 +3,7 @@
 pub use super::delivery::{Environment, Forge, Previews, Push};
 pub use super::parts::{Backup, Instruction, Process, RouteOptions};
 pub use super::spec::*;
+pub use super::state::{AppSeverity, AppState};
 use crate::deployments::data::Data;
 use crate::deployments::instances::wire::Serving;
 use crate::deployments::nodes::Offer;
@@ -39,10 +40,13 @@ pub struct App {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Data>,
     /// The app's problem: `down` (no instance serves, though one did), `crashing` (it serves, and crashes repeatedly),
-    /// `never_served` (its last rollout failed, and none succeeded before), `incomplete` (one of its processes has no copy) or
-    /// `unwell` (a copy hung or outgrew its memory lately).
+    /// `never_served` (its last rollout failed, and none succeeded before), `incomplete` (one of its processes has no copy),
+    /// `unwell` (a copy hung or outgrew its memory lately) or `deploy_failed` (it serves, and its last deploy or rollback failed).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
+    /// The app's state for display; present only if the request has `state=true`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<AppState>,
     /// Whether the declaration differs from the running release, so that a deploy is needed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_deploy: bool,
@@ -121,6 +125,7 @@ impl From<(apps::Name, apps::App, Option<instances::Serving>)> for App {
             serving: serving.unwrap_or_default().into(),
             data: None,
             trouble: None,
+            state: None,
             needs_deploy: false,
             rolled_back: Vec::new(),
             notes: Vec::new(),

@@ -1,6 +1,7 @@
 //! Rollouts of apps, and the instances that they run.
 
 mod client;
+mod plan;
 mod routes;
 pub mod wire;
 

@@ -22,7 +22,7 @@ const FAILURES: Cursors = Cursors("failures");
 const INSTANCES: Cursors = Cursors("instances");
 
 endpoints! {
-    tag "deployments";
+    tag "deployments", and super::plan::routes;
 
     /// Deploys an app at a branch, tag, commit or digest
     APP_DEPLOY = POST "/v1/apps/{app}/deploy" => deploy,

@@ -5,10 +5,12 @@ use super::keys::{
     ZONE_SIGN, ZONE_UNFOLLOW, ZONE_UNSIGN,
 };
 use super::query::{DNS_QUERY, DNS_RECENT};
-use super::routes::{ZONE_CHANGE, ZONE_DIFF, ZONE_GET, ZONE_LIST, ZONE_RECORDS, ZONE_REMOVE, ZONE_REPLACE};
+use super::routes::{
+    ZONE_CHANGE, ZONE_DIFF, ZONE_GET, ZONE_LIST, ZONE_PLAN, ZONE_RECORDS, ZONE_REMOVE, ZONE_REPLACE,
+};
 use super::wire::{
-    Changes, Difference, Explained, Key, KeySecret, Origin, Question, Recent, Records, SetKey, Sign, Text,
-    Zone,
+    Changes, Difference, Explained, Key, KeySecret, Origin, Question, Recent, Records, RecordsPlan, SetKey,
+    Sign, Text, Zone,
 };
 use crate::client::{Answer, Client, Done, List, Paging};
 
@@ -62,6 +64,12 @@ impl Client {
     pub async fn zone_change(&self, zone: &str, changes: &Changes, expect: Option<u64>) -> Done {
         let call = ZONE_CHANGE.with(&[&zone])?;
         self.call(call.json(changes).if_match(expect)).await
+    }
+
+    /// Shows what a change of records would store.
+    pub async fn zone_plan(&self, zone: &str, changes: &Changes) -> Answer<RecordsPlan> {
+        self.read(ZONE_PLAN.with(&[&zone])?.read_only().json(changes))
+            .await
     }
 
     /// Removes a zone with all of its records.

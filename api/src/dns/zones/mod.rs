@@ -6,6 +6,8 @@ mod keys;
 mod keys_wire;
 mod manifest;
 mod master;
+mod names;
+mod plan;
 mod query;
 mod routes;
 pub mod wire;

@@ -2,14 +2,14 @@
 
 use super::import::import;
 use super::master;
-use super::wire::{Change, Changes, Difference, Records, Text, Zone, name};
+use super::wire::{Change, Changes, Difference, Records, RecordsPlan, Text, Zone, name};
 use crate::endpoint::endpoints;
 use crate::server::access::Kind;
-use crate::server::answer::{Answer, page};
+use crate::server::answer::{Answer, ReadResult, page};
 use crate::server::app::App;
 use crate::server::cursor::{self, List as Cursors, visible};
 use crate::server::params::{self, List, Read, query};
-use crate::server::problem::{Coded, Problem, ZONE_RESERVED};
+use crate::server::problem::{Coded, Problem, QUERY_INVALID, ZONE_RESERVED};
 use crate::server::request::{Conditional, Fresh, Json, LargeJson, Params, Path, TextOr};
 use crate::wire::Invalid;
 use onward_statemachine::dns::zones::{self, Command, Content, Name, Node, RrsetKey, Set, kind};
@@ -52,6 +52,10 @@ endpoints! {
     /// Changes records of a zone
     ZONE_CHANGE = POST "/v1/zones/{zone}/records" => change,
         Named(Write, Zone), writes_if_match, body<Changes>, done;
+
+    /// Shows what a change of records would store, or fails as the change would
+    ZONE_PLAN = POST "/v1/zones/{zone}/records/plan" => plan,
+        Named(Read, Zone), query<Read>, body<Changes>, answer<RecordsPlan>;
 }
 
 pub(super) fn missing(zone: &Name) -> Problem {
@@ -95,6 +99,8 @@ query! {
     WhichRecords {
         /// only those of this whole name, all at once
         name: Option<String>,
+        /// like `name`, but written as in a change of records: `www`, `www.example.org` or `@`
+        host: Option<String>,
         fresh: Fresh,
         page: params::Page,
     }
@@ -103,7 +109,15 @@ query! {
 async fn list_records(app: App, Path(zone): Path<String>, Params(query): Params<WhichRecords>) -> Answer {
     let (zone, fresh, which) = (name(&zone)?, query.fresh, query.page);
     let only = query.name.as_deref().map(name).transpose();
-    let only = only.map_err(|error| Invalid::new("name", error.reason))?;
+    let mut only = only.map_err(|error| Invalid::new("name", error.reason))?;
+    if let Some(host) = &query.host {
+        if only.is_some() {
+            return Err(QUERY_INVALID.because("query parameters `name` and `host` cannot be combined"));
+        }
+        let typed = master::typed(&zone, host, "A", 0, &[]);
+        let ((owner, _), _) = typed.map_err(|error| Invalid::new("host", error.reason))?;
+        only = Some(owner);
+    }
     // The last type and name of the previous page.
     let after = RECORDS.text(which.cursor.as_deref())?;
     let after = after.and_then(|after| {
@@ -218,6 +232,25 @@ async fn change(
         *expected = expect;
     }
     app.propose(call, AnyCommand::Zones(command)).await?.answer()
+}
+
+async fn plan(
+    app: App,
+    Path(zone): Path<String>,
+    Params(read): Params<Read>,
+    Json(Changes { records }): Json<Changes>,
+) -> Answer {
+    let zone = name(&zone)?;
+    let planned = app
+        .read(read.fresh, |view| super::plan::plan(view, &zone, records))
+        .await?;
+    let revision = planned.revision;
+    ReadResult {
+        value: planned.value.map_err(|problem| problem.at(revision))?,
+        revision,
+        age_ms: planned.age_ms,
+    }
+    .answer()
 }
 
 async fn remove(app: App, Path(zone): Path<String>, Conditional { call, expect }: Conditional) -> Answer {

@@ -4,6 +4,7 @@ pub use super::keys_wire::{
     Algorithm, Denial, Grant, Hmac, Key, KeySecret, Origin, SetKey, Sign, Signing, SigningKey, Stage,
 };
 use super::master;
+pub use super::names::{AmbiguousTarget, qualified_name};
 use crate::wire::{Invalid, Time};
 use onward_statemachine::dns::zones::{self, Name, RrsetKey, Set};
 use serde::{Deserialize, Serialize};
@@ -138,6 +139,32 @@ pub struct Change {
 pub struct Changes {
     /// The complete new RRset for each name and type.
     pub records: Vec<Records>,
+}
+
+/// What a change of records would store.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ZoneRecordsPlan)]
+#[non_exhaustive]
+pub struct RecordsPlan {
+    /// The RRsets that would change, in their stored form.
+    pub changes: Vec<RecordsChange>,
+    /// The records to send in order to apply the plan: those of the request, with a trailing dot on targets outside the zone.
+    pub records: Vec<Records>,
+    /// A note for each target that got a trailing dot.
+    pub notes: Vec<String>,
+    /// The revision at which the zone last changed. Send it as `If-Match` to apply exactly this plan.
+    pub modified: u64,
+}
+
+/// An RRset that would change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ZoneRecordsChange)]
+#[non_exhaustive]
+pub struct RecordsChange {
+    /// The current RRset; null if it would be added.
+    pub before: Option<Records>,
+    /// The new RRset; null if it would be removed.
+    pub after: Option<Records>,
 }
 
 pub(super) fn name(text: &str) -> Result<Name, Invalid> {

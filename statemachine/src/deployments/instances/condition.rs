@@ -2,10 +2,11 @@
 
 use super::types::*;
 use super::wanted::{running_as, wanted};
-use crate::core::{Fault, View};
+use crate::core::{Fault, Order, Range, View};
 use crate::deployments::apps::{self, App, Name, ProcessName, Spec};
 use crate::deployments::{data, releases};
 use crate::log::system;
+use std::ops::ControlFlow;
 
 /// The number of consecutive crashes at which an app counts as crashing.
 const CRASHES_MIN: u32 = 2;
@@ -29,6 +30,8 @@ pub enum Trouble {
     Incomplete { process: ProcessName },
     /// A copy hung, or outgrew its memory, within the last [`CRASH_WINDOW_MS`].
     Unwell { reason: String },
+    /// The last deploy or rollback failed, and the release from before it still serves.
+    DeployFailed { rollout: RolloutNumber },
 }
 
 impl Trouble {
@@ -40,6 +43,7 @@ impl Trouble {
             Trouble::NeverServed { .. } => "never_served",
             Trouble::Incomplete { .. } => "incomplete",
             Trouble::Unwell { .. } => "unwell",
+            Trouble::DeployFailed { .. } => "deploy_failed",
         }
     }
 }
@@ -77,14 +81,33 @@ pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Re
             return Ok(Some(Trouble::Incomplete { process }));
         }
     }
-    if crashes < CRASHES_MIN {
-        return Ok(None);
+    if crashes >= CRASHES_MIN {
+        // The count stays when the app has recovered, until it crashes again.
+        let instance = INSTANCES.get(view, &(name.clone(), active.release, active.ordinal))?;
+        let from = instance.and_then(|row| row.active_from).unwrap_or_default();
+        if now.since(from) < CRASH_WINDOW_MS {
+            return Ok(Some(Trouble::Crashing { crashes }));
+        }
     }
-    // The count stays when the app has recovered, until it crashes again.
-    let instance = INSTANCES.get(view, &(name.clone(), active.release, active.ordinal))?;
-    let from = instance.and_then(|row| row.active_from).unwrap_or_default();
-    let served_ms = now.since(from);
-    Ok((served_ms < CRASH_WINDOW_MS).then_some(Trouble::Crashing { crashes }))
+    Ok(failed_deploy(view, name)?.map(|rollout| Trouble::DeployFailed { rollout }))
+}
+
+/// The last deploy or rollback of an app, if it failed. Later restarts do not hide it.
+fn failed_deploy(view: &dyn View, name: &Name) -> Result<Option<RolloutNumber>, Fault> {
+    let mut failed = None;
+    ROLLOUTS.scan(
+        view,
+        &Range::within(name),
+        Order::Descending,
+        |(_, number), row| {
+            if row.kind.runs_again() {
+                return Ok(ControlFlow::Continue(()));
+            }
+            failed = (row.step == Step::Failed).then_some(number);
+            Ok(ControlFlow::Break(()))
+        },
+    )?;
+    Ok(failed)
 }
 
 /// Whether nothing of an app listens because its next instance is on its way: it never runs twice, or its data are restored.

@@ -4,6 +4,7 @@ mod events;
 mod requests;
 
 use crate::deployments::apps::wire::{Protocol, Route};
+use crate::wire::manifest::Difference;
 use crate::wire::{Time, known, time};
 pub use events::RolloutEvent;
 use onward_statemachine::deployments::{apps, instances};
@@ -16,6 +17,18 @@ use utoipa::ToSchema;
 pub struct Queued {
     /// The number of the rollout: `GET /v1/apps/{app}/rollouts/{number}` tells how it goes.
     pub rollout: u64,
+}
+
+/// What a deploy or a rollback would change, compared with the current release.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RolloutPlan {
+    /// The current release; null if the app has never served, in which case there are no `fields`.
+    pub from: Option<u64>,
+    /// The release that a rollback would run; null for a deploy.
+    pub to: Option<u64>,
+    /// The fields of the configuration that would change, such as `spec.env.MODE`. For a rollback, also `commit`.
+    pub fields: Vec<Difference>,
 }
 
 /// The current rollout and the serving instances of an app.
@@ -221,7 +234,8 @@ impl Rollout {
             attempt: row.attempt,
             failures: row.failures,
             node: row.node.map(|node| node.0),
-            next_attempt_at: (row.next_attempt_at.0 > 0).then(|| time(row.next_attempt_at)),
+            next_attempt_at: (row.next_attempt_at.0 > 0 && !row.step.is_end())
+                .then(|| time(row.next_attempt_at)),
             trail: row.trail.into_iter().map(passage).collect(),
             reason: row.reason,
             requested_by: row.requested_by.to_string(),

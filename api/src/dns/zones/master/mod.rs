@@ -222,7 +222,7 @@ impl<'a> Reading<'a> {
 }
 
 /// The name below which the relative names of a zone's file are.
-fn origin(zone: &Name) -> Name {
+pub(super) fn origin(zone: &Name) -> Name {
     zone.out_of_view()
         .map_or_else(|| zone.clone(), |(_, asked)| asked)
 }

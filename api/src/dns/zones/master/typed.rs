@@ -1,6 +1,7 @@
 //! Records as people type them, one name and type at a time: no shell keeps quotation marks, and few write the last dot.
 
 use super::{Faults, origin, parse, type_number};
+use crate::dns::zones::names::{ends_with_zone, has_target};
 use crate::wire::Invalid;
 use onward_statemachine::dns::zones::{Data, Name, RrsetKey, Set, kind};
 
@@ -70,10 +71,7 @@ fn as_in_a_file(kind: u16, data: &str, origin: &str) -> Result<String, Invalid> 
             format!("`{data}` would end at its `;`: put the text in quotation marks"),
         ));
     }
-    if !matches!(
-        kind,
-        kind::NS | kind::CNAME | kind::DNAME | kind::PTR | kind::MX | kind::SRV
-    ) {
+    if !has_target(kind) {
         return Ok(data.to_owned());
     }
     let (numbers, target) = data.trim_end().rsplit_once(' ').unwrap_or(("", data.trim_end()));
@@ -82,17 +80,10 @@ fn as_in_a_file(kind: u16, data: &str, origin: &str) -> Result<String, Invalid> 
 
 /// A name that ends with that of the zone is whole.
 fn with_dot(name: &str, origin: &str) -> String {
-    let before = name
-        .to_ascii_lowercase()
-        .strip_suffix(origin)
-        .map(|before| match before {
-            // `lab` in the zone `lab` may well be a host.
-            "" => origin.contains('.'),
-            before => before.ends_with('.'),
-        });
-    match before {
-        Some(true) => format!("{name}."),
-        _ => name.to_owned(),
+    if ends_with_zone(name, origin) {
+        format!("{name}.")
+    } else {
+        name.to_owned()
     }
 }
 
