@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 /// The key by which WebDriver names an element.
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 pub const ENTER: &str = "\u{e007}";
+pub const LEFT: &str = "\u{e012}";
+pub const RIGHT: &str = "\u{e014}";
 /// The start of a script: `found` is the element with some words, within the dialog if one is open.
 const FIND: &str = "const [selector, words] = arguments;
     const all = (document.querySelector('dialog') ?? document).querySelectorAll(selector);
@@ -231,6 +233,34 @@ impl Browser {
             "actions",
             &json!({"actions": [{"type": "key", "id": "keyboard", "actions": actions}]}),
         );
+    }
+
+    /// Drags with the mouse along an element, through these fractions of its width.
+    pub fn drag(&self, selector: &str, fractions: &[f64]) {
+        let script = "return document.querySelector(arguments[0]).getBoundingClientRect().toJSON()";
+        let area = self.run(script, &[selector]);
+        let [x, y, width, height] =
+            ["x", "y", "width", "height"].map(|name| area[name].as_f64().expect("a number"));
+        let mouse = |action: Value| {
+            self.post(
+                "actions",
+                &json!({"actions": [{"type": "pointer", "id": "mouse", "actions": [action]}]}),
+            );
+            // The page redraws between the moves, as it does under a real hand.
+            self.run(
+                "return new Promise((done) => requestAnimationFrame(() => setTimeout(done)))",
+                &[],
+            );
+        };
+        for (index, fraction) in fractions.iter().enumerate() {
+            mouse(
+                json!({"type": "pointerMove", "x": (x + width * fraction).round(), "y": (y + height / 2.0).round(), "duration": 0}),
+            );
+            if index == 0 {
+                mouse(json!({"type": "pointerDown", "button": 0}));
+            }
+        }
+        mouse(json!({"type": "pointerUp", "button": 0}));
     }
 
     /// Presses the last button of a dialog, and waits until the dialog has closed.

@@ -5,6 +5,7 @@ mod browser;
 mod large;
 mod pages;
 mod pictures;
+mod reviews;
 mod time;
 
 use crate::support::{Cluster, Node};

@@ -1,5 +1,6 @@
 //! The past, and a present in which nodes die.
 
+use super::browser::{Browser, LEFT, RIGHT};
 use super::{console_of, post};
 use crate::support::Cluster;
 use serde_json::json;
@@ -82,13 +83,56 @@ fn a_mistake_is_found_in_the_past_and_undone() {
     );
     assert!(!cluster.ok(&["machine", "get", "S1"]).contains("wrong"));
 
-    // The handle of the bar goes back by keys.
     browser.confirm("Close");
-    browser.go("keys?prefix=site/");
-    browser.run("document.querySelector('[type=range]').focus()", &[]);
-    browser.keys("\u{e012}");
+    use_the_time_bar(&browser);
+}
+
+fn use_the_time_bar(browser: &Browser) {
+    const HANDLE: &str = "[type=range]";
+    let revision = || {
+        let at = browser.run(
+            "return new URLSearchParams(location.hash.split('?')[1]).get('at')",
+            &[],
+        );
+        at.as_str().map(|at| at.parse::<u64>().expect("a revision"))
+    };
+    browser.go("keys");
+    browser.run(
+        "window.slider = document.querySelector(arguments[0]); slider.focus()",
+        &[HANDLE],
+    );
+    let mut visited = vec![u64::MAX];
+    for _ in 0..2 {
+        browser.keys(LEFT);
+        visited.push(revision().expect("it is in the past"));
+        browser.shows(&format!("revision {}", visited[visited.len() - 1]));
+    }
+    assert!(
+        visited.is_sorted_by(|later, earlier| later > earlier),
+        "{visited:?}"
+    );
+    browser.keys(RIGHT);
+    assert!(revision() > visited.last().copied());
+
+    browser.press("back to now");
+    browser.until("the handle is at the end", "return slider.value === slider.max");
+    browser.run(
+        "addEventListener('change', ({ target }) => (window.dropped = target.value / target.max))",
+        &[],
+    );
+    browser.drag(HANDLE, &[0.999, 0.95, 0.6, 0.2]);
     browser.shows("back to now");
+    let dropped = browser
+        .run("return window.dropped", &[])
+        .as_f64()
+        .expect("it was dropped");
+    assert!((0.17..0.23).contains(&dropped), "{dropped}");
+    assert_eq!(browser.run("return document.activeElement === slider", &[]), true);
     browser.assert_clean();
+
+    browser.go("keys?at=yesterday");
+    browser.shows("is not a revision number");
+    assert!(!browser.text().contains("NaN"));
 }
 
 #[test]
@@ -121,7 +165,7 @@ fn the_page_goes_on_in_seven_tabs_while_nodes_die() {
     browser.shows("down");
 
     // Without its own node the page says so, keeps what it has, and misses nothing.
-    let _former_leader = cluster.revive(leader);
+    let former_leader = cluster.revive(leader);
     browser.go("keys");
     cluster.kill(node.id);
     browser.shows("not live since");
@@ -131,4 +175,14 @@ fn the_page_goes_on_in_seven_tabs_while_nodes_die() {
     let _own = cluster.revive(node.id);
     browser.shows("third");
     browser.shows("live at");
+
+    // Without a majority, no node is shown as healthy.
+    former_leader.kill();
+    cluster.kill(cluster.others(leader)[1].id);
+    browser.go("");
+    browser.shows("no quorum");
+    browser.until(
+        "all nodes are marked",
+        "return document.querySelectorAll('td > .state.bad').length === 3",
+    );
 }

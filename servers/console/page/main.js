@@ -6,7 +6,7 @@
 import { send } from "./core/api.js";
 import { render } from "./core/dom.js";
 import { follow, paced } from "./core/live.js";
-import { past, place } from "./core/place.js";
+import { isRevision, past, place } from "./core/place.js";
 import { identify, mayRead, resume, session } from "./core/session.js";
 import { access } from "./pages/access.js";
 import { app } from "./pages/app.js";
@@ -66,7 +66,7 @@ function show() {
   const isOther = shown && (shown.at.kind !== at.kind || shown.at.name !== at.name);
   const reload = paced(async () => {
     if (signal.aborted) return;
-    const read = await page.load(at).then(
+    const read = await load(page, at).then(
       (data) => ({ data }),
       (problem) => ({ problem }),
     );
@@ -85,6 +85,13 @@ function show() {
   if (page.everyMs && !past()) repeat(reload, page.everyMs, signal);
   readFrame();
   repeat(readFrame, 20_000, signal);
+}
+
+async function load(page, at) {
+  if (at.query.at && !isRevision(at.query.at)) {
+    throw new Error(`Invalid link: \`${at.query.at}\` is not a revision number. Choose "back to now" to see the current state.`);
+  }
+  return page.load(at);
 }
 
 function arrive(title, isOtherPage) {

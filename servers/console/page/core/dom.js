@@ -6,19 +6,20 @@ const SVG = new Set(["svg", "path"]);
 /**
  * An element: `h("a.quiet", { href }, "text")`; the attributes may be left out. Some are not attributes: `on...` are handlers,
  * `key` tells an element from its siblings, and `mount` gets the new element, fills it itself, and may return what ends that.
- * `value` is only set when it changes, so that what somebody is typing stays.
+ * `value` is only set when it changes, so that what somebody is typing stays. An element is kept while its name and its `key`
+ * stay the same, so a class that comes and goes belongs in the `class` attribute.
  */
 export function h(name, ...children) {
   const [tag, ...classes] = name.split(".");
   const first = children[0];
   const { key, ...attributes } = first?.constructor === Object ? children.shift() : {};
   attributes.class = [...classes, attributes.class].filter(Boolean).join(" ") || null;
-  return new Tree(tag, key, attributes, flat(children));
+  return new Tree(tag, `${name} ${key ?? ""}`, attributes, flat(children));
 }
 
 class Tree {
-  constructor(tag, key, attributes, children) {
-    Object.assign(this, { tag, key, attributes, children });
+  constructor(tag, identity, attributes, children) {
+    Object.assign(this, { tag, identity, attributes, children });
   }
 }
 
@@ -36,7 +37,7 @@ const endings = new WeakMap();
 
 /** Changes the children of `parent` to match, and keeps the elements that can be kept, with their focus and scroll position. */
 export function render(parent, ...children) {
-  const kindOf = (tree) => (tree instanceof Tree ? `${tree.tag} ${tree.key ?? tree.attributes.class}` : "");
+  const kindOf = (tree) => (tree instanceof Tree ? tree.identity : "");
   const spare = Map.groupBy(parent.childNodes, (node) => kindOf(trees.get(node)));
   const wanted = flat(children).map((tree) => [tree, spare.get(kindOf(tree))?.shift()]);
   [...spare.values()].flat().forEach(remove);

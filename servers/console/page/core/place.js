@@ -18,6 +18,8 @@ function decoded(text) {
 /** The revision that the page shows, if not the present. */
 export const past = () => place().query.at;
 
+export const isRevision = (text) => /^\d+$/.test(text);
+
 /** The parameters that have a value; a list stands for several of one name. */
 export function queryString(parameters) {
   const pairs = Object.entries(parameters).flatMap(([name, value]) => [value].flat().map((one) => [name, one]));

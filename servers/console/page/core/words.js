@@ -40,6 +40,12 @@ export function moment(time) {
   return Math.abs(then - today) < 300 * 86_400_000 ? DAY.format(then) : YEAR.format(then);
 }
 
+/** The hour that begins at `start`. */
+export function hourOf(start) {
+  const end = TIME.format(new Date(start).getTime() + 3_600_000);
+  return `${moment(start)} to ${end}`.replaceAll(/(\d\d:\d\d):\d\d/g, "$1");
+}
+
 /** The first characters of a text that may be long. */
 export const shortened = (text, length = 80) => (text.length > length ? `${text.slice(0, length).toWellFormed()}…` : text);
 

@@ -3,7 +3,7 @@
 import { base64url, hex, now, path, readAll, write } from "../core/api.js";
 import { h } from "../core/dom.js";
 import { mayRead, mayWrite, session } from "../core/session.js";
-import { linesOf, number, shortened } from "../core/words.js";
+import { hourOf, linesOf, number, shortened } from "../core/words.js";
 import { ask } from "../parts/dialog.js";
 import { AREAS } from "../parts/events.js";
 import { button, heading, link, name, paged, prose, quiet, rowButton, section, state, table, when } from "../parts/widgets.js";
@@ -29,7 +29,7 @@ export const access = {
       token: (one) => link("token", one.name),
       roles: (one) => one.roles.join(", "),
       "ends?": (one) => (one.expired ? state("expired", "bad") : (when(one.expires) ?? "never")),
-      "used?": (one) => when(one.last_used),
+      "used?": (one) => one.last_used && hourOf(one.last_used),
       actions:
         may("token") &&
         ((one) => may("token", one.name) && removal("Revoke", "token", one, "Its requests, streams and sessions end at once.")),
@@ -72,8 +72,10 @@ function rules(all) {
   return [...byVerbs].map(([verbs, some]) => h("div", quiet(`${verbs} `), name(shortened(objects(verbs, some), 400))));
 }
 
-function removal(verb, kind, { name }, about) {
-  const apply = () => write("DELETE", `${kind}s/${encodeURIComponent(name)}`);
+function removal(verb, kind, { name, modified }, about) {
+  // Tokens and secrets have no conditional delete.
+  const expect = kind === "role" ? modified : undefined;
+  const apply = () => write("DELETE", `${kind}s/${encodeURIComponent(name)}`, undefined, { expect });
   return rowButton(verb, name, () => ask({ title: `${verb} ${kind} ${name}`, about, verb, danger: true, apply }));
 }
 

@@ -1,11 +1,11 @@
 // One app: what serves, the rollout that is under way, its log, and what can be done to it.
 
-import { optional, path, read, write } from "../core/api.js";
+import { now, optional, path, read, send, write } from "../core/api.js";
 import { h } from "../core/dom.js";
 import { past } from "../core/place.js";
 import { mayWrite } from "../core/session.js";
 import { commit, moment, shortened } from "../core/words.js";
-import { reviewManifest } from "../parts/changes.js";
+import { changeList, checkUnchanged, overwriteWarning, reviewManifest, veiled } from "../parts/changes.js";
 import { ask } from "../parts/dialog.js";
 import { readWhy, revertButton, why } from "../parts/events.js";
 import { commands, log } from "../parts/output.js";
@@ -39,7 +39,7 @@ export const app = {
 
   async load({ name }) {
     const part = (route, query) => optional(read(path`apps/${name}/` + route, query));
-    const [app, story] = await Promise.all([optional(read(path`apps/${name}`)), readWhy(`app/${name}`)]);
+    const [app, story] = await Promise.all([optional(read(path`apps/${name}`, { state: true })), readWhy(`app/${name}`)]);
     if (!app) return { story };
     const [rollouts, releases, addresses, jobs] = await Promise.all([
       part("rollouts", { limit: 1 }),
@@ -55,13 +55,17 @@ export const app = {
     const may = mayWrite("app", app.name);
     const urls = [...(addresses?.https ?? []), ...(addresses?.urls ?? [])].filter((url) => /^https?:\/\/[^*]+$/.test(url));
     const about = [
-      state(...condition(app, rollout && !rollout.ended && rollout.step)),
+      condition(app, rollout),
       urls.slice(0, 2).map((url) => h("a", { href: url, target: "_blank", rel: "noreferrer" }, url)),
     ];
     const rollOut =
       may &&
       button("Roll out", () =>
-        ask({ title: `Roll out ${app.name} as it is declared`, verb: "Roll out", apply: () => release(app) }),
+        ask({
+          title: `Roll out ${app.name} as it is declared`,
+          verb: "Roll out",
+          review: () => reviewDeploy(app.name, () => release(app)),
+        }),
       );
     const main = [
       rollout && progress(rollout, may),
@@ -70,7 +74,8 @@ export const app = {
       why(`app/${app.name}`, story),
     ];
     return [
-      heading(name(app.name), about, may && actions(app, releases), revertButton("app", app.name)),
+      heading(name(app.name), about, may && actions(app), revertButton("app", app.name)),
+      app.state.reason && app.state.reason !== rollout?.reason && notice("bad", h("span.reason", prose(app.state.reason))),
       app.needs_deploy &&
         app.serving.active &&
         rollout?.ended &&
@@ -98,12 +103,18 @@ function progress(rollout, may) {
   const tone = (one) =>
     one !== step ? (passed.has(one) ? "well" : "idle") : ({ done: "well", failed: "bad", superseded: "idle" }[one] ?? "fair");
   const asked = [rollout.what.kind, rollout.what.ref !== rollout.commit && rollout.what.ref, commit(rollout.commit)];
+  const isRetryDue = rollout.next_attempt_at && (past() || Date.parse(rollout.next_attempt_at) > now());
   const cancel = () =>
     ask({
       title: `Cancel rollout ${rollout.rollout}`,
       about: "What serves goes on serving.",
       verb: "Cancel the rollout",
-      apply: () => order(app, "cancel"),
+      async apply() {
+        const { serving } = await send("GET", path`apps/${app}`);
+        if (serving.rollout !== rollout.rollout)
+          throw new Error(`Rollout ${rollout.rollout} has already ended. Nothing was cancelled.`);
+        await order(app, "cancel");
+      },
     });
   return section(
     `Rollout ${rollout.rollout}`,
@@ -117,8 +128,8 @@ function progress(rollout, may) {
         step !== "done" &&
         notice(
           step === "superseded" ? "fair" : "bad",
-          prose(reason),
-          rollout.next_attempt_at && `; again at ${moment(rollout.next_attempt_at)}`,
+          h("span.reason", prose(reason)),
+          isRetryDue && `; again at ${moment(rollout.next_attempt_at)}`,
         ),
     ],
     may && !ended && button("Cancel", cancel, { class: "plain" }),
@@ -154,15 +165,53 @@ function copies({ serving }) {
   ]);
 }
 
+const readRolloutPlan = async (name, query) => {
+  const { from, to, fields } = await send("GET", path`apps/${name}/rollout-plan`, { query });
+  return { from, to, fields };
+};
+
+const rolloutChanges = (title, fields) => changeList([{ how: "changed", title, fields: veiled(fields) }]);
+
+/** A deploy applies the whole declaration, including what a rollback took back. */
+async function reviewDeploy(name, start) {
+  const plan = await readRolloutPlan(name);
+  const unchanged = plan.from ? `The configuration is the same as in release ${plan.from}.` : "This is the first release.";
+  return {
+    view: plan.fields.length ? rolloutChanges(`Compared with release ${plan.from}`, plan.fields) : h("p", unchanged),
+    async apply() {
+      checkUnchanged(plan, await readRolloutPlan(name));
+      await start();
+    },
+  };
+}
+
 function rollBack(app, release) {
-  const about = release
-    ? `Release ${release} serves again, with its code and its settings.`
-    : "The release before serves again, with its code and its settings.";
-  ask({ title: `Roll back ${app.name}`, about, verb: "Roll back", apply: () => order(app.name, "rollback", { release }) });
+  async function review() {
+    const query = { rollback: true, release };
+    const plan = await readRolloutPlan(app.name, query);
+    const { from, to, fields } = plan;
+    const changesConfiguration = fields.some(({ field }) => field !== "commit");
+    const view =
+      from === to
+        ? h("p", `Release ${to} stays in service, and the deploy that has not replaced it is abandoned.`)
+        : [
+            rolloutChanges(`Release ${to} replaces release ${from}`, fields),
+            changesConfiguration && h("p.quiet", "The declared configuration is not changed. The next deploy applies it again."),
+          ];
+    async function apply() {
+      checkUnchanged(plan, await readRolloutPlan(app.name, query));
+      // Naming the current release would restart it.
+      await order(app.name, "rollback", { release: from === to ? release : to });
+    }
+    return { view, apply };
+  }
+  ask({ title: `Roll back ${app.name}`, verb: "Roll back", review });
 }
 
 function releaseList(app, releases, may) {
-  const serves = (one) => one.release === app.serving.release;
+  const active = [app.serving.active, ...(app.serving.others ?? [])];
+  const serves = (one) => active.some((copy) => copy?.release === one.release);
+  const isTarget = (one) => app.running && app.state.rollback_targets?.includes(one.release);
   const list = table(
     releases,
     {
@@ -170,39 +219,80 @@ function releaseList(app, releases, may) {
       source: (one) => h("code", commit(one.commit)),
       made: (one) => when(one.created_at),
       actions:
-        may && ((one) => !serves(one) && rowButton("Roll back", `to release ${one.release}`, () => rollBack(app, one.release))),
+        may && ((one) => isTarget(one) && rowButton("Roll back", `to release ${one.release}`, () => rollBack(app, one.release))),
     },
     "It was never deployed.",
   );
   return section("Releases", list);
 }
 
-/** Reviews a change of the declaration as it is at that moment, and rolls it out if the app runs. */
+/** Reviews a change of the declaration as it is at that moment. */
 async function redeclare(name, change) {
-  const app = await read(path`apps/${name}`);
+  const app = await send("GET", path`apps/${name}`);
   const spec = { ...app.spec, image: undefined, archive: undefined, ...change(app.spec) };
-  const rollOut = (plan) => app.running && app.serving.release && plan.steps.some((step) => step.needs_deploy) && release(app);
-  return reviewManifest([{ kind: "app", name, spec }], rollOut);
+  return { app, ...(await reviewManifest([{ kind: "app", name, spec }], { readAt: app.revision })) };
+}
+
+/** Reviews a change of variables, and everything else that its rollout applies. `undefined` removes a variable. */
+async function reviewVariables(name, changes) {
+  const { app, plan, view, apply } = await redeclare(name, (spec) => ({ env: { ...spec.env, ...changes } }));
+  if (!apply) return { app, view };
+  if (!app.running || !app.serving.release || !plan.steps[0].needs_deploy) {
+    const why =
+      plan.steps[0].needs_deploy || !app.running
+        ? "The next deploy applies this change."
+        : "The app already runs with this configuration.";
+    return { app, view: [view, h("p", `No rollout starts. ${why}`)], apply };
+  }
+  const pending = await readRolloutPlan(name);
+  const own = Object.keys(changes).map((variable) => `spec.env.${variable}`);
+  const others = veiled(pending.fields).filter(({ field }) => !own.includes(field));
+  const warning = others.length > 0 && [
+    notice("fair", "The rollout also applies earlier changes that were rolled back or are not deployed yet."),
+    rolloutChanges(`Compared with release ${pending.from}`, others),
+  ];
+  return {
+    app,
+    view: [view, warning],
+    async apply() {
+      checkUnchanged(pending, await readRolloutPlan(name));
+      await apply();
+      await release(app).catch((problem) => {
+        throw new Error(`The change was saved, but the rollout did not start: ${problem.message}`);
+      });
+    },
+  };
 }
 
 function variables(app, may) {
   const { env = {}, secrets = {} } = app.spec;
   const canChange = may && !app.parent;
-  const set = (variable) =>
+  const set = (edited) =>
     ask({
       title: `Set a variable of ${app.name}`,
       fields: {
-        variable: { label: "Name", value: variable },
-        value: { label: "Value", value: variable && env[variable], optional: true },
+        variable: { label: "Name", value: edited },
+        value: {
+          label: "Value",
+          // A single-line input would drop line breaks and surrounding blanks.
+          type: edited && /\n|^\s|\s$/.test(env[edited]) ? "text area" : "text",
+          value: edited && env[edited],
+          optional: true,
+        },
       },
       verb: "Apply and roll out",
-      review: ({ variable, value }) => redeclare(app.name, (spec) => ({ env: { ...spec.env, [variable]: value } })),
+      async review({ variable, value }) {
+        const changes = { ...(edited && { [edited]: undefined }), [variable]: value };
+        const { app: current, view, apply } = await reviewVariables(app.name, changes);
+        const changed = Object.keys(changes).find((one) => current.spec.env?.[one] !== env[one]);
+        return { view: [apply && changed && overwriteWarning(`\`${changed}\``), view], apply };
+      },
     });
   const remove = (variable) =>
     ask({
       title: `Remove ${variable}`,
       verb: "Apply and roll out",
-      review: () => redeclare(app.name, (spec) => ({ env: { ...spec.env, [variable]: undefined } })),
+      review: () => reviewVariables(app.name, { [variable]: undefined }),
     });
   // Variables have passwords, and this page is on screens all day: values are only in the form.
   const list = table([...Object.keys(env), ...Object.keys(secrets)].slice(0, 40), {
@@ -245,7 +335,7 @@ function declaration({ spec, data, parent, children = [], expires }) {
   return section("Declared", known);
 }
 
-function actions(app, releases) {
+function actions(app) {
   const act = (text, form, attributes) =>
     button(text, () => ask({ title: `${text} ${app.name}`, verb: text, ...form }), attributes);
   const ref = { label: "Branch, tag or commit", optional: true, hint: `\`${app.spec.source.ref}\` if none is given` };
@@ -253,12 +343,18 @@ function actions(app, releases) {
   const deploy = {
     about: "The newest source is built and started; what serves goes on until that is well.",
     fields: app.spec.image || app.spec.archive ? {} : { ref },
-    apply: ({ ref }) => order(app.name, "deploy", { ref: ref || undefined }),
+    async review({ ref }) {
+      const { view, apply } = await reviewDeploy(app.name, () => order(app.name, "deploy", { ref: ref || undefined }));
+      return { view: [ref && h("p", "Deploys ", h("code", ref), "."), view], apply };
+    },
   };
+  // The number of replicas takes effect without a rollout, which would also undo a rollback.
+  const scale = ({ replicas }) => redeclare(app.name, () => ({ replicas, every_node: false }));
+  const canRollBack = app.running && (app.state.rollback_targets?.length > 0 || app.trouble === "deploy_failed");
   return [
     act("Deploy", deploy, { class: "primary" }),
-    releases.length > 1 && button("Roll back", () => rollBack(app)),
-    !app.parent && act("Scale", { fields: { replicas }, review: (change) => redeclare(app.name, () => change) }),
+    canRollBack && button("Roll back", () => rollBack(app)),
+    !app.parent && act("Scale", { fields: { replicas }, review: scale }),
     app.serving.active &&
       act("Restart", { about: "New copies replace those that serve.", apply: () => order(app.name, "restart") }),
     app.running

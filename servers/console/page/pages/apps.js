@@ -3,7 +3,7 @@
 import { path, readAll, write } from "../core/api.js";
 import { go, to } from "../core/place.js";
 import { mayWrite } from "../core/session.js";
-import { number } from "../core/words.js";
+import { number, shortened } from "../core/words.js";
 import { reviewManifest } from "../parts/changes.js";
 import { ask } from "../parts/dialog.js";
 import { AREAS } from "../parts/events.js";
@@ -11,22 +11,19 @@ import { button, filter, heading, link, paged, state, table, when } from "../par
 
 const RANKS = ["bad", "fair", "well", "idle"];
 const GROUPS = { bad: "in trouble", fair: "changing", well: "serving", idle: "not running" };
+const TONES = { failing: "bad", changing: "fair", healthy: "well", inactive: "idle" };
 
-/** The state of an app in the words of `onward app list`, and its tone. */
-export function condition({ serving, spec, data, trouble, deleting, running }, step) {
-  const copies = [serving.active, ...(serving.others ?? [])].filter((copy) => copy && !copy.process).length;
-  if (data?.waiting_since) return [`waits for node ${data.node}`, "bad"];
-  if (deleting) return ["deleting", "fair"];
-  if (trouble === "crashing") return [`crashing, ${serving.crashes} times`, "bad"];
-  if (step) return [`rolling out: ${step}`, "fair"];
-  if (trouble === "incomplete") return ["a process is down", "bad"];
-  if (trouble === "never_served") return ["deploy failed", "bad"];
-  if (!running) return serving.active ? ["stopping", "fair"] : ["stopped", "idle"];
-  if (!serving.active) return serving.release ? ["down", "bad"] : ["never deployed", "idle"];
-  if (trouble === "unwell") return ["serving, a copy was unwell", "fair"];
-  if (spec.replicas > 1 && !spec.every_node)
-    return [`serving, ${copies} of ${spec.replicas}`, copies < spec.replicas ? "fair" : "well"];
-  return ["serving", "well"];
+const toneOf = (app) => TONES[app.state.severity];
+
+/** Restarts after a crash are rollouts too, but they must not look like deploys. */
+export const isDeploying = (rollout) => !rollout.ended && rollout.what.kind !== "restart";
+
+/** The state that the server reports, and next to it the step of a deploy in progress. */
+export function condition(app, rollout) {
+  const own = state(app.state.text, toneOf(app));
+  if (!rollout || !isDeploying(rollout)) return own;
+  const step = state(`rolling out: ${rollout.step}`, "fair");
+  return app.serving.release ? [own, " ", step] : step;
 }
 
 const routes = ({ spec }) => (spec.routes ?? []).map(({ host, path = "" }) => host + path.replace(/\/$/, ""));
@@ -37,22 +34,19 @@ export const apps = {
   topic: () => ({ area: AREAS.apps }),
 
   async load() {
-    const [all, rollouts] = await Promise.all([readAll("apps"), readAll("rollouts")]);
-    const steps = new Map(rollouts.map(({ app, step }) => [app, step]));
-    const judged = all.map((app) => ({ ...app, condition: condition(app, steps.get(app.name)) }));
-    return judged.sort((a, b) => RANKS.indexOf(a.condition[1]) - RANKS.indexOf(b.condition[1]));
+    const [all, rollouts] = await Promise.all([readAll("apps", { state: true }), readAll("rollouts")]);
+    const byApp = new Map(rollouts.map((rollout) => [rollout.app, rollout]));
+    const listed = all.map((app) => ({ ...app, rollout: byApp.get(app.name) }));
+    return listed.sort((a, b) => RANKS.indexOf(toneOf(a)) - RANKS.indexOf(toneOf(b)));
   },
 
   view(all, { query: { q = "" } }) {
-    const groups = [...Map.groupBy(all, (app) => app.condition[1])].map(([tone, some]) =>
-      state(`${number(some.length)} ${GROUPS[tone]}`, tone),
-    );
-    const found = all.filter((app) =>
-      [app.name, app.condition[0], ...routes(app)].some((text) => text.includes(q.toLowerCase())),
-    );
+    const groups = [...Map.groupBy(all, toneOf)].map(([tone, some]) => state(`${number(some.length)} ${GROUPS[tone]}`, tone));
+    const found = all.filter((app) => [app.name, app.state.text, ...routes(app)].some((text) => text.includes(q.toLowerCase())));
     const cells = {
       app: (app) => link("app", app.name),
-      state: (app) => state(...app.condition),
+      state: (app) => condition(app, app.rollout),
+      "reason?": (app) => app.state.reason && shortened(app.state.reason.split(/; its last output|\n/)[0]),
       "release#": (app) => app.serving.release,
       "routes?": (app) => routes(app).slice(0, 2).join(", "),
       "declared#?": (app) => when(app.modified_at),
@@ -82,10 +76,11 @@ function create() {
     async review({ name, kind, source, ref, run, port, host }) {
       const from = kind === "image" ? { image: source } : { source: { repository: source, ref: ref || "main" } };
       const spec = { ...from, run, port, routes: host ? [{ host }] : [] };
-      const review = await reviewManifest([{ kind: "app", name, spec }], async () => {
+      const afterwards = async () => {
         await write("POST", path`apps/${name}/deploy`, {});
         go(to(`app/${name}`));
-      });
+      };
+      const review = await reviewManifest([{ kind: "app", name, spec }], { afterwards });
       if (!review.plan.create) throw new Error(`there is an app \`${name}\` already: choose another name`);
       return review;
     },

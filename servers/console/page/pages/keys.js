@@ -5,7 +5,7 @@ import { h } from "../core/dom.js";
 import { to } from "../core/place.js";
 import { mayWrite } from "../core/session.js";
 import { count, number, size } from "../core/words.js";
-import { reviewManifest } from "../parts/changes.js";
+import { overwriteWarning, reviewManifest } from "../parts/changes.js";
 import { ask } from "../parts/dialog.js";
 import { readWhy, revertButton, why } from "../parts/events.js";
 import { folder, readFolder } from "../parts/folder.js";
@@ -73,6 +73,14 @@ function put(pair) {
       value: { label: "Value", type: "text area", value: pair.value, optional: true },
     },
     verb: "Put",
-    review: ({ key = pair.key, value }) => reviewManifest([{ kind: "kv", key, value }]),
+    async review({ key = pair.key, value }) {
+      // A text area turns CRLF into LF.
+      const usesCrlf = pair.value?.includes("\r\n") && !/(?<!\r)\n/.test(pair.value);
+      const { plan, view, apply } = await reviewManifest([
+        { kind: "kv", key, value: usesCrlf ? value.replaceAll("\n", "\r\n") : value },
+      ]);
+      const isOutdated = apply && pair.modified && plan.steps[0].before?.value !== pair.value;
+      return { view: [isOutdated && overwriteWarning("this key"), view], apply };
+    },
   });
 }

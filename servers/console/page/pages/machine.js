@@ -26,7 +26,7 @@ const NEXT = {
 export const machine = {
   section: "machines",
   title: ({ name }) => name,
-  topic: () => ({ area: ["machines", "progress", "power"] }),
+  topic: () => ({ area: ["machines", "progress", "power", "reboots"] }),
 
   async load({ name }) {
     const machine = await optional(read(path`machines/${name}`));
@@ -149,7 +149,8 @@ function actions(machine) {
   ];
 }
 
-function edit({ serial, rack, index, role, labels, macs, bmc, name }) {
+/** Sends only what was edited; everything else stays as it is at the time of the review. */
+function edit({ serial, role, labels, name }) {
   return {
     fields: {
       role: { label: "Role", value: role },
@@ -163,13 +164,24 @@ function edit({ serial, rack, index, role, labels, macs, bmc, name }) {
       },
     },
     verb: "Apply",
-    review(values) {
+    async review(values) {
       const pairs = linesOf(values.labels)
         .map((line) => line.split(/\s*=\s*(.*)/, 2))
         .map(([key, value = ""]) => [key, value]);
-      const controller = bmc ? { kind: bmc.kind, address: bmc.planned ? undefined : bmc.address } : undefined;
-      const changed = { role: values.role, name: values.name || undefined, labels: Object.fromEntries(pairs) };
-      return reviewManifest([{ kind: "machine", serial, rack, index, macs, bmc: controller, ...changed }]);
+      const typed = new Map(pairs);
+      const current = await send("GET", path`machines/${serial}`);
+      const merged = new Map(Object.entries(current.labels));
+      for (const key of Object.keys(labels)) if (!typed.has(key)) merged.delete(key);
+      for (const [key, value] of typed) if (value !== labels[key]) merged.set(key, value);
+      const { rack, index, macs, bmc } = current;
+      const declared = {
+        ...{ kind: "machine", serial, rack, index, macs },
+        bmc: bmc ? { kind: bmc.kind, address: bmc.planned ? undefined : bmc.address } : undefined,
+        role: values.role === role ? current.role : values.role,
+        name: values.name === (name ?? "") ? undefined : values.name,
+        labels: Object.fromEntries(merged),
+      };
+      return reviewManifest([declared], { readAt: current.revision });
     },
   };
 }

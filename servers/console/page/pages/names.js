@@ -5,17 +5,19 @@ import { h } from "../core/dom.js";
 import { past } from "../core/place.js";
 import { mayRead, mayWrite } from "../core/session.js";
 import { count, linesOf, number, shortened } from "../core/words.js";
-import { changeList, reviewManifest } from "../parts/changes.js";
+import { changeList, checkUnchanged, overwriteWarning, reviewManifest } from "../parts/changes.js";
 import { ask } from "../parts/dialog.js";
 import { AREAS, readWhy, revertButton, why } from "../parts/events.js";
 import {
   button,
   columns,
+  empty,
   facts,
   filter,
   heading,
   link,
   name,
+  notice,
   paged,
   pager,
   prose,
@@ -127,7 +129,7 @@ export const zone = {
     return {
       zone,
       story,
-      records: zone && (await read(path`zones/${name}/records`, { cursor, limit: ROWS, name: q && wholeName(q, zone.name) })),
+      records: zone && (await read(path`zones/${name}/records`, { cursor, limit: ROWS, host: q })),
     };
   },
 
@@ -164,13 +166,6 @@ export const zone = {
   },
 };
 
-/** A name as people type it: `www`, `www.example.org` with or without the last dot, or `@`. */
-function wholeName(typed, zone) {
-  const bare = typed.toLowerCase().replace(/\.$/, "");
-  if (bare === "@") return zone;
-  return typed.endsWith(".") || `.${bare}`.endsWith(`.${zone}`) ? bare : `${bare}.${zone}`;
-}
-
 function setRecords(zone, old) {
   ask({
     title: `Set records of ${zone.name}`,
@@ -190,22 +185,41 @@ function setRecords(zone, old) {
     },
     verb: "Set",
     async review(values) {
-      const set = { ...values, data: linesOf(values.data) };
-      const whole = wholeName(set.name, zone.name);
-      const present = await read(path`zones/${zone.name}/records`, { name: whole });
-      const before = present.items.find((one) => one.type === set.type);
-      const fields = ["data", "ttl"].map((field) => ({
-        field,
-        from: before && String(before[field]),
-        to: set.data.length ? String(set[field]) : null,
-      }));
-      const how = set.data.length ? (before ? "changed" : "added") : "removed";
-      const view = changeList([
-        { how, title: name(`${whole} ${set.type}`), fields: fields.filter(({ from, to }) => from != to) },
-      ]);
-      return { view, apply: () => write("POST", path`zones/${zone.name}/records`, { records: [set] }) };
+      // Removing the edited set first turns a new name or type into a move. If both are the same, the later entry counts.
+      const records = [...(old ? [{ ...old, data: [] }] : []), { ...values, data: linesOf(values.data) }];
+      const route = path`zones/${zone.name}/records`;
+      const readPlan = () => send("POST", `${route}/plan`, { body: { records } });
+      const { changes, notes } = await readPlan();
+      if (!changes.length) return { view: empty("Nothing would change.") };
+      const edited = old && changes.find(({ before }) => before?.name === old.name && before.type === old.type);
+      const isOutdated = edited && JSON.stringify(edited.before) !== JSON.stringify(old);
+      // Planned again, because changes to other records of the zone must not get in the way.
+      async function apply() {
+        const current = await readPlan();
+        checkUnchanged(changes, current.changes);
+        await write("POST", route, { records: current.records }, { expect: current.modified });
+      }
+      const view = [
+        isOutdated && overwriteWarning(`\`${old.name} ${old.type}\``),
+        changeList(changes.map(recordChange)),
+        notes.map((note) => notice("fair", prose(note))),
+      ];
+      return { view, apply };
     },
   });
+}
+
+function recordChange({ before, after }) {
+  const set = after ?? before;
+  const fields = [
+    { field: "data", from: before?.data.join(", "), to: after?.data.join(", ") },
+    { field: "ttl", from: before?.ttl, to: after?.ttl },
+  ];
+  return {
+    how: before ? (after ? "changed" : "removed") : "added",
+    title: name(`${set.name} ${set.type}`),
+    fields: fields.filter(({ from, to }) => from !== to),
+  };
 }
 
 export const service = {

@@ -8,6 +8,7 @@ import { count, duration, number, size, sum } from "../core/words.js";
 import { AREAS, entries, readBack } from "../parts/events.js";
 import { TONES } from "../parts/racks.js";
 import { code, columns, facts, heading, link, notice, prose, quiet, section, state, table } from "../parts/widgets.js";
+import { isDeploying } from "./apps.js";
 
 /** From when on the alarms call a member silent. */
 const SILENCE_MS = 5000;
@@ -25,9 +26,14 @@ export const overview = {
       mayRead("app") && read("rollouts"),
       readBack("timeline", { limit: 100 }, 1),
     ]);
-    // The steps that nodes take by themselves would hide what people asked for.
-    const asked = lately.items.filter(({ actor }) => !/^(applier|node|raft):/.test(actor));
-    return { summary, rollouts: rollouts?.items ?? [], lately: (asked.length ? asked : lately.items).slice(0, 12) };
+    // The steps that nodes take by themselves would hide what people asked for, and whether it failed.
+    const isFinalFailure = (event) => event.area === "rollouts" && event.event === "failed" && !event.next_attempt_at;
+    const asked = lately.items.filter(({ actor, events }) => !/^(applier|node|raft):/.test(actor) || events.some(isFinalFailure));
+    return {
+      summary,
+      rollouts: (rollouts?.items ?? []).filter(isDeploying),
+      lately: (asked.length ? asked : lately.items).slice(0, 12),
+    };
   },
 
   view({ summary, rollouts, lately }) {
@@ -97,9 +103,12 @@ function figures({ machines, apps, zones, services, storages, files }, rollouts)
   );
 }
 
-function nodes({ members, leader, backups }) {
+function nodes({ members, leader, healthy, backups }) {
   function condition(member) {
     if (member.healthy === false || member.last_contact_ms > SILENCE_MS) return state("down", "bad");
+    // Only the leader hears from the other members.
+    if (member.last_contact_ms == null) return state("unknown", healthy ? "fair" : "bad");
+    if (!healthy) return state("no quorum", "bad");
     return state(
       member.id === leader ? "leads" : member.voter ? "follows" : "learns",
       member.disk?.nearly_full ? "fair" : "well",

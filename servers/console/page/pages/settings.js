@@ -1,10 +1,10 @@
 // The settings of the site, a section at a time.
 
-import { read, write } from "../core/api.js";
+import { read, send } from "../core/api.js";
 import { h } from "../core/dom.js";
 import { mayWrite } from "../core/session.js";
 import { shortened } from "../core/words.js";
-import { changeList } from "../parts/changes.js";
+import { overwriteWarning, reviewManifest } from "../parts/changes.js";
 import { ask } from "../parts/dialog.js";
 import { readWhy, revertButton, why } from "../parts/events.js";
 import { heading, notice, prose, quiet, rowButton, table, tabs } from "../parts/widgets.js";
@@ -38,11 +38,12 @@ export const settings = {
           overriding(one).length > 0 && h("div.quiet", `the file of node ${overriding(one).join(", ")} says otherwise`),
         ]),
       "meaning?": (one) => quiet(prose(about(one))),
-      actions: mayWrite("settings") && ((one) => rowButton("Change", one.name, () => change(one, site))),
+      actions: mayWrite("settings") && ((one) => rowButton("Change", one.name, () => change(one))),
     };
     return [
       heading("Settings", quiet("For all nodes at once"), revertButton("settings")),
       site.alarms.map((alarm) => notice("bad", prose(alarm))),
+      site.reverted && notice("bad", `Node ${site.reverted.node} reverted the last change: `, prose(site.reverted.reason)),
       h("div.tools", tabs("section", { "": "changed", ...sections })),
       table(shown, cells, "All settings are at their defaults. Choose a section to see them."),
       why("settings", story),
@@ -53,9 +54,14 @@ export const settings = {
 /** Without the targets of Markdown's links, which are pages of the manual. */
 const about = (setting) => setting.about.replace(/\[([^\]]+)\]\([^)]*\)/g, "$1");
 
-function change(setting, site) {
+function change(setting) {
   const { name, kind, value } = setting;
-  const hint = { list: 'JSON, as `["a", "b"]`', table: "JSON", boolean: "`true` or `false`", number: "A number" }[kind];
+  const hint = {
+    list: 'JSON, as `["a", "b"]`',
+    table: "JSON, or a TOML inline table",
+    boolean: "`true` or `false`",
+    number: "A number",
+  }[kind];
   const field = {
     label: "Value",
     value: value == null ? "" : text(value),
@@ -67,18 +73,26 @@ function change(setting, site) {
     about: about(setting),
     fields: { typed: { ...field, type: ["list", "table"].includes(kind) ? "text area" : "text" } },
     verb: "Apply",
-    review({ typed }) {
-      const to = typed.trim() === "" ? null : kind === "text" ? typed : parsed(typed, `\`${name}\` takes this: ${hint}`);
-      const apply = () => write("POST", "settings", { set: { [name]: to }, expect_revision: site.modified });
-      return { view: changeList([{ how: "changed", title: "settings", fields: [{ field: name, from: value, to }] }]), apply };
+    async review({ typed }) {
+      const site = await send("GET", "settings");
+      const current = Object.fromEntries(site.settings.filter((one) => one.value != null).map((one) => [one.name, one.value]));
+      const declared = { ...current, [name]: parsed(kind, typed), kind: "settings" };
+      const { view, apply } = await reviewManifest([declared], { readAt: site.revision });
+      const isOutdated = apply && text(current[name] ?? null) !== text(value);
+      return { view: [isOutdated && overwriteWarning(`\`${name}\``), view], apply };
     },
   });
 }
 
-function parsed(json, rule) {
+/** What is not JSON is sent as text: the server accepts that for a table in TOML or a list of one item, and refuses it otherwise. */
+function parsed(kind, typed) {
+  const trimmed = typed.trim();
+  if (trimmed === "") return null;
+  if (kind === "text") return trimmed;
   try {
-    return JSON.parse(json);
-  } catch {
-    throw new Error(rule);
+    return JSON.parse(trimmed);
+  } catch (error) {
+    if (kind === "list" && /^\[\s*["'{]/.test(trimmed)) throw new Error(`The list is not valid JSON: ${error.message}`);
+    return trimmed;
   }
 }

@@ -8,9 +8,10 @@ import { moment, number, sum, words } from "../core/words.js";
 import { bringBack, changeList, veiled } from "../parts/changes.js";
 import { AREAS, entries, readBack, readWhy, revertButton, why } from "../parts/events.js";
 import { bars } from "../parts/time.js";
-import { button, empty, filter, heading, link, name, pager, quiet, tabs } from "../parts/widgets.js";
+import { button, empty, filter, heading, link, name, pager, quiet, section, tabs } from "../parts/widgets.js";
 
 const ROWS = 50;
+const AUTHORS_MAX = 10;
 /** The kinds that manifests declare, and that can so be brought back. */
 const DECLARED = ["machine", "boot_template", "zone", "kv", "app"];
 
@@ -60,10 +61,17 @@ export const difference = {
   title: () => "Difference",
   // Two revisions always differ in the same way: only a difference from the present moves.
   topic: ({ query }) => ({ area: end(query) ? "system" : areasOf(query.area) }),
-  load: ({ query }) =>
-    readPresent("diff", { from: query.from ?? 0, to: end(query), area: areasOf(query.area), cursor: query.cursor, limit: 40 }),
 
-  view({ from, to: until, items, next }, { query }) {
+  async load({ query }) {
+    const area = areasOf(query.area);
+    const diff = await readPresent("diff", { from: query.from ?? 0, to: end(query), area, cursor: query.cursor, limit: 40 });
+    return {
+      ...diff,
+      authors: await readBack("timeline", { area, after: diff.from, before: diff.to + 1, limit: AUTHORS_MAX }, 1),
+    };
+  },
+
+  view({ from, to: until, items, next, authors }, { query }) {
     const revision = (at) => h("a", { href: to("", { at }) }, number(at));
     const change = ({ object, became, fields }) => {
       const [kind, id] = object.split(/\/(.*)/s);
@@ -88,6 +96,13 @@ export const difference = {
       h("div.tools", groups(), filter("from", "From revision"), filter("to", "To revision", "To now")),
       items.length ? changeList(items.map(change)) : empty("No object differs."),
       pager(next),
+      authors.items.length > 0 &&
+        section(
+          "Changed by",
+          entries(authors.items),
+          authors.next &&
+            h("a", { href: to("timeline", { at: null, area: query.area, before: authors.next }) }, "earlier changes"),
+        ),
     ];
   },
 };

@@ -32,11 +32,21 @@ export function ask({ title, about, fields = {}, verb, step = "Review", danger, 
       else result = (await (reviewed?.apply ?? apply)(values))?.result ?? dialog.close();
     } catch (problem) {
       trouble = problem.message;
-      if (problem.code === "plan_stale") reviewed = await review(values).catch(() => null);
+      if (review && (problem.code === "plan_stale" || problem.status === 412)) await reviewAgain();
     }
     isBusy = false;
     draw();
     if (reviewed || result) dialog.querySelector(".buttons :last-child").focus();
+  }
+
+  async function reviewAgain() {
+    trouble = reviewed && "Nothing was applied, because something changed after the review. Check the updated review.";
+    try {
+      reviewed = await review(values);
+    } catch (problem) {
+      reviewed = null;
+      trouble = problem.message;
+    }
   }
 
   function back() {

@@ -64,6 +64,11 @@ const SENTENCES = {
   "catalog.maintenance_set": (e) => `${e.instance} ${e.on ? "goes into" : "leaves"} maintenance`,
   "releases.created": (e) => `release ${e.release} of ${commit(e.commit)}`,
   "rollouts.queued": (e) => `rollout ${e.rollout} queued: ${e.what.kind}`,
+  "rollouts.failed": (e) => `rollout ${e.rollout} failed${e.next_attempt_at ? " and will be retried" : ""}${because(e.reason)}`,
+  "pushes.moved": (e) =>
+    `${e.ref.replace("refs/heads/", "branch ")} ${e.commit ? `pushed, commit ${commit(e.commit)}` : "deleted"}`,
+  "reboots.began": (e) => `reboot started (round ${e.round})`,
+  "reboots.ended": (e) => `reboot ${e.failure ? "failed" : "finished"} (round ${e.round})${because(e.failure)}`,
   "settings.changed": (e) => `settings: ${pairs(e.set)}`,
   "settings.reported": (e) => `node ${e.node} reported its settings`,
   "access.token_created": (e) => `created as ${e.roles.join(", ")}`,

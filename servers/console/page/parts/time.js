@@ -2,7 +2,7 @@
 
 import { readPresent } from "../core/api.js";
 import { h } from "../core/dom.js";
-import { go, here, past, to } from "../core/place.js";
+import { go, here, isRevision, past, to } from "../core/place.js";
 import { moment, number } from "../core/words.js";
 import { ask } from "./dialog.js";
 import { button } from "./widgets.js";
@@ -15,13 +15,15 @@ const bar = {
   shown: null,
   /** Where the handle is while it is dragged. */
   dragged: null,
+  /** Where it was dropped. Spans without changes share a revision, so the revision alone does not give the position. */
+  dropped: null,
 };
 
 export async function readTime() {
   const at = past();
   const [{ spans }, last] = await Promise.all([
     readPresent("journal/counts", { spans: SPANS }),
-    at && readPresent("timeline", { before: Number(at) + 1, limit: 1 }),
+    isRevision(at) && readPresent("timeline", { before: Number(at) + 1, limit: 1 }),
   ]);
   if (bar.dragged == null) Object.assign(bar, { spans, shown: { at, time: last?.items[0]?.at } });
 }
@@ -53,11 +55,17 @@ function chooseMoment() {
 export function timeBar(redraw) {
   const { spans, dragged } = bar;
   const at = past();
-  const found = spans.findIndex((span) => span.last >= Number(at));
+  const isAsDropped = spans[bar.dropped]?.last === Number(at);
+  const found = isAsDropped ? bar.dropped : spans.findIndex((span) => span.last >= Number(at));
   const position = dragged ?? (at && found >= 0 ? found : SPANS);
   const time = bar.shown?.at === at && bar.shown?.time;
   let label = at ? `as of ${time ? `${moment(time)}, ` : ""}revision ${number(at)}` : "now";
+  if (at && !isRevision(at)) label = "invalid revision";
   if (dragged != null) label = spans[dragged] ? `as of ${moment(spans[dragged].until)}` : "now";
+  function endDrag() {
+    bar.dragged = null;
+    redraw();
+  }
   const handle = {
     type: "range",
     max: SPANS,
@@ -71,9 +79,13 @@ export function timeBar(redraw) {
     // An earlier state costs the node time, so it is only read once the handle is let go.
     onchange({ target }) {
       bar.dragged = null;
+      bar.dropped = target.valueAsNumber;
       go(here({ at: spans[target.valueAsNumber]?.last, before: null }));
       redraw();
     },
+    // A drag that ends where it began fires no `change`.
+    onpointerup: endDrag,
+    onpointercancel: endDrag,
     // Keys step from one span with changes to the next.
     onkeydown(event) {
       const back = () => spans.findLast((span) => span.last < (at ?? spans.at(-1).last));
@@ -92,7 +104,7 @@ export function timeBar(redraw) {
     h(
       "div.moment",
       button(label, chooseMoment, { class: "plain", title: "Go to a moment" }),
-      at && h("a", { href: to("difference", { from: at, at: null }) }, "changes since"),
+      isRevision(at) && h("a", { href: to("difference", { from: at, at: null }) }, "changes since"),
       at && h("a", { href: here({ at: null }) }, "back to now"),
     ),
   );
