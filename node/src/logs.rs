@@ -14,8 +14,8 @@ pub enum Output {
         /// The revision that placed it.
         created: Revision,
     },
-    /// The output of the last build of these inputs.
-    Build(builds::Inputs),
+    /// The output of an app's last build of these inputs.
+    Build { app: apps::Name, inputs: builds::Inputs },
     /// The output of a run of a job.
     Run {
         app: apps::Name,

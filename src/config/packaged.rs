@@ -46,7 +46,7 @@ fn the_packaged_configuration_shows_every_setting_and_its_default() {
     let skipped = [
         (
             "apps",
-            "data_dir driver docker_host registries_secret lost_after_s builds_kept",
+            "data_dir driver docker_host registries_secret lost_after_s builds_kept memory_max_mib pids_max backup_quota_mib",
         ),
         ("git", "credentials_secret ssh_keys known_hosts"),
         ("ingress", "ports"),

@@ -69,6 +69,22 @@ fn what_an_image_declares_holds() {
     source.deploy(&cluster, "web");
     answers(&cluster, "web/builds", "xx");
 
+    // Another app gets neither the layers nor the cache mounts of the first.
+    told(
+        &cluster,
+        "app set twin --archive twin.tar.gz --dockerfile Dockerfile --route twin.test",
+    );
+    cluster.ok(&["app", "set", "twin", "--run", "httpd -f -p 8000 -h /www"]);
+    source.deploy(&cluster, "twin");
+    answers(&cluster, "twin/builds", "x");
+    let container = engine.docker(&words("ps --quiet --filter name=-twin-"));
+    let format = "--format={{.HostConfig.PidsLimit}} {{.HostConfig.OomScoreAdj}} {{.Config.Env}}";
+    let limits = engine.docker(&["inspect", format, &container]);
+    assert!(
+        limits.starts_with("4096 500 ") && limits.contains("PYTHONUNBUFFERED=1"),
+        "{limits}"
+    );
+
     // What it says while its node is down.
     let last_words =
         "trap 'echo last words; exit 3' USR1; httpd -p 8000 -h /www; while :; do busybox sleep 0.1; done";
@@ -83,6 +99,23 @@ fn what_an_image_declares_holds() {
     eventually("they are in its log", || {
         both(&cluster.cli(&words("logs bot --previous"))).contains("last words")
     });
+}
+
+#[test]
+#[ignore = "takes minutes: `make nightly`"]
+fn an_entrypoint_with_crlf_line_endings_is_named() {
+    let engine = Engine::start();
+    let (cluster, source) = start(&engine);
+    source.write("start.sh", "#!/bin/sh\r\nexec httpd -f -p 8000 -h /www\r\n");
+    source.write(
+        "Dockerfile",
+        "FROM base:1\nCOPY start.sh /\nRUN busybox chmod +x /start.sh\nENTRYPOINT [\"/start.sh\"]\n",
+    );
+    let refusal = cluster.refusal(&["deploy", "web", "--from", source.path()]);
+    assert!(
+        refusal.contains("`/start.sh` has Windows line endings"),
+        "{refusal}"
+    );
 }
 
 #[test]

@@ -1,9 +1,11 @@
 //! Apps as people run them, day after day.
 
 mod data;
+mod failures;
 mod figures;
 mod health;
 mod images;
+mod limits;
 mod ordinary;
 mod private_names;
 mod processes;

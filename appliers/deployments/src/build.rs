@@ -5,17 +5,21 @@
 //! leftovers of a crash (half a tree, a build command that goes on) are removed when the node starts. A tree stays for as
 //! long as the log has a release that runs it ([`Builds::keep_only`]).
 //!
+//! Inputs name the app that they are built for, so apps share a tree only through `promote`. Even then each has its own log.
+//!
 //! Limits: [`BUILD_TIME`]; the log of a build is cut at [`LOG_BYTES_MAX`].
 
 use crate::driver::container::EngineError;
 use crate::driver::procfs;
 use crate::git::{Git, GitError};
+use crate::launch::Launch;
 use crate::logs::with_output;
 use crate::user::User;
-use crate::{archive, environment};
+use crate::{archive, diagnosis, environment};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use onward_node::FilesError;
+use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::builds::{Inputs, Recipe};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +36,7 @@ pub const BUILD_TIME: Duration = Duration::from_secs(30 * 60);
 pub const LOG_BYTES_MAX: u64 = 16 << 20;
 
 /// How long to wait for the last output of a build command that has ended.
-const LAST_OUTPUT: Duration = Duration::from_secs(5);
+pub(crate) const LAST_OUTPUT: Duration = Duration::from_secs(5);
 
 /// The extension of the marker beside a tree that is not whole.
 const UNFINISHED: &str = "unfinished";
@@ -132,9 +136,9 @@ impl NeededBuilds {
         self.trees.contains(name)
     }
 
-    /// Marks the build log of these inputs as needed.
-    pub fn log(&mut self, inputs: &Inputs) {
-        self.logs.insert(Builds::name(inputs));
+    /// Marks an app's build log of these inputs as needed.
+    pub fn log(&mut self, app: &Name, inputs: &Inputs) {
+        self.logs.insert(Builds::log_name(app, inputs));
     }
 }
 
@@ -177,9 +181,11 @@ impl Builds {
 
     /// The name of the build of these inputs.
     pub(crate) fn name(inputs: &Inputs) -> String {
-        let text = serde_json::to_vec(inputs).expect("inputs have nothing that JSON refuses");
-        let digest = Sha256::digest(&text);
-        digest[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+        digest_of(inputs)
+    }
+
+    fn log_name(app: &Name, inputs: &Inputs) -> String {
+        digest_of(&(app, inputs))
     }
 
     /// Where the tree of these inputs is, once it is built.
@@ -205,9 +211,28 @@ impl Builds {
         marker(&self.tree(inputs))
     }
 
-    /// The log of the last build of these inputs.
-    pub fn log_file(&self, inputs: &Inputs) -> PathBuf {
-        self.folder.join(format!("{}.log", Self::name(inputs)))
+    /// The log of an app's last build of these inputs, with the output of its `before` command.
+    pub fn log_file(&self, app: &Name, inputs: &Inputs) -> PathBuf {
+        self.folder.join(format!("{}.log", Self::log_name(app, inputs)))
+    }
+
+    /// Earlier releases named a log after the inputs alone. Renames each such log that belongs to only one of these builds, and
+    /// removes those that several apps wrote to.
+    pub(crate) fn adopt_logs(&self, builds: &[(Name, Inputs)]) {
+        let mut logs: BTreeMap<String, BTreeSet<PathBuf>> = BTreeMap::new();
+        for (app, inputs) in builds {
+            logs.entry(Self::name(inputs))
+                .or_default()
+                .insert(self.log_file(app, inputs));
+        }
+        for (name, owners) in logs {
+            let old = self.folder.join(format!("{name}.log"));
+            // Usually there is no such file.
+            let _ = match owners.first() {
+                Some(new) if owners.len() == 1 && !new.exists() => std::fs::rename(&old, new),
+                _ => std::fs::remove_file(&old),
+            };
+        }
     }
 
     /// Removes the unfinished builds of an earlier process of this node.
@@ -246,6 +271,7 @@ impl Builds {
             let tree = self.folder.join(&name);
             if !seen.trees.contains(&name) && !seen.logs.contains(&name) {
                 let _ = tokio::fs::remove_file(tree.with_extension("log")).await;
+                let _ = tokio::fs::remove_file(tree.with_extension("old")).await;
             }
             let marker = marker(&tree);
             let (whole, there) = (!marker.exists(), tree.exists() || marker.exists());
@@ -274,6 +300,7 @@ impl Builds {
     /// Builds as `user`, unless the tree is there; `env` is the environment of the inputs with the values of its secrets.
     pub async fn make(
         &self,
+        app: &Name,
         origin: Origin<'_>,
         inputs: &Inputs,
         env: &BTreeMap<String, String>,
@@ -291,7 +318,7 @@ impl Builds {
         begin(&tree, &marker)
             .await
             .map_err(BuildError::io(format!("making room for {}", tree.display())))?;
-        let result = self.make_in(&tree, origin, inputs, env, user).await;
+        let result = self.make_in(&tree, app, origin, inputs, env, user).await;
         if result.is_err() {
             let _ = tokio::fs::remove_dir_all(&tree).await;
         }
@@ -307,6 +334,7 @@ impl Builds {
     async fn make_in(
         &self,
         work: &Path,
+        app: &Name,
         origin: Origin<'_>,
         inputs: &Inputs,
         env: &BTreeMap<String, String>,
@@ -316,7 +344,8 @@ impl Builds {
         let is_source = !matches!(origin, Origin::Built(_));
         match origin {
             Origin::Repository(git, url) => git.export(url, &inputs.commit, work).await?,
-            Origin::Archive(file) | Origin::Built(file) => archive::unpack(file, work).await?,
+            Origin::Archive(file) => archive::unpack(file, work, archive::Limits::SOURCE).await?,
+            Origin::Built(file) => archive::unpack(file, work, archive::Limits::BUILT).await?,
         }
         user.hand_over(work).await.map_err(BuildError::io(format!(
             "giving {} to the user that builds",
@@ -325,7 +354,18 @@ impl Builds {
         if let Recipe::Shell(command) = &inputs.recipe
             && is_source
         {
-            self.run(work, command, inputs, env, user).await?;
+            // Before the command changes the tree.
+            let cause = match origin {
+                Origin::Archive(_) => diagnosis::wrapped_archive(work, command),
+                _ => None,
+            };
+            let cause = cause.or_else(|| diagnosis::crlf_in_tree(work, command));
+            let ran = self.run(work, app, command, inputs, env, user).await;
+            if let (Err(BuildError::Command { how }), Some(cause)) = (&ran, cause) {
+                let how = diagnosis::amend(how, "", &format!("; {cause}"));
+                return Err(BuildError::Command { how });
+            }
+            ran?;
         }
         Ok(())
     }
@@ -333,12 +373,16 @@ impl Builds {
     async fn run(
         &self,
         work: &Path,
+        app: &Name,
         text: &str,
         inputs: &Inputs,
         env: &BTreeMap<String, String>,
         user: &User,
     ) -> Result<(), BuildError> {
-        let log = self.log_file(inputs);
+        let log = self.log_file(app, inputs);
+        tokio::fs::write(&log, "")
+            .await
+            .map_err(BuildError::io("writing the log of a build"))?;
         let home = work.with_extension("home");
         tokio::fs::create_dir_all(&home)
             .await
@@ -353,18 +397,21 @@ impl Builds {
         user.give_file(&writer)
             .map_err(BuildError::io("giving a pipe to the user that builds"))?;
         let mark = format!("{}/{}", self.scope, Self::name(inputs));
-        let words = user.words();
-        let mut words = words.iter().map(String::as_str).chain(["/bin/sh", "-c", text]);
+        let launch = Launch::new(user, env);
+        let mut words = launch
+            .words
+            .iter()
+            .map(String::as_str)
+            .chain(["/bin/sh", "-c", text]);
         let mut command = environment::program(words.next().unwrap_or_default());
         command
             .args(words)
             .current_dir(work)
             .env_clear()
-            .env("PATH", environment::path())
             .env("LANG", "C.UTF-8")
             .env("HOME", &home)
             .env("ONWARD_COMMIT", inputs.commit.as_str())
-            .envs(env)
+            .envs(&launch.env)
             .env(MARK, &mark)
             .stdin(Stdio::null())
             .stdout(writer)
@@ -399,6 +446,15 @@ impl Builds {
         let how = with_output(&how, &log);
         Err(BuildError::Command { how })
     }
+}
+
+/// A file name for a value.
+fn digest_of(value: &impl serde::Serialize) -> String {
+    let text = serde_json::to_vec(value).expect("inputs have nothing that JSON refuses");
+    Sha256::digest(&text)[..16]
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
 }
 
 /// Marks a tree as not whole, and removes what an earlier attempt left of it.
@@ -438,10 +494,10 @@ fn kill(mark: &str, meant: impl Fn(&str) -> bool) {
     }
 }
 
-/// Writes a build's output to its log, up to [`LOG_BYTES_MAX`].
-async fn keep_output(reader: std::io::PipeReader, log: PathBuf) -> std::io::Result<()> {
+/// Appends a build's output to its log, up to [`LOG_BYTES_MAX`].
+pub(crate) async fn keep_output(reader: std::io::PipeReader, log: PathBuf) -> std::io::Result<()> {
     let mut reader = tokio::net::unix::pipe::Receiver::from_owned_fd(reader.into())?;
-    let mut file = tokio::fs::File::create(&log).await?;
+    let mut file = tokio::fs::File::options().append(true).open(&log).await?;
     let mut buffer = vec![0; 64 * 1024];
     let mut room = LOG_BYTES_MAX;
     loop {
@@ -461,117 +517,5 @@ async fn keep_output(reader: std::io::PipeReader, log: PathBuf) -> std::io::Resu
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::Repository;
-
-    #[tokio::test]
-    async fn builds_once_and_leaves_nothing_half_done() {
-        let scratch = tempfile::tempdir().unwrap();
-        let repository = Repository::new(scratch.path().join("source"));
-        let commit = repository.commit(&[("a", "1")]);
-        let git = Git::new(scratch.path().join("cache"));
-        git.fetch(&repository.url(), &commit, "main").await.unwrap();
-        let builds = Builds::new(
-            scratch.path().join("builds"),
-            format!("test/{}", std::process::id()),
-        );
-        let counter = scratch.path().join("count");
-        let inputs = |command: String| Inputs {
-            commit: commit.clone(),
-            recipe: Recipe::Shell(command),
-            env: BTreeMap::new(),
-        };
-        let env = BTreeMap::from([("WHAT".to_owned(), "made".to_owned())]);
-        let good = inputs(format!(
-            "echo x >>{}; echo $WHAT-$(cat a) >out; pwd >where",
-            counter.display()
-        ));
-        for _ in 0..2 {
-            let tree = builds
-                .make(
-                    Origin::Repository(&git, &repository.url()),
-                    &good,
-                    &env,
-                    &User::own(),
-                )
-                .await
-                .unwrap();
-            assert_eq!(std::fs::read_to_string(tree.join("out")).unwrap(), "made-1\n");
-            // Installed scripts name the folder that they were installed in.
-            let made_in = std::fs::read_to_string(tree.join("where")).unwrap();
-            assert_eq!(made_in.trim_end(), tree.to_str().unwrap());
-        }
-        assert_eq!(std::fs::read_to_string(&counter).unwrap(), "x\n");
-
-        let bad = inputs("echo it broke >&2; exit 3".to_owned());
-        let error = builds
-            .make(
-                Origin::Repository(&git, &repository.url()),
-                &bad,
-                &env,
-                &User::own(),
-            )
-            .await
-            .unwrap_err();
-        assert!(error.is_permanent());
-        assert_eq!(
-            error.to_string(),
-            "the build command exited with status 3; its last output: it broke"
-        );
-        assert!(!builds.has(&bad));
-
-        // As after a crash: half-done trees, and a build process that lives on.
-        let half = builds.tree(&bad);
-        std::fs::create_dir(&half).unwrap();
-        std::fs::write(builds.marker(&bad), "").unwrap();
-        assert!(!builds.has(&bad));
-        let earlier = scratch.path().join("builds/new-half");
-        std::fs::create_dir(&earlier).unwrap();
-        let mut orphan = std::process::Command::new("/bin/sleep");
-        std::os::unix::process::CommandExt::process_group(&mut orphan, 0);
-        let mark = format!("{}/x", builds.scope);
-        let mut orphan = orphan.arg("600").env(MARK, mark).spawn().unwrap();
-        while procfs::marked(&format!("{MARK}={}", builds.scope)).is_empty() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        builds.clean();
-        assert_eq!(orphan.wait().unwrap().signal(), Some(9));
-        assert!(!half.exists() && !earlier.exists() && !builds.marker(&bad).exists());
-        assert!(builds.has(&good));
-
-        // A build's background processes neither hold it up nor survive it.
-        let daemon = inputs("setsid sleep 600 & echo $! >daemon".to_owned());
-        let tree = builds
-            .make(
-                Origin::Repository(&git, &repository.url()),
-                &daemon,
-                &env,
-                &User::own(),
-            )
-            .await
-            .unwrap();
-        let process = std::fs::read_to_string(tree.join("daemon")).unwrap();
-        while procfs::identify(process.trim().parse().unwrap()).is_some() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-
-        // A tree is removed unless it is needed, even if only since a moment ago.
-        let needed = |inputs: &[&Inputs]| {
-            let mut needed = NeededBuilds::default();
-            inputs.iter().for_each(|inputs| needed.tree(inputs));
-            needed
-        };
-        let (all, asked) = ([&good, &daemon], std::cell::Cell::new(0));
-        let more_each_time = || {
-            asked.set(asked.get() + 1);
-            needed(&all[..asked.get()])
-        };
-        builds.keep_only(more_each_time).await;
-        assert!(builds.has(&good) && builds.has(&daemon));
-        builds.keep_only(|| needed(&[&good])).await;
-        assert!(builds.has(&good) && !builds.has(&daemon));
-        builds.keep_only(NeededBuilds::default).await;
-        assert_eq!(std::fs::read_dir(&builds.folder).unwrap().count(), 0);
-    }
-}
+#[path = "build_tests.rs"]
+mod tests;

@@ -1,5 +1,6 @@
 //! The sections `[ingress]`, `[git]` and `[apps]` of a node's settings, and the flags that override them.
 
+use crate::limits::AppLimits;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use onward_access::Networks;
 use onward_servers_ingress::published::Permitted;
@@ -15,6 +16,8 @@ use std::time::Duration;
 const CONNECTIONS_MAX: usize = 65_536;
 /// The default of [`Apps::builds_kept`].
 const BUILDS_KEPT: u32 = 5;
+/// The default of [`Apps::pids_max`].
+const PIDS_MAX: u32 = 4096;
 /// The default of [`Apps::lost_after_s`].
 const LOST_AFTER_S: u64 = 15;
 /// The allowed range of that setting: below it, a machine that is busy for a moment would count as lost.
@@ -85,6 +88,15 @@ pub struct Apps {
     /// How many builds of each app a node keeps, beside those that run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub builds_kept: Option<u32>,
+    /// The maximum memory of each replica, in MiB; unlimited by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory_max_mib: Option<u32>,
+    /// The maximum number of processes of each replica.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pids_max: Option<u32>,
+    /// The maximum size of the backups that one app retains, in MiB; half of `files.quota_mib` by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup_quota_mib: Option<u64>,
 }
 
 /// The drivers that run apps on a node.
@@ -174,6 +186,14 @@ impl Config {
         if !LOST_AFTER_S_RANGE.contains(&self.lost_after().as_secs()) {
             return Err("apps.lost_after_s: takes 3 to 86400".to_owned());
         }
+        for (setting, value) in [
+            ("apps.memory_max_mib", self.apps.memory_max_mib),
+            ("apps.pids_max", self.apps.pids_max),
+        ] {
+            if let Some(value @ ..16) = value {
+                return Err(format!("{setting}: {value} is too low (minimum 16)"));
+            }
+        }
         if let Some(text) = &self.ingress.ports
             && port_ranges(text).is_none()
         {
@@ -198,6 +218,14 @@ impl Config {
 
     pub(crate) fn builds_kept(&self) -> usize {
         self.apps.builds_kept.unwrap_or(BUILDS_KEPT) as usize
+    }
+
+    pub(crate) fn app_limits(&self) -> AppLimits {
+        AppLimits {
+            memory_mib: self.apps.memory_max_mib,
+            pids: self.apps.pids_max.unwrap_or(PIDS_MAX),
+            backup_bytes: self.apps.backup_quota_mib.map(|mib| mib.saturating_mul(1 << 20)),
+        }
     }
 
     /// How long a node may be silent until it is given up.

@@ -3,6 +3,7 @@
 //! The node's own files are private. Files that it makes for apps, and that apps make, have the usual modes instead: an
 //! image that is built of such files may run as any user.
 
+use crate::limits::OOM_SCORE_ADJ;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, Permissions};
 use std::io;
@@ -11,8 +12,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use tokio::process::Command;
 
-/// Runs a program so that others may read what it makes.
-const USUAL: &str = r#"umask 022; exec "$@""#;
+/// Runs a program so that others may read what it makes, and so that the kernel kills it before the server when memory runs out.
+/// The first argument is the OOM score adjustment.
+const USUAL: &str = r#"umask 022; echo "$1" 2>/dev/null >/proc/self/oom_score_adj; shift; exec "$@""#;
 
 /// Where the system's own programs are.
 const SYSTEM: [&str; 6] = [
@@ -32,7 +34,9 @@ pub(crate) fn path() -> OsString {
 /// A program that makes files for apps, or is one.
 pub(crate) fn program(name: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new("/bin/sh");
-    command.args(["-c", USUAL, "sh"]).arg(name);
+    command
+        .args(["-c", USUAL, "sh", &OOM_SCORE_ADJ.to_string()])
+        .arg(name);
     command
 }
 

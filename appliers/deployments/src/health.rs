@@ -1,10 +1,13 @@
-//! Health checks of instances.
+//! Health checks of instances. An HTTP check looks like a visitor's request that came through the ingress over HTTPS.
 
 use bytes::Bytes;
+use http::{Request, Response, Uri, header};
 use http_body_util::Empty;
-use hyper_util::rt::TokioIo;
+use hyper::client::conn::{http1, http2};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use onward_statemachine::deployments::apps::{Health, Name, Probe, Spec};
 use onward_statemachine::deployments::instances::Process;
+use std::path::Path;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -18,6 +21,8 @@ pub(crate) struct Target {
     pub(crate) port: u16,
     /// The host that requests are for. Many frameworks answer for the names that they know and no others.
     pub(crate) host: Option<String>,
+    /// Whether the ingress sends such a request over HTTP/2.
+    pub(crate) is_http2: bool,
 }
 
 impl Target {
@@ -25,12 +30,23 @@ impl Target {
     /// or its name below `domain`.
     pub(crate) fn new(app: &Name, process: &Process, spec: &Spec, domain: Option<&str>) -> Self {
         let route = spec.routes.iter().find(|route| !route.host.contains('*'));
+        let host = route
+            .map(|route| route.host.clone())
+            .or_else(|| domain.map(|domain| format!("{app}.{domain}")));
+        let path = match &spec.health.probe {
+            Probe::Http { path } => Path::new(path.split('?').next().unwrap_or_default()),
+            Probe::Tcp => Path::new("/"),
+        };
+        // The most specific route is the last one.
+        let mut options = spec.route_options.iter().rev().filter(|(route, _)| {
+            (route.host.is_empty() || Some(&route.host) == host.as_ref()) && path.starts_with(&route.path)
+        });
+        let is_http2 = options.find_map(|(_, options)| options.http2).unwrap_or(false);
         Target {
             address: process.address.clone(),
             port: process.port,
-            host: route
-                .map(|route| route.host.clone())
-                .or_else(|| domain.map(|domain| format!("{app}.{domain}"))),
+            host,
+            is_http2,
         }
     }
 
@@ -111,33 +127,88 @@ async fn probe(target: &Target, probe: &Probe) -> Result<(), Unhealthy> {
         return Ok(());
     };
     let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", asked(target, probe));
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(|error| failed(&error))?;
     let host = target.host.clone().unwrap_or_else(|| target.authority());
-    let request = http::Request::get(path)
-        .header(http::header::HOST, host)
-        .header(http::header::USER_AGENT, "onward-health")
-        .header(http::header::CONNECTION, "close")
-        .body(Empty::<Bytes>::new())
-        .map_err(|error| failed(&error))?;
-    // The connection ends with the sender, which lives as long as this call.
-    tokio::spawn(connection);
-    let response = sender
-        .send_request(request)
+    let request = request(&host, path, target.is_http2).map_err(|error| failed(&error))?;
+    let response = send(stream, request, target.is_http2)
         .await
         .map_err(|error| failed(&error))?;
     let status = response.status();
-    match status.is_success() || status.is_redirection() {
-        true => Ok(()),
-        false => Err(Unhealthy {
+    let location = response
+        .headers()
+        .get(header::LOCATION)
+        .and_then(|value| value.to_str().ok());
+    if status.is_redirection() && location.is_some_and(|location| is_https_url_of(location, &host, path)) {
+        return Err(Unhealthy {
             reason: format!(
-                "{} answered {status}; 200 to 399 is healthy",
+                "{} answered {status}, a redirect to the same URL over HTTPS, although the request had `X-Forwarded-Proto: \
+                 https`; visitors would get a redirect loop, so configure the app to trust that header",
                 asked(target, probe)
             ),
-            is_lasting: status.is_client_error(),
-        }),
+            is_lasting: true,
+        });
     }
+    if status.is_success() || status.is_redirection() {
+        return Ok(());
+    }
+    Err(Unhealthy {
+        reason: format!(
+            "{} answered {status}; 200 to 399 is healthy",
+            asked(target, probe)
+        ),
+        is_lasting: status.is_client_error(),
+    })
+}
+
+/// A request with the headers that the ingress adds.
+fn request(host: &str, path: &str, is_http2: bool) -> http::Result<Request<Empty<Bytes>>> {
+    let request = if is_http2 {
+        Request::get(format!("http://{host}{path}"))
+    } else {
+        Request::get(path)
+            .header(header::HOST, host)
+            .header(header::CONNECTION, "close")
+    };
+    request
+        .header(header::USER_AGENT, "onward-health")
+        .header(header::ACCEPT, "*/*")
+        .header(header::VIA, "1.1 onward")
+        .header("x-forwarded-for", "127.0.0.1")
+        .header("x-forwarded-host", host)
+        .header("x-forwarded-proto", "https")
+        .body(Empty::new())
+}
+
+/// Returns the head of the response. The connection ends with the sender, which lives as long as this call.
+async fn send(
+    stream: TcpStream,
+    request: Request<Empty<Bytes>>,
+    is_http2: bool,
+) -> hyper::Result<Response<()>> {
+    let stream = TokioIo::new(stream);
+    let response = if is_http2 {
+        let (mut sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
+        tokio::spawn(connection);
+        sender.send_request(request).await?
+    } else {
+        let (mut sender, connection) = http1::handshake(stream).await?;
+        tokio::spawn(connection);
+        sender.send_request(request).await?
+    };
+    Ok(response.map(drop))
+}
+
+/// Whether a redirect only changes the scheme to HTTPS. A redirect to a login page or another host is a real response.
+fn is_https_url_of(location: &str, host: &str, path: &str) -> bool {
+    let (Ok(location), Ok(requested)) = (
+        location.parse::<Uri>(),
+        format!("https://{host}{path}").parse::<Uri>(),
+    ) else {
+        return false;
+    };
+    location.scheme() == requested.scheme()
+        && location.host() == requested.host()
+        && location.path() == requested.path()
+        && location.query() == requested.query()
 }
 
 #[cfg(test)]
@@ -183,6 +254,7 @@ mod tests {
             address: address.to_owned(),
             port,
             host: Some(host.to_owned()),
+            is_http2: false,
         }
     }
 
@@ -201,6 +273,52 @@ mod tests {
             let wrong = wrong.unwrap_err().reason;
             assert!(wrong.contains(&asked), "{wrong}");
         }
+    }
+
+    /// An app that forces HTTPS. Only at `/loop` does it ignore the header of the ingress.
+    async fn forcing_https() -> u16 {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let service = hyper::service::service_fn(|request: Request<hyper::body::Incoming>| async move {
+            let is_https = request
+                .headers()
+                .get("x-forwarded-proto")
+                .is_some_and(|scheme| scheme == "https");
+            let (status, to) = match request.uri().path() {
+                path if !is_https || path == "/loop" => (301, path),
+                "/" => (302, "/login"),
+                "/http2" if request.version() == http::Version::HTTP_2 => (200, ""),
+                _ => (500, ""),
+            };
+            let response = Response::builder().status(status);
+            response
+                .header(header::LOCATION, format!("https://shop.example{to}"))
+                .body(Empty::<Bytes>::new())
+        });
+        tokio::spawn(async move {
+            let server = hyper_util::server::conn::auto::Builder::new(TokioExecutor::new());
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(
+                    server
+                        .serve_connection(TokioIo::new(stream), service)
+                        .into_owned(),
+                );
+            }
+        });
+        port
+    }
+
+    #[tokio::test]
+    async fn a_redirect_to_https_does_not_hide_the_real_response() {
+        let mut target = target("127.0.0.1", forcing_https().await, "shop.example");
+        let get = |path: &str| Probe::Http { path: path.into() };
+        probe(&target, &get("/")).await.unwrap();
+        for (path, expected) in [("/broken", "answered 500"), ("/loop", "redirect loop")] {
+            let reason = probe(&target, &get(path)).await.unwrap_err().reason;
+            assert!(reason.contains(expected), "{reason}");
+        }
+        target.is_http2 = true;
+        probe(&target, &get("/http2")).await.unwrap();
     }
 
     #[tokio::test]

@@ -10,13 +10,16 @@ mod build;
 mod commands;
 pub mod config;
 mod data;
+mod diagnosis;
 pub mod driver;
 mod elsewhere;
 mod environment;
 mod exchange;
 mod git;
 mod health;
+mod launch;
 mod lease;
+mod limits;
 mod logs;
 mod passage;
 mod private;
@@ -124,6 +127,7 @@ impl Deployments {
         self.worker.git.log_in_with(logins, ssh);
         self.worker.images.logins.set(registries);
         self.worker.builds_kept.set(config.builds_kept());
+        self.worker.limits.set(config.app_limits());
         self.worker.leases.set_lost_after(config.lost_after());
         self.worker.ingress.configure(config.ingress_settings());
         self.permitted.set(config.published_ports());
@@ -285,6 +289,7 @@ fn worker(
         ),
         frozen: Default::default(),
         builds_kept: Live::new(config.builds_kept()),
+        limits: Live::new(config.app_limits()),
         folder,
         ingress: router,
         proposer: context.proposer.clone(),

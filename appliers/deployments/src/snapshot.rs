@@ -5,6 +5,7 @@
 //!
 //! The folder is the app's, which may put links in the way at any time: none is followed.
 
+use crate::limits::{DiskGuard, RESERVE_BYTES, check_depth};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
@@ -17,28 +18,39 @@ use std::io::{self, BufWriter, Read, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tar::{Builder, Header};
 
 /// A file that has not changed for this long is read while the app runs.
 const LATELY: Duration = Duration::from_secs(600);
 /// The last try reads all files while the app stands still.
 const TRIES: usize = 3;
-/// What an archive leaves free on its disk, beside room for one copy of it.
-const RESERVE_BYTES: u64 = 1 << 30;
+/// The maximum number of files that are read while the app runs, whose metadata waits in memory. Others are read before.
+const LATER_MAX: usize = 200_000;
+/// The deadline for packing or unpacking a backup.
+const TIMEOUT: Duration = Duration::from_secs(12 * 3600);
 
-type Archive = Builder<GzEncoder<BufWriter<Sparing>>>;
+type Archive<'a> = Builder<GzEncoder<BufWriter<Sparing<'a>>>>;
+/// Checks the size of a growing archive; the error says which limit it exceeds.
+type SizeCheck<'a> = &'a dyn Fn(u64) -> Result<(), String>;
 
 /// Packs a folder, or `only` one entry of it. The app stands still until what `freeze` returns is dropped.
 pub(crate) fn pack<T>(
     folder: &Path,
     only: Option<&str>,
     to: &Path,
+    check_size: SizeCheck<'_>,
     freeze: impl Fn() -> io::Result<T>,
 ) -> io::Result<()> {
     let mut changing = BTreeSet::new();
+    let deadline = Instant::now() + TIMEOUT;
     for tries in 1..=TRIES {
-        let file = BufWriter::with_capacity(1 << 20, Sparing(File::create(to)?));
+        let file = Sparing {
+            file: File::create(to)?,
+            check_size,
+            deadline,
+        };
+        let file = BufWriter::with_capacity(1 << 20, file);
         let mut archive = Builder::new(GzEncoder::new(file, Compression::fast()));
         let mut later = Vec::new();
         let frozen = freeze()?;
@@ -48,7 +60,8 @@ pub(crate) fn pack<T>(
             only.map(OsStr::new),
             &mut |path, place, about| {
                 let is_old = about.modified()?.elapsed().is_ok_and(|age| age > LATELY);
-                match about.is_file() && is_old && tries < TRIES && !changing.contains(path) {
+                let may_wait = tries < TRIES && later.len() < LATER_MAX;
+                match about.is_file() && is_old && may_wait && !changing.contains(path) {
                     true => later.push((path.to_owned(), about.clone())),
                     false if append(&mut archive, path, place, about)? => {}
                     false => return Err(io::Error::other("it changed while the app stood still")),
@@ -59,8 +72,17 @@ pub(crate) fn pack<T>(
         drop(frozen);
         let before = changing.len();
         for (path, about) in later {
-            if !append(&mut archive, &path, &folder.join(&path), &about).is_ok_and(|is_same| is_same) {
-                changing.insert(path);
+            match append(&mut archive, &path, &folder.join(&path), &about) {
+                Ok(true) => {}
+                // Another try would hit the same limit, with the app stopped.
+                Err(error)
+                    if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::TimedOut) =>
+                {
+                    return Err(error);
+                }
+                Ok(false) | Err(_) => {
+                    changing.insert(path);
+                }
             }
         }
         if changing.len() == before {
@@ -77,7 +99,8 @@ pub(crate) fn unpack(archive: &Path, folder: &Path) -> io::Result<()> {
             fs::remove_dir_all(folder)?;
         }
         fs::create_dir_all(folder)?;
-        let mut archive = tar::Archive::new(GzDecoder::new(File::open(archive)?));
+        let reader = DiskGuard::new(GzDecoder::new(File::open(archive)?), folder, TIMEOUT);
+        let mut archive = tar::Archive::new(reader);
         archive.set_preserve_permissions(true);
         archive.set_preserve_ownerships(with_owners);
         archive.unpack(folder)
@@ -104,6 +127,7 @@ fn walk(
     only: Option<&OsStr>,
     visit: &mut dyn FnMut(&Path, &Path, &Metadata) -> io::Result<()>,
 ) -> io::Result<()> {
+    check_depth(above.components().count())?;
     let here = PathBuf::from(format!("/proc/self/fd/{}", folder.as_raw_fd()));
     let names = fs::read_dir(&here)?.map(|entry| Ok(entry?.file_name()));
     for name in names.collect::<io::Result<BTreeSet<_>>>()? {
@@ -125,7 +149,7 @@ fn walk(
 }
 
 /// Adds an entry, and returns whether it was as `about` describes it all the while.
-fn append(archive: &mut Archive, path: &Path, place: &Path, about: &Metadata) -> io::Result<bool> {
+fn append(archive: &mut Archive<'_>, path: &Path, place: &Path, about: &Metadata) -> io::Result<bool> {
     let mut header = Header::new_gnu();
     header.set_metadata(about);
     if about.is_symlink() {
@@ -145,21 +169,33 @@ fn append(archive: &mut Archive, path: &Path, place: &Path, about: &Metadata) ->
     Ok(mark(&file.metadata()?) == mark(about))
 }
 
-/// A file that stops growing before the disk of the node is full.
-struct Sparing(File);
+/// A file that stops growing at a quota, at a deadline, and before the disk of the node is too full for a copy of it.
+struct Sparing<'a> {
+    file: File,
+    check_size: SizeCheck<'a>,
+    deadline: Instant,
+}
 
-impl Write for Sparing {
+impl Write for Sparing<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let (disk, size) = (fstatvfs(&self.0)?, self.0.metadata()?.len());
+        let (disk, size) = (fstatvfs(&self.file)?, self.file.metadata()?.len());
+        (self.check_size)(size + bytes.len() as u64)
+            .map_err(|why| io::Error::new(io::ErrorKind::StorageFull, why))?;
+        if Instant::now() > self.deadline {
+            return Err(io::Error::new(
+                io::ErrorKind::TimedOut,
+                "packing timed out after 12 hours",
+            ));
+        }
         if size > 0 && disk.blocks_available() * disk.fragment_size() < size + RESERVE_BYTES {
             let why = "the disk of the node has no room for two copies of the archive, and 1 GiB more";
             return Err(io::Error::new(io::ErrorKind::StorageFull, why));
         }
-        self.0.write(bytes)
+        self.file.write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
+        self.file.flush()
     }
 }
 
@@ -197,7 +233,7 @@ mod tests {
                 .unwrap();
         };
         work();
-        pack(&data, None, &archive, || Ok(Thaw(work))).unwrap();
+        pack(&data, None, &archive, &|_| Ok(()), || Ok(Thaw(work))).unwrap();
         unpack(&archive, &back).unwrap();
         assert_eq!(
             ["index", "old"].map(|name| fs::read(back.join(name)).unwrap()),
@@ -205,8 +241,21 @@ mod tests {
         );
         assert!(back.join("empty").is_dir() && back.join("link").is_symlink());
 
-        pack(&data, Some("empty"), &archive, || Ok(())).unwrap();
+        pack(&data, Some("empty"), &archive, &|_| Ok(()), || Ok(())).unwrap();
         unpack(&archive, &back).unwrap();
         assert_eq!(fs::read_dir(&back).unwrap().count(), 1);
+
+        let error = pack(
+            &data,
+            None,
+            &archive,
+            &|_| Err("over quota".to_owned()),
+            || Ok(()),
+        )
+        .unwrap_err();
+        assert!(error.to_string().contains("over quota"), "{error}");
+        fs::create_dir_all(data.join("a/".repeat(crate::limits::DEPTH_MAX + 1))).unwrap();
+        let error = pack(&data, None, &archive, &|_| Ok(()), || Ok(())).unwrap_err();
+        assert!(error.to_string().contains("nested too deeply"), "{error}");
     }
 }

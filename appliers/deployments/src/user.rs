@@ -3,6 +3,7 @@
 //!
 //! The server hands over the trees that they work in, and reads there what they may change meanwhile: so it follows no links.
 
+use crate::limits::check_depth;
 use crate::{environment, passage};
 use nix::dir::Dir;
 use nix::errno::Errno;
@@ -247,10 +248,11 @@ impl User {
         if self.is_own() || fs::metadata(folder)?.uid() == self.uid.as_raw() {
             return Ok(());
         }
-        Ok(self.give_all(Dir::open(folder, FOLDER, Mode::empty())?)?)
+        self.give_all(Dir::open(folder, FOLDER, Mode::empty())?, 0)
     }
 
-    fn give_all(&self, mut folder: Dir) -> nix::Result<()> {
+    fn give_all(&self, mut folder: Dir, depth: usize) -> io::Result<()> {
+        check_depth(depth)?;
         let (uid, gid) = (Some(self.uid), Some(self.gid));
         let names: nix::Result<Vec<CString>> = folder
             .iter()
@@ -261,15 +263,15 @@ impl User {
                 continue;
             }
             match Dir::openat(&folder, name.as_c_str(), FOLDER, Mode::empty()) {
-                Ok(inner) => self.give_all(inner)?,
+                Ok(inner) => self.give_all(inner, depth + 1)?,
                 Err(Errno::ENOTDIR | Errno::ELOOP) => {
                     fchownat(&folder, name.as_c_str(), uid, gid, AtFlags::AT_SYMLINK_NOFOLLOW)?;
                 }
-                Err(error) => return Err(error),
+                Err(error) => return Err(error.into()),
             }
         }
         // Last, so that a folder which has its owner is done.
-        fchown(&folder, uid, gid)
+        Ok(fchown(&folder, uid, gid)?)
     }
 
     /// Lets this user reopen the file behind a descriptor, as programs do with `/dev/stderr`.

@@ -6,6 +6,7 @@
 use crate::driver::InstanceId;
 use crate::driver::usage::{Machine, Usage};
 use crate::health::{self, Target};
+use crate::limits::AppLimits;
 use crate::rollout::Worker;
 use onward_node::Live;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
@@ -133,8 +134,22 @@ type Ailment = (String, Duration);
 
 impl Watched {
     /// What shows without asking it.
-    fn ailment(&self, usage: &Usage, has_moved: bool, machine: &mut Machine) -> Option<Ailment> {
-        let limit = self.spec.process(&self.row.process_name).memory_mib;
+    fn ailment(
+        &self,
+        usage: &Usage,
+        has_moved: bool,
+        machine: &mut Machine,
+        limits: AppLimits,
+    ) -> Option<Ailment> {
+        let count = usage.process_count();
+        if count > limits.pids as usize {
+            let why = format!(
+                "has {count} processes (maximum {}, the setting `apps.pids_max`)",
+                limits.pids
+            );
+            return Some((why, Duration::ZERO));
+        }
+        let limit = limits.memory_for(self.spec.process(&self.row.process_name).memory_mib);
         // An engine holds containers to their limit.
         if let Some(mib) =
             limit.filter(|mib| !self.spec.is_contained() && usage.memory_bytes >> 20 > u64::from(*mib))
@@ -218,7 +233,7 @@ impl Applier for Vitals {
                 judges && it.row.state == State::Active && !usage.is_empty() && !frozen.contains(&it.id.app);
             let shown = is_judged
                 .then(|| {
-                    it.ailment(usage, has_moved, &mut machine)
+                    it.ailment(usage, has_moved, &mut machine, *worker.limits.get())
                         .or_else(|| it.by_image(&worker))
                 })
                 .flatten();

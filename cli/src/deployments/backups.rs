@@ -1,5 +1,6 @@
 //! `onward app backup`, `backups`, `restore` and `move`: the data of an app.
 
+use super::reason::with_quoted;
 use crate::shell::{Cell, Failure, Result, Session, Table, exact, printable, size};
 use clap::Args;
 use onward_api::client::Consistency;
@@ -48,7 +49,7 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
     if let Some(failure) = &found.value.failure {
         session
             .output
-            .message(&format!("{app}: the last try failed at {}", printable(failure)));
+            .message(&format!("{app}: the last try failed at {}", with_quoted(failure)));
     }
     session.output.show(&found, |found| {
         let mut table = Table::new(&["BACKUP", "MADE", "SIZE", "OF", "NODE"], &[]);
@@ -170,7 +171,7 @@ async fn follow(session: &mut Session<'_>, app: &str, asked: u64) -> Result<Stam
             return match &found.value.failure {
                 Some(failure) => Err(Failure::Refused(format!(
                     "app `{app}` failed at {}",
-                    printable(failure)
+                    with_quoted(failure)
                 ))),
                 None => Ok(found),
             };

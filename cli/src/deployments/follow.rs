@@ -292,7 +292,7 @@ async fn ended(session: &mut Session<'_>, rollout: &Stamped<Rollout>, elapsed: D
         if !output.is_empty() {
             told.push_str(&format!("; its last output:\n{output}"));
         }
-        if let Some(next) = what_next(&rollout.value) {
+        if let Some(next) = what_next(&session.client, &rollout.value).await {
             told.push_str(&format!("\n{next}"));
             let serving = serving(session, app).await;
             session.output.message(&format!("{app}: {serving}"));
@@ -347,7 +347,7 @@ async fn tell_address(session: &mut Session<'_>, app: &str) {
 }
 
 /// A hint on where to read the full cause of a failure, depending on the failed step.
-fn what_next(rollout: &Rollout) -> Option<String> {
+async fn what_next(client: &Client, rollout: &Rollout) -> Option<String> {
     let failed = rollout.step == "failed";
     let mut steps = rollout.trail.iter().rev().map(|passage| passage.step.as_str());
     let step = steps.find(|step| *step != "failed").filter(|_| failed)?;
@@ -356,10 +356,34 @@ fn what_next(rollout: &Rollout) -> Option<String> {
         ("building", Some(build)) => Some(format!(
             "all that the build wrote: onward logs {app} --build {build}"
         )),
-        ("starting" | "checking" | "switching", _) => Some(format!(
-            "all that the instance wrote: onward logs {app} --previous"
-        )),
+        ("starting" | "checking" | "switching", _) => {
+            // `--previous` may be a healthy process, which was stopped because this one failed.
+            let instance = last_instance(client, rollout).await;
+            let which = instance.map_or("--previous".to_owned(), |number| format!("--instance {number}"));
+            Some(format!(
+                "full output of the failed process: onward logs {app} {which}"
+            ))
+        }
         _ => None,
+    }
+}
+
+/// The last instance that a rollout started, if that can be read now.
+async fn last_instance(client: &Client, rollout: &Rollout) -> Option<u64> {
+    let mut last = None;
+    let mut cursor = None;
+    loop {
+        let page = Paging { limit: None, cursor };
+        let page = client.app_instances(&rollout.app, page).await.ok()?.value;
+        let started = page
+            .items
+            .iter()
+            .filter(|instance| instance.rollout == rollout.rollout);
+        last = last.max(started.map(|instance| instance.instance).max());
+        cursor = page.next;
+        if cursor.is_none() {
+            return last;
+        }
     }
 }
 

@@ -29,6 +29,16 @@ pub(crate) fn quoted(reason: &str, indent: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
+/// A reason in one line, followed by the output that it quotes.
+pub(crate) fn with_quoted(reason: &str) -> String {
+    let summary = printable(&brief(reason));
+    let output = quoted(reason, "    ");
+    if output.is_empty() {
+        return summary;
+    }
+    format!("{summary}{QUOTE}{output}")
+}
+
 /// Failures as rows, each with the output that it quotes below it; once, where several in a row quote the same.
 pub(crate) fn failures_view(failures: &[Failure], wide: bool, color: bool) -> String {
     let table = failure_table(failures).render(wide, color);

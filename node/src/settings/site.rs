@@ -116,6 +116,12 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "apps.lost_after_s": Number = "15";
     /// How many images or built trees of each app a server keeps for quick rollbacks: [what is kept](sources.md#what-is-kept).
     "apps.builds_kept": Number = "5";
+    /// The maximum memory of each replica of an app, in MiB: [limits](apps.md#limits).
+    "apps.memory_max_mib": Number, or "unlimited";
+    /// The maximum number of processes of each replica of an app. In a container, threads count too.
+    "apps.pids_max": Number = "4096";
+    /// The maximum size of all [backups](app-data.md#backups) that one app retains, in MiB.
+    "apps.backup_quota_mib": Number, or "half of `files.quota_mib`";
     /// The [secret](access.md#secrets) that has logins for private repositories over https:
     /// [where source comes from](sources.md).
     "git.credentials_secret": Text;

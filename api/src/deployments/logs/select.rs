@@ -58,14 +58,15 @@ fn in_short(reason: &str) -> String {
     short.unwrap_or_default().to_owned()
 }
 
-/// The output of an instance, once its process was started.
+/// The output of an instance, once its process was started. One that exits immediately never reports a process.
 fn of_instance(
     view: &dyn View,
     app: &Name,
     (release, ordinal): (releases::Number, Ordinal),
 ) -> Result<Option<Source>, Fault> {
     let row = instances::instance(view, app, release, ordinal)?;
-    Ok(row.filter(|row| row.process.is_some()).map(|row| Source {
+    let row = row.filter(|row| row.process.is_some() || row.state != instances::State::Starting);
+    Ok(row.map(|row| Source {
         speaker: Speaker::Instance(release, ordinal),
         node: row.node,
         process: worker(row.process_name),
@@ -96,7 +97,10 @@ pub(super) fn of_build(view: &dyn View, app: &Name, number: builds::Number) -> R
     Ok(Some(Source {
         speaker: Speaker::Build(number),
         node,
-        output: Output::Build(build.inputs),
+        output: Output::Build {
+            app: app.clone(),
+            inputs: build.inputs,
+        },
         process: None,
         ended,
     }))

@@ -7,6 +7,7 @@ use super::process::{ProcessDriver, signal};
 use super::{Driver, DriverError, Exec, ExecTarget, InstanceId, Program, Status, exit_code, folder, procfs};
 use crate::commands::{Ends, Running, pipe};
 use crate::environment;
+use crate::launch::{self, Launch};
 use crate::user::User;
 use nix::sys::signal::Signal;
 use onward_node::{CommandEvent, Input, Terminal};
@@ -35,6 +36,8 @@ const HANG_UP: Duration = Duration::from_secs(2);
 const LOOK: Duration = Duration::from_millis(500);
 /// How long to wait for the last output: the command's background processes may hold it open.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);
+/// How long a slow reader may take for the output that is still in the pipes after those processes were killed.
+const DRAIN: Duration = Duration::from_secs(5);
 /// The byte that ends the input of a terminal: Ctrl-D.
 const END_OF_TRANSMISSION: u8 = 4;
 
@@ -104,14 +107,14 @@ impl ProcessDriver {
             let missing = std::io::Error::from(std::io::ErrorKind::NotFound);
             return Err(DriverError::io(format!("starting `{program}`"))(missing));
         }
-        let words = exec.user.words();
-        let mut words = words.iter().chain(&exec.words);
+        let launch = Launch::new(&exec.user, &found.env);
+        let mut words = launch.words.iter().chain(&exec.words);
         let mut command = environment::program(words.next().map_or("", String::as_str));
         command
             .args(words)
             .current_dir(&found.folder)
             .env_clear()
-            .envs(&found.env)
+            .envs(&launch.env)
             .env(MARK, &mark)
             .kill_on_drop(true);
         let spawned = spawn(command, exec.terminal, &exec.user);
@@ -141,7 +144,7 @@ impl ProcessDriver {
             let (name, value) = (entry[..equals].to_vec(), entry[equals + 1..].to_vec());
             Some((OsString::from_vec(name), OsString::from_vec(value)))
         });
-        let mut env: BTreeMap<_, _> = env.collect();
+        let mut env = launch::restored(env.collect());
         // Otherwise the instance would not have ended before the command has.
         env.remove(OsStr::new(super::process::MARK));
         Ok(Surroundings {
@@ -362,8 +365,11 @@ async fn watch(
             }
         }
     };
-    let _ = tokio::time::timeout(LAST_OUTPUT, &mut reads).await;
+    let is_drained = tokio::time::timeout(LAST_OUTPUT, &mut reads).await.is_ok();
     signal(&marked(&mark), Signal::SIGKILL);
+    if !is_drained {
+        let _ = tokio::time::timeout(DRAIN, reads).await;
+    }
     writes.abort();
     found.clear().await;
     let _ = said.send(CommandEvent::Ended(status.map_or(-1, exit_code))).await;

@@ -5,6 +5,7 @@
 //! edits it in place, and the package managers themselves link it from their caches. On ext4 a tree of 24,000 files takes
 //! five seconds to copy and one to link.
 
+use crate::limits::check_depth;
 use nix::fcntl::OFlag;
 use std::fs::{self, File, FileTimes, OpenOptions};
 use std::io;
@@ -22,7 +23,7 @@ pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     }
     let half = to.with_extension("new");
     remove(&half)?;
-    copy_folder(from, &half, false)?;
+    copy_folder(from, &half, false, 0)?;
     fs::rename(&half, to)
 }
 
@@ -43,7 +44,8 @@ fn open(path: &Path, flags: OFlag) -> io::Result<File> {
         .open(path)
 }
 
-fn copy_folder(from: &Path, to: &Path, installed: bool) -> io::Result<()> {
+fn copy_folder(from: &Path, to: &Path, installed: bool, depth: usize) -> io::Result<()> {
+    check_depth(depth)?;
     fs::create_dir(to)?;
     let folder = open(from, OFlag::O_DIRECTORY)?;
     let from = PathBuf::from(format!("/proc/self/fd/{}", folder.as_raw_fd()));
@@ -53,7 +55,7 @@ fn copy_folder(from: &Path, to: &Path, installed: bool) -> io::Result<()> {
         let kind = entry.file_type()?;
         if kind.is_dir() {
             let installed = installed || INSTALLED.iter().any(|name| entry.file_name() == *name);
-            copy_folder(&source, &target, installed)?;
+            copy_folder(&source, &target, installed, depth + 1)?;
         } else if kind.is_symlink() {
             std::os::unix::fs::symlink(fs::read_link(&source)?, &target)?;
         } else if kind.is_file() && !(installed && fs::hard_link(&source, &target).is_ok()) {

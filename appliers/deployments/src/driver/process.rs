@@ -22,7 +22,8 @@ use super::procfs::{self, Pid};
 use super::{Driver, DriverError, Exec, InstanceId, Order, Program, Status};
 use crate::commands::Running;
 use crate::data::Store;
-use crate::environment;
+use crate::launch::Launch;
+use crate::limits::OOM_SCORE_ADJ;
 use crate::logs::{rotate, with_output};
 use nix::sys::signal::{Signal, killpg};
 use onward_node::BoxFuture;
@@ -49,12 +50,12 @@ pub(super) const POLL: Duration = Duration::from_millis(20);
 
 /// Waits for the run command and leaves its exit status. `$1` is the command, `$2` the file. A stop signal goes to the
 /// whole group; the supervisor itself only keeps waiting.
-/// `$3` is the mark that its children inherit; without prlimit(1) there is none. The rest are the words before the command that make
-/// it another user's. The command has the usual umask; what the supervisor writes is the node's.
+/// `$3` is the mark that its children inherit; without prlimit(1) there is none. `$4` is the command's OOM score adjustment. The
+/// rest are the words before the command that make it another user's. The command has the usual umask; what the supervisor writes is the node's.
 const SUPERVISOR: &str = r#"
 trap : TERM INT HUP
 prlimit --pid $$ --rttime="$3:" >/dev/null 2>&1
-(umask 022; run=$1; shift 3; exec "$@" sh -c "$run") &
+(umask 022; echo "$4" 2>/dev/null >/proc/self/oom_score_adj; run=$1; shift 4; exec "$@" /bin/sh -c "$run") &
 child=$!
 exec >/dev/null 2>&1
 wait "$child"; status=$?
@@ -242,20 +243,21 @@ impl ProcessDriver {
             .map_err(DriverError::io(format!(
                 "giving instance {id} to the user that it runs as"
             )))?;
+        let launch = Launch::new(&order.user, &order.env);
         let mut command = tokio::process::Command::new("/bin/sh");
         command
             .args(["-c", SUPERVISOR, "onward-instance", run])
             .arg(home.join("exit"))
             .arg(inherited_mark(&format!("{}{id}", self.scope)).to_string())
-            .args(order.user.words())
+            .arg(OOM_SCORE_ADJ.to_string())
+            .args(launch.words)
             .current_dir(self.work_folder(id))
             .env_clear()
-            .env("PATH", environment::path())
             .env("LANG", "C.UTF-8")
             .env("HOME", home.join("home"))
             .env("TMPDIR", home.join("tmp"))
             .env("DATA_DIR", self.data_folder(&id.app, &order.user))
-            .envs(&order.env)
+            .envs(launch.env)
             .env("HOST", handle.address.unwrap_or(self.address).to_string())
             .env("PORT", handle.port.to_string())
             .env("ONWARD_APP", &id.app.0)

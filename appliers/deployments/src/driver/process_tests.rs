@@ -131,6 +131,7 @@ async fn an_instance_has_its_environment_and_nothing_else() {
         "PATH",
         "PORT",
         "PWD",
+        "PYTHONUNBUFFERED",
         "TMPDIR",
     ];
     let names: Vec<&str> = names

@@ -102,6 +102,10 @@ impl Usage {
         self.pids.is_empty()
     }
 
+    pub(crate) fn process_count(&self) -> usize {
+        self.pids.len()
+    }
+
     /// Its memory, of which what processes share counts once. That takes longer to find out.
     pub(crate) fn own_bytes(&self) -> u64 {
         let share = |pid: &u32| {

@@ -3,7 +3,7 @@
 //! An output is one file that processes append to. Once it is too large, it is copied to a second file, which is replaced, and
 //! then truncated. A reader that was in the middle finds the rest in the copy.
 //!
-//! Limits: [`PIECE_BYTES`], [`QUOTED_LINES`], [`QUOTED_BYTES`].
+//! Limits: [`PIECE_BYTES`], [`COPIED_BYTES_MAX`], [`QUOTED_LINES`], [`QUOTED_BYTES`].
 
 mod times;
 
@@ -15,7 +15,7 @@ use crate::rollout::output_of;
 use onward_node::{BoxFuture, LogPosition, Logs, Output, Piece, Start};
 use onward_statemachine::deployments::apps::Name;
 use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -25,6 +25,8 @@ use times::Times;
 pub(crate) const REQUESTS: &str = "requests";
 /// The most bytes of one piece.
 const PIECE_BYTES: usize = 64 << 10;
+/// How much one rotation copies from the beginning of an output, and from its end.
+const COPIED_BYTES_MAX: u64 = 32 << 20;
 /// The most lines of an output that the reason of a failure quotes.
 const QUOTED_LINES: usize = 20;
 /// The most bytes quoted: the description of the failure has to fit beside them into the reason.
@@ -59,7 +61,7 @@ impl Logs for LocalLogs {
                 ordinal,
                 created,
             }),
-            Output::Build(inputs) => self.builds.log_file(&inputs),
+            Output::Build { app, inputs } => self.builds.log_file(&app, &inputs),
             Output::Run { app, number, created } => output_of(&self.folder, &app, number, created),
         };
         Box::pin(async move {
@@ -81,7 +83,7 @@ fn requests_of(folder: &Path, app: &Name) -> PathBuf {
 }
 
 /// Where the older part of an output is.
-fn aside(log: &Path) -> PathBuf {
+pub(crate) fn aside(log: &Path) -> PathBuf {
     log.with_extension("old")
 }
 
@@ -227,10 +229,16 @@ pub(crate) fn rotate(log: &Path, bytes_max: u64) -> io::Result<()> {
     }
     let new = log.with_extension("aside");
     let mut copy = File::create(&new)?;
-    io::copy(&mut file, &mut copy)?;
+    io::copy(&mut (&file).take(COPIED_BYTES_MAX), &mut copy)?;
     let _guard = EMPTYING.write().unwrap_or_else(PoisonError::into_inner);
-    // Copy the bytes written meanwhile.
-    io::copy(&mut file, &mut copy)?;
+    // Copy the rest, with the bytes written meanwhile. An app may write faster than this copies.
+    let rest = file.metadata()?.len().saturating_sub(file.stream_position()?);
+    let dropped = rest.saturating_sub(COPIED_BYTES_MAX);
+    if dropped > 0 {
+        file.seek(SeekFrom::Current(dropped.cast_signed()))?;
+        write!(copy, "\n(onward: {dropped} bytes of output were dropped)\n")?;
+    }
+    io::copy(&mut (&file).take(COPIED_BYTES_MAX + (1 << 20)), &mut copy)?;
     std::fs::rename(&new, aside(log))?;
     times::put_aside(log)?;
     file.set_len(0)
@@ -251,7 +259,7 @@ pub(crate) fn without_output(told: &str) -> &str {
 }
 
 /// The last non-blank lines of an output, as far as they fit, without terminal control codes.
-fn quoted(log: &Path) -> Option<String> {
+pub(crate) fn quoted(log: &Path) -> Option<String> {
     let file = File::open(log).ok()?;
     let length = file.metadata().ok()?.len();
     let mut tail = vec![0; length.min(16 << 10) as usize];
@@ -303,7 +311,6 @@ fn plain(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::Write;
 
     fn append(log: &Path, text: &str) {
         let mut file = File::options().create(true).append(true).open(log).unwrap();
@@ -369,6 +376,17 @@ mod tests {
         std::fs::write(&log, "new\n").unwrap();
         assert_eq!(rest(&log, place).0, "new\n");
         assert!(read(&folder.path().join("none"), Start::Last(1), false).is_err());
+    }
+
+    #[test]
+    fn a_flood_of_output_keeps_its_beginning_and_end() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("log");
+        File::create(&log).unwrap().set_len(1 << 40).unwrap();
+        append(&log, "\nlast\n");
+        rotate(&log, 1).unwrap();
+        assert!(aside(&log).metadata().unwrap().len() < 2 * COPIED_BYTES_MAX + 100);
+        assert_eq!(rest(&log, Start::Last(1)).0, "last\n");
     }
 
     #[test]

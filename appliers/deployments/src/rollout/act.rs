@@ -11,6 +11,7 @@ use crate::driver::{Driver, DriverError, InstanceId, Order, Program, Status, WIT
 use crate::exchange::Exchange;
 use crate::git::Git;
 use crate::lease::Leases;
+use crate::limits::AppLimits;
 use crate::private::Names;
 use crate::user::{User, UserError, Users};
 use onward_node::{Cluster, Files, Proposal, ProposeError, Proposer, Reader, Secrets, Unsealed};
@@ -110,6 +111,7 @@ pub(crate) struct Worker {
     pub(crate) names: Names,
     /// How many builds of each app are kept.
     pub(crate) builds_kept: onward_node::Live<usize>,
+    pub(crate) limits: onward_node::Live<AppLimits>,
     /// The apps that are stopped for the moment that a backup takes.
     pub(crate) frozen: Frozen,
     /// The folder that has all of deployments.
@@ -135,6 +137,7 @@ impl Worker {
         }
         self.git.clean();
         self.builds.clean();
+        self.adopt_build_logs();
     }
 
     /// Does an action. A refused report was overtaken by another change, which the next plan will see.
@@ -346,6 +349,7 @@ impl Worker {
                 Command::Advance { fence, progress }
             }
             StepEnd::Failed(Failure { reason, permanent }) => {
+                let reason = Box::pin(self.explain(&app, &rollout, reason)).await;
                 tracing::warn!(%app, rollout = %number, %step, reason, permanent, "step failed");
                 Command::Fail {
                     fence,

@@ -62,7 +62,7 @@ impl Worker {
         if matches!(inputs.recipe, Recipe::Tree | Recipe::Shell(_)) {
             return Ok(Artifact::Tree(self.make_tree(code, inputs).await?));
         }
-        let (build, log) = (Builds::name(inputs), self.builds.log_file(inputs));
+        let (build, log) = (Builds::name(inputs), self.builds.log_file(code.app, inputs));
         if let Some(id) = self.images.of_build(&build).await.map_err(BuildError::from)? {
             return Ok(Artifact::Image(id));
         }
@@ -93,6 +93,7 @@ impl Worker {
             .into_iter()
             .partition(|(name, _)| env[name].secret().is_some());
         let order = ImageOrder {
+            app: code.of,
             tree: &tree,
             dockerfile: &dockerfile,
             arguments,
@@ -152,12 +153,12 @@ impl Worker {
                     .or_insert_with(|| format!("{}{folder}", cache.display()));
             }
         }
-        Ok(self.builds.make(origin, inputs, &env, &user).await?)
+        Ok(self.builds.make(app, origin, inputs, &env, &user).await?)
     }
 
     /// The folder that the builds of an app keep on this node.
     async fn cache(&self, code: Code<'_>, user: &User) -> std::io::Result<PathBuf> {
-        let folder = self.folder.join(CACHES).join(&code.app.0);
+        let folder = self.folder.join(CACHES).join(&code.of.0);
         if code.anew && folder.exists() {
             tokio::fs::remove_dir_all(&folder).await?;
         }
@@ -185,7 +186,9 @@ impl Worker {
             let fetched = self.exchange.tree(node, &name, &tree, &archive).await;
             fetched.map_err(BuildError::io("fetching it"))?;
             let (user, env) = (self.user().await?, BTreeMap::new());
-            let made = self.builds.make(Origin::Built(&archive), inputs, &env, &user);
+            let made = self
+                .builds
+                .make(app, Origin::Built(&archive), inputs, &env, &user);
             Ok::<_, Failure>(made.await?)
         };
         let fetched = fetched.await;
@@ -239,7 +242,7 @@ impl Worker {
         let made = self
             .make(Code::of(app, &release.spec, &release.reference), &inputs)
             .await?;
-        let program = self.program(&release.spec, &inputs, made).await?;
+        let program = self.program(app, &release.spec, &inputs, made).await?;
         let is_preview = release
             .spec
             .delivery
@@ -255,6 +258,7 @@ impl Worker {
     /// The program that runs a build's result.
     pub(super) async fn program(
         &self,
+        app: &Name,
         spec: &Spec,
         inputs: &Inputs,
         made: Artifact,
@@ -264,7 +268,7 @@ impl Worker {
             (Some(site), Artifact::Tree(tree)) => self.site((spec, site), inputs, tree, &site.folder)?,
             (Some(site), Artifact::Image(id)) => {
                 let inputs = site.inputs(inputs);
-                let (tree, folder) = self.make_site_tree(&id, site, &inputs).await?;
+                let (tree, folder) = self.make_site_tree(app, &id, site, &inputs).await?;
                 self.site((spec, site), &inputs, tree, &folder)?
             }
             (None, Artifact::Tree(tree)) => Program::Tree { run, tree, address },
@@ -275,6 +279,7 @@ impl Worker {
                 hosts: self.private_names(),
                 heeds_image: spec.lineage.heeds_source,
                 fills_data: spec.lineage.findings.fills_data,
+                limits: *self.limits.get(),
             }),
         })
     }
@@ -307,6 +312,7 @@ impl Worker {
     /// Takes the files of a site out of the image that a Dockerfile made; answers with a tree and the folder within.
     async fn make_site_tree(
         &self,
+        app: &Name,
         image: &str,
         site: &Site,
         inputs: &Inputs,
@@ -323,7 +329,9 @@ impl Worker {
                 let (env, user) = (BTreeMap::new(), self.user().await);
                 match user {
                     Ok(user) => {
-                        let made = self.builds.make(Origin::Built(&archive), inputs, &env, &user);
+                        let made = self
+                            .builds
+                            .make(app, Origin::Built(&archive), inputs, &env, &user);
                         made.await.map_err(Failure::from)
                     }
                     Err(failure) => Err(failure),

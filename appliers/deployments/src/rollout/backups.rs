@@ -1,9 +1,10 @@
 //! Making backups of the data of apps, and putting them back.
 
 use super::act::{ActError, Failure, Worker};
+use super::backup_quota::BackupQuota;
 use crate::driver::usage::{Machine, Usage};
 use crate::driver::{ExecTarget, InstanceId};
-use crate::{snapshot, vitals};
+use crate::{logs, snapshot, vitals};
 use nix::sys::signal::Signal;
 use onward_node::Freshness;
 use onward_statemachine::deployments::apps::{self, Name};
@@ -11,8 +12,8 @@ use onward_statemachine::deployments::data::{self, BackupCommand, Backups};
 use onward_statemachine::deployments::instances::{self, Process};
 use onward_statemachine::{Command, Revision, files};
 use std::collections::BTreeSet;
-use std::io;
-use std::path::PathBuf;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -20,6 +21,18 @@ use std::time::Duration;
 const DUMP: &str = "backup";
 /// How long such a command may take.
 const COMMAND_TIME: Duration = Duration::from_secs(12 * 3600);
+/// Runs the command `$1` so that a pipeline fails if any part of it fails; `$2` has more options for the shell. The `/bin/sh` of
+/// Debian 12 and Ubuntu 24.04 has no `pipefail`. Without any shell that has it, only commands without a pipe can be trusted.
+const PIPEFAIL: &str = r#"
+for shell in /bin/sh '/bin/bash --posix' '/bin/busybox sh'; do
+    if $shell -c 'set -o pipefail' 2>/dev/null; then exec $shell $2 -o pipefail -c "$1"; fi
+done
+case $1 in *[!\|]\|[!\|]*)
+    echo 'cannot detect failures in a pipeline: no shell supports pipefail; install bash, or remove the pipe' >&2
+    exit 1
+esac
+exec /bin/sh $2 -c "$1"
+"#;
 
 /// The apps that stand still for a backup.
 #[derive(Clone, Default)]
@@ -71,6 +84,8 @@ pub(super) struct Passing(pub(super) PathBuf);
 impl Drop for Passing {
     fn drop(&mut self) {
         let _ = std::fs::remove_file(&self.0);
+        // Left by the rotation of a long output.
+        let _ = std::fs::remove_file(logs::aside(&self.0));
     }
 }
 
@@ -78,6 +93,16 @@ fn report(app: &Name, command: BackupCommand) -> Command {
     Command::AppData(data::Command::Backups {
         app: app.clone(),
         command,
+    })
+}
+
+/// Whether a directory has anything but empty files, which a redirection leaves behind if the dump wrote nothing.
+fn has_content(directory: &Path) -> bool {
+    let mut entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.any(|entry| {
+        entry
+            .metadata()
+            .is_ok_and(|metadata| !metadata.is_file() || metadata.len() > 0)
     })
 }
 
@@ -98,9 +123,11 @@ impl Worker {
 
     /// Makes the backup that was asked for at this revision, and reports it.
     pub(super) async fn take_backup(&self, app: &Name, asked: Revision) -> Result<(), ActError> {
-        if self.backups(app).await?.asked != Some(asked) {
+        let backups = self.backups(app).await?;
+        if backups.asked != Some(asked) {
             return Ok(());
         }
+        self.release_expired(app, &backups).await?;
         let made = match self.backed_up(app, asked).await {
             Ok(made) => self.refusal_of(made).await?.map_or(Ok(()), Err),
             Err(why) => Err(why),
@@ -110,6 +137,23 @@ impl Worker {
             self.propose(report(app, BackupCommand::Fail { asked, reason }))
                 .await?;
         }
+        Ok(())
+    }
+
+    /// Frees the quota that an app's expired backups use. The periodic cleanup is too slow for frequent backups.
+    async fn release_expired(&self, app: &Name, backups: &Backups) -> Result<(), ActError> {
+        let prefix = format!("{}{app}/", data::HOLDERS);
+        for holder in self.reader.read(|view| files::holders(view, &prefix)) {
+            if backups
+                .kept
+                .iter()
+                .all(|backup| data::holder(app, backup.digest) != holder)
+            {
+                self.propose(Command::Files(files::Command::Release { holder }))
+                    .await?;
+            }
+        }
+        self.reader.barrier(Freshness::Linearizable).await?;
         Ok(())
     }
 
@@ -134,12 +178,16 @@ impl Worker {
             .and_then(|row| row.spec.backup.run)
             .zip(beside.map(|it| it.id.clone()));
         if let Some((command, id)) = &command {
-            let text = format!("mkdir -p \"$DATA_DIR/{DUMP}\" || exit\n{command}");
-            let ran = self.run_beside(id, &text).await;
-            ran.map_err(|failure| format!("`backup.run` failed: {}", failure.reason))?;
-            let written = std::fs::read_dir(self.data.of(app).join(DUMP));
-            if !written.is_ok_and(|mut entries| entries.next().is_some()) {
-                return Err(format!("`backup.run` wrote nothing into $DATA_DIR/{DUMP}"));
+            let text = format!("command -p mkdir -p \"$DATA_DIR/{DUMP}\"\n{command}");
+            let ran = self.run_beside(id, &text, "-e").await;
+            let output = ran.map_err(|failure| format!("`backup.run` failed: {}", failure.reason))?;
+            if !has_content(&self.data.of(app).join(DUMP)) {
+                let output = output
+                    .map(|lines| format!("; its last output:\n{lines}"))
+                    .unwrap_or_default();
+                return Err(format!(
+                    "`backup.run` wrote nothing into $DATA_DIR/{DUMP}, or only empty files{output}"
+                ));
             }
             here.clear();
         }
@@ -147,10 +195,17 @@ impl Worker {
         let (name, folder, frozen) = (app.clone(), self.data.of(app), self.frozen.clone());
         let running: Vec<Process> = here.into_iter().map(|it| it.process).collect();
         let archive = Passing(self.passing_archive());
+        let app_quota = self.limits.get().backup_bytes;
+        let quota = self.reader.read(|view| BackupQuota::read(view, app, app_quota));
+        let files_quota = quota.files_quota;
         let archive = blocking(move || {
-            snapshot::pack(&folder, is_dump.then_some(DUMP), &archive.0, || {
-                frozen.freeze(&name, &running)
-            })?;
+            snapshot::pack(
+                &folder,
+                is_dump.then_some(DUMP),
+                &archive.0,
+                &|bytes| quota.check(bytes),
+                || frozen.freeze(&name, &running),
+            )?;
             Ok(archive)
         });
         let archive = archive.await?;
@@ -163,7 +218,7 @@ impl Worker {
             holder: data::holder(app, digest),
             digest,
             size,
-            quota: None,
+            quota: files_quota,
         };
         let made = BackupCommand::Made {
             asked,
@@ -246,7 +301,7 @@ impl Worker {
         };
         let declared = self.reader.read(|view| apps::get(view, &id.app));
         if let Some(command) = declared.and_then(|row| row.spec.backup.restore) {
-            let ran = self.run_beside(id, &command).await;
+            let ran = self.run_beside(id, &command, "+e").await;
             ran.map_err(|failed| failure(format!("`backup.restore` failed: {}", failed.reason)))?;
         }
         self.data
@@ -254,19 +309,35 @@ impl Worker {
             .map_err(|error| failure(format!("noting that its data are restored: {error}")))
     }
 
-    async fn run_beside(&self, id: &InstanceId, text: &str) -> Result<(), Failure> {
+    /// Runs a backup or restore command in a shell with this option and `pipefail`. Returns its last output, which is also added
+    /// to the log of the instance.
+    async fn run_beside(&self, id: &InstanceId, text: &str, option: &str) -> Result<Option<String>, Failure> {
         let output = Passing(self.passing_archive());
-        let ran = self.run_text(
+        let ran = self.run_words(
             ExecTarget::Beside(id.clone()),
             self.user_of_apps().await?,
-            text,
+            ["/bin/sh", "-c", PIPEFAIL, "sh", text, option]
+                .map(str::to_owned)
+                .to_vec(),
             &output.0,
         );
-        tokio::time::timeout(COMMAND_TIME, ran).await.unwrap_or_else(|_| {
-            Err(Failure {
-                reason: "it ran for 12 hours, and was ended".to_owned(),
-                permanent: true,
-            })
-        })
+        let ran = tokio::time::timeout(COMMAND_TIME, ran).await;
+        let last_lines = logs::quoted(&output.0);
+        if let Some(lines) = &last_lines {
+            let text: String = lines
+                .lines()
+                .map(|line| ["[backup] ", line, "\n"].concat())
+                .collect();
+            // The result of the command counts even if the log cannot be written.
+            let log = std::fs::File::options()
+                .append(true)
+                .open(self.driver.log_file(id));
+            let _ = log.and_then(|mut log| log.write_all(text.as_bytes()));
+        }
+        ran.map_err(|_| Failure {
+            reason: "it ran for 12 hours, and was ended".to_owned(),
+            permanent: true,
+        })??;
+        Ok(last_lines)
     }
 }

@@ -147,7 +147,7 @@ impl Worker {
                     .examine(id, (code.app, &spec.container), &self.passing_archive())
                     .await?
             }
-            _ => match self.program(&spec, inputs, made.clone()).await? {
+            _ => match self.program(code.app, &spec, inputs, made.clone()).await? {
                 crate::driver::Program::Site { site, .. } => Findings {
                     notes: site.notes(),
                     ..Findings::default()
@@ -168,8 +168,8 @@ impl Worker {
             apps::check_procfile(&spec).map_err(|refusal| lasting(refusal.to_string()))?;
         }
         if spec.before().is_some() {
-            let program = self.program(&spec, inputs, made).await?;
-            self.prepare_release(code.app, &spec, program, &self.builds.log_file(inputs))
+            let program = self.program(code.app, &spec, inputs, made).await?;
+            self.prepare_release(code.app, &spec, program, &self.builds.log_file(code.app, inputs))
                 .await?;
         }
         Ok(spec.lineage.findings)

@@ -214,7 +214,7 @@ impl Worker {
     }
 
     /// Runs shell text, whose output is added to `output`.
-    pub(super) async fn run_text(
+    async fn run_text(
         &self,
         place: ExecTarget,
         user: User,

@@ -7,11 +7,13 @@
 mod act;
 mod archives;
 mod artifacts;
+mod backup_quota;
 mod backups;
 mod build;
 mod check;
 mod data;
 mod drain;
+mod explain;
 mod jobs;
 mod observe;
 mod plan;

@@ -24,6 +24,19 @@ fn shortage(folder: &Path, (share, bytes): (u64, u64)) -> Option<u64> {
 }
 
 impl Worker {
+    /// See [`Builds::adopt_logs`].
+    pub(super) fn adopt_build_logs(&self) {
+        let all = self.reader.read(|view| {
+            let mut all = Vec::new();
+            for (app, _) in apps::list(view, None, usize::MAX)?.items {
+                let rows = builds::list(view, &app, None, usize::MAX)?.items;
+                all.extend(rows.into_iter().map(|(_, build)| (app.clone(), build.inputs)));
+            }
+            Ok(all)
+        });
+        self.builds.adopt_logs(&all);
+    }
+
     /// Removes trees and images, but for what runs and the last builds of each app; returns how many images stay.
     pub(super) async fn remove_builds(&self, kept: usize) -> Result<usize, EngineError> {
         let needed = || self.reader.read(|view| needed(view, kept));
@@ -104,7 +117,7 @@ pub(crate) fn needed(view: &dyn View, kept: usize) -> Result<NeededBuilds, Fault
         }
         let under_way = rollout.and_then(|rollout| rollout.build);
         for (number, build) in builds::list(view, &app, None, usize::MAX)?.items {
-            needed.log(&build.inputs);
+            needed.log(&app, &build.inputs);
             if under_way == Some(number) {
                 needed.tree(&build.inputs);
                 needed.tree(&super::artifacts::bare(&build.inputs));

@@ -4,18 +4,18 @@ use super::context::{Dockerfile, copy, pack};
 use super::engine::EngineError;
 use super::images::{FIRST_WORD, Images, odd};
 use super::output::{begin, note};
-use crate::build::{BUILD_TIME, BuildError};
-use crate::environment;
+use crate::build::{BUILD_TIME, BuildError, LAST_OUTPUT, keep_output};
 use crate::logs::with_output;
+use crate::{diagnosis, environment};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bollard::auth::DockerCredentials;
 use bollard::query_parameters::{BuildImageOptionsBuilder, InspectNetworkOptions};
 use futures::StreamExt;
-use onward_statemachine::deployments::apps::image_at;
+use onward_statemachine::deployments::apps::{Name, image_at};
 use serde_json::json;
 use std::collections::{BTreeMap, HashMap};
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use tokio::net::unix::pipe;
@@ -28,6 +28,8 @@ const NO_BUILDKIT: &str =
 
 /// An image that is to be made.
 pub(crate) struct Order<'a> {
+    /// The app whose caches the build uses.
+    pub(crate) app: &'a Name,
     pub(crate) tree: &'a Path,
     pub(crate) dockerfile: &'a Dockerfile,
     pub(crate) arguments: BTreeMap<String, String>,
@@ -48,14 +50,12 @@ impl Images {
     /// Builds an image, and returns its id.
     pub(crate) async fn make(&self, order: Order<'_>) -> Result<String, BuildError> {
         let name = match order.dockerfile {
-            Dockerfile::At(path) if !order.tree.join(path).is_file() => {
-                return Err(BuildError::Dockerfile(path.clone()));
-            }
             Dockerfile::At(path) => path,
             Dockerfile::Text(_) => "the source on its base image",
         };
+        let text = order.dockerfile.text(order.tree)?;
         begin(order.log).map_err(BuildError::io("writing the log of a build"))?;
-        let bases = order.dockerfile.bases(order.tree);
+        let bases = Dockerfile::bases(&text);
         if order.anew {
             for base in &bases {
                 self.renew(base, order.log).await?;
@@ -75,9 +75,13 @@ impl Images {
                     false => why,
                 }),
         };
-        let Some(why) = failure else {
+        let Some(mut why) = failure else {
             return self.of_build(order.build).await?.ok_or_else(|| odd(order.build));
         };
+        let mut commands = text.lines().filter_map(|line| line.strip_prefix("RUN "));
+        if let Some(cause) = commands.find_map(|command| diagnosis::crlf_in_tree(order.tree, command)) {
+            why = format!("{why}; {cause}");
+        }
         let how = with_output(&format!("of {name} failed: {why}"), order.log);
         Err(
             match how.contains("no space left on device") || how.contains("No space left on device") {
@@ -155,21 +159,38 @@ impl Images {
                 .iter()
                 .map(|(name, value)| format!("--build-arg={name}={value}")),
         );
+        // BuildKit shares cache mounts by their id, and a layer by a key that omits the content of secrets and cache mounts. The
+        // namespace separates the mounts of apps; the last argument of a name wins. Host names are part of the key of each RUN.
+        command.arg(format!(
+            "--build-arg=BUILDKIT_CACHE_MOUNT_NS={}/{}",
+            self.name, order.app
+        ));
+        command.arg(format!(
+            "--add-host={}.{}.invalid:127.0.0.1",
+            order.app,
+            self.name.replace('/', "-")
+        ));
         // Under names of our own: the program itself heeds its environment.
         for (number, (name, value)) in order.secrets.iter().enumerate() {
             command
                 .env(format!("SECRET_{number}"), value)
                 .arg(format!("--secret=id={name},env=SECRET_{number}"));
         }
-        let log = || File::options().append(true).open(order.log).map_err(failed());
+        let (reader, writer) = std::io::pipe().map_err(failed())?;
         command
             .arg("context")
             .stdin(std::process::Stdio::null())
-            .stdout(log()?)
-            .stderr(log()?);
+            .stdout(writer.try_clone().map_err(failed())?)
+            .stderr(writer);
         let mut child = command.kill_on_drop(true).spawn().map_err(failed())?;
-        Ok(match tokio::time::timeout(BUILD_TIME, child.wait()).await {
-            Err(_) => Some(format!("it took more than {} minutes", BUILD_TIME.as_secs() / 60)),
+        // The command holds the writing end of the pipe.
+        drop(command);
+        let copied = tokio::spawn(keep_output(reader, order.log.to_owned()));
+        let status = tokio::time::timeout(BUILD_TIME, child.wait()).await;
+        drop(child);
+        let _ = tokio::time::timeout(LAST_OUTPUT, copied).await;
+        Ok(match status {
+            Err(_) => Some(timed_out()),
             Ok(status) => status
                 .map_err(failed())?
                 .code()
@@ -215,12 +236,19 @@ impl Images {
             }
             Ok(())
         });
-        match made.await {
+        let Ok(made) = tokio::time::timeout(BUILD_TIME, made).await else {
+            return Ok(Some(timed_out()));
+        };
+        match made {
             Ok(()) => Ok(None),
             Err(EngineError::Refused { reason, .. }) => Ok(Some(reason)),
             Err(other) => Err(other.into()),
         }
     }
+}
+
+fn timed_out() -> String {
+    format!("it took more than {} minutes", BUILD_TIME.as_secs() / 60)
 }
 
 /// The first `docker` of this machine that has BuildKit.

@@ -4,12 +4,14 @@ use super::ignore::Ignored;
 use crate::build::BuildError;
 use onward_statemachine::deployments::apps::Env;
 use std::fs;
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use tar::{Builder, Header};
 
 const IGNORE: &str = ".dockerignore";
+/// The maximum size of a Dockerfile and of a `.dockerignore`, which are read into memory.
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The Dockerfile of an image.
 #[derive(Debug, Clone)]
@@ -46,16 +48,15 @@ impl Dockerfile {
         Dockerfile::Text(text)
     }
 
-    fn text(&self, tree: &Path) -> Option<String> {
+    pub(super) fn text(&self, tree: &Path) -> Result<String, BuildError> {
         match self {
-            Dockerfile::At(path) => read(tree, path),
-            Dockerfile::Text(text) => Some(text.clone()),
+            Dockerfile::At(path) => read(tree, path)?.ok_or_else(|| BuildError::Dockerfile(path.clone())),
+            Dockerfile::Text(text) => Ok(text.clone()),
         }
     }
 
-    /// The images that it names after `FROM`.
-    pub(super) fn bases(&self, tree: &Path) -> Vec<String> {
-        let text = self.text(tree).unwrap_or_default();
+    /// The images that the text of a Dockerfile names after `FROM`.
+    pub(super) fn bases(text: &str) -> Vec<String> {
         let bases = text.lines().filter_map(|line| {
             let mut words = line.split_whitespace();
             words.next().filter(|word| word.eq_ignore_ascii_case("FROM"))?;
@@ -76,20 +77,31 @@ impl Dockerfile {
 }
 
 /// A file of a tree, unless a link leads out of that.
-fn read(tree: &Path, path: &str) -> Option<String> {
-    let file = tree.join(path).canonicalize().ok()?;
-    let is_within = file.starts_with(tree.canonicalize().ok()?) && file.is_file();
-    let bytes = is_within.then(|| fs::read(file))?.ok()?;
-    Some(String::from_utf8_lossy(&bytes).into_owned())
+fn read(tree: &Path, path: &str) -> Result<Option<String>, BuildError> {
+    let (Ok(file), Ok(tree)) = (tree.join(path).canonicalize(), tree.canonicalize()) else {
+        return Ok(None);
+    };
+    if !file.starts_with(tree) || !file.is_file() {
+        return Ok(None);
+    }
+    let mut bytes = Vec::new();
+    fs::File::open(file)
+        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
+        .map_err(BuildError::io(format!("reading {path}")))?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(BuildError::Source(format!("{path} is too large (maximum 1 MiB)")));
+    }
+    Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
 }
 
 /// What is left out: by the Dockerfile's own rules, else by those of the tree.
 fn ignored(tree: &Path, dockerfile: &Dockerfile) -> Result<Ignored, BuildError> {
-    let names = [format!("{}{IGNORE}", dockerfile.path()), IGNORE.to_owned()];
-    let Some((text, name)) = names.iter().find_map(|name| Some((read(tree, name)?, name))) else {
-        return Ok(Ignored::default());
-    };
-    Ignored::parse(&text).map_err(|why| BuildError::Source(format!("{name}, {why}")))
+    for name in [format!("{}{IGNORE}", dockerfile.path()), IGNORE.to_owned()] {
+        if let Some(text) = read(tree, &name)? {
+            return Ignored::parse(&text).map_err(|why| BuildError::Source(format!("{name}, {why}")));
+        }
+    }
+    Ok(Ignored::default())
 }
 
 /// Packs a tree while the engine reads it. The Dockerfile comes along, whatever is left out.
@@ -127,9 +139,7 @@ fn write(tree: &Path, dockerfile: &Dockerfile, ignored: &Ignored, writer: impl W
 /// Copies a tree for BuildKit into `context` of a folder, with the file `Dockerfile` beside it.
 pub(super) fn copy(tree: &Path, dockerfile: &Dockerfile, folder: &Path) -> Result<(), BuildError> {
     let (ignored, context) = (ignored(tree, dockerfile)?, folder.join("context"));
-    let text = dockerfile
-        .text(tree)
-        .ok_or_else(|| BuildError::Dockerfile(dockerfile.path().to_owned()))?;
+    let text = dockerfile.text(tree)?;
     let copy = || {
         fs::create_dir(&context)?;
         fs::write(folder.join("Dockerfile"), text)?;

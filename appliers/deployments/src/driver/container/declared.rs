@@ -3,10 +3,12 @@
 use super::images::Images;
 use super::volumes::export;
 use crate::build::BuildError;
+use crate::diagnosis;
 use bollard::models::ImageConfig;
 use onward_statemachine::deployments::apps::{Container, Findings, Name};
 use serde::{Deserialize, Serialize};
 use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
@@ -16,6 +18,8 @@ pub(super) const DATA_DIR: &str = "/data";
 pub(super) const DATA_DIR_APART: &str = "/onward-data";
 /// How much of that folder of an image is looked through.
 const LOOKED_AT_BYTES: u64 = 1 << 20;
+/// How many files of an image are examined after a failed start. Each takes a temporary container.
+const SCRIPTS_MAX: usize = 4;
 /// Programs that have to be the first process of their container, or are an init already.
 const INITS: [&str; 7] = [
     "init",
@@ -143,6 +147,52 @@ impl Images {
             ..Findings::default()
         })
     }
+
+    /// Advice if a script that starts the image of a build has CRLF line endings. `run` is the app's command, if it has one.
+    /// `scratch` is a file that is removed again.
+    pub(crate) async fn crlf_script(&self, build: &str, run: &str, scratch: &Path) -> Option<String> {
+        let id = self.of_build(build).await.ok()??;
+        let config = self.config(&id).await.ok()?;
+        let mut words = config.entrypoint.unwrap_or_default();
+        if run.is_empty() {
+            words.extend(config.cmd.unwrap_or_default());
+        } else {
+            words.push(run.to_owned());
+        }
+        let command = words.join(" ");
+        let home = Path::new("/").join(config.working_dir.unwrap_or_default());
+        let mut scripts = Vec::new();
+        for name in diagnosis::script_names(&command).filter(|name| *name != SHELL[0]) {
+            if name.contains('/') {
+                scripts.push((name, home.join(name)));
+            } else if name.ends_with(".sh") {
+                // The argument of a shell, or an entrypoint in its customary directory.
+                scripts.extend(
+                    [home.as_path(), Path::new("/usr/local/bin")].map(|place| (name, place.join(name))),
+                );
+            }
+        }
+        for (name, path) in scripts.into_iter().take(SCRIPTS_MAX) {
+            let exported = export(&self.engine, &id, &path, (scratch, LOOKED_AT_BYTES)).await;
+            let head = exported.ok().and_then(|()| head_of_first_file(scratch));
+            let _ = std::fs::remove_file(scratch);
+            if let Some(advice) = head.and_then(|head| diagnosis::crlf(name, &head)) {
+                return Some(advice);
+            }
+        }
+        None
+    }
+}
+
+fn head_of_first_file(archive: &Path) -> Option<Vec<u8>> {
+    let mut archive = tar::Archive::new(File::open(archive).ok()?);
+    let entry = archive.entries().ok()?.next()?.ok()?;
+    let mut head = Vec::new();
+    entry
+        .take(diagnosis::SCRIPT_HEAD_BYTES)
+        .read_to_end(&mut head)
+        .ok()?;
+    Some(head)
 }
 
 /// Whether an archive, which may be cut off, has a file that is more than the mark of an empty folder.

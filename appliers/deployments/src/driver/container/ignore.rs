@@ -1,8 +1,12 @@
 //! `.dockerignore`, by the rules of Docker's own matcher (moby/patternmatcher).
 
-use regex::bytes::Regex;
+use regex::bytes::{Regex, RegexBuilder};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+
+const PATTERNS_MAX: usize = 2000;
+/// The memory for one compiled pattern, and as much again for its cache.
+const PATTERN_MEMORY_BYTES: usize = 32 << 10;
 
 /// The patterns in order, each with whether it leaves out: the last one that fits a path, or a folder above it, counts.
 #[derive(Debug, Default)]
@@ -16,13 +20,29 @@ impl Ignored {
             if line.starts_with('#') || line.trim().is_empty() {
                 continue;
             }
+            if patterns.len() == PATTERNS_MAX {
+                return Err(format!(
+                    "line {number}: too many patterns (maximum {PATTERNS_MAX})"
+                ));
+            }
             let (pattern, left_out) = line
                 .trim()
                 .strip_prefix('!')
                 .map_or((line, true), |rest| (rest, false));
             let understood = expression(&cleaned(pattern.trim())).filter(|_| !pattern.trim().is_empty());
-            let regex = understood.and_then(|text| Regex::new(&format!("(?s)^{text}$")).ok());
-            let wrong = || format!("line {number}: the pattern `{}` is not understood", line.trim());
+            let regex = understood.and_then(|text| {
+                RegexBuilder::new(&format!("(?s)^{text}$"))
+                    .size_limit(PATTERN_MEMORY_BYTES)
+                    .dfa_size_limit(PATTERN_MEMORY_BYTES)
+                    .build()
+                    .ok()
+            });
+            let wrong = || {
+                format!(
+                    "line {number}: the pattern `{:.200}` is invalid or too complex",
+                    line.trim()
+                )
+            };
             patterns.push((regex.ok_or_else(wrong)?, left_out));
         }
         Ok(Ignored(patterns))
@@ -132,7 +152,13 @@ mod tests {
                 "{pattern}"
             );
         }
-        for wrong in ["[a", "[]", "[a-]", r"a\", "!"] {
+        Ignored::parse("**/node_modules/**/*.test.*/**/[a-z]?*.snap").unwrap();
+        assert!(
+            Ignored::parse(&"a\n".repeat(PATTERNS_MAX + 1))
+                .unwrap_err()
+                .contains("maximum 2000")
+        );
+        for wrong in [&"?".repeat(5000), "[a", "[]", "[a-]", r"a\", "!"] {
             assert!(
                 Ignored::parse(&format!("# rules\n{wrong}"))
                     .unwrap_err()

@@ -4,6 +4,7 @@
 //! goes on behind it. Long lines come in pieces, between which the other stream may have its own.
 
 use super::ContainerDriver;
+use crate::build::LOG_BYTES_MAX;
 use crate::driver::InstanceId;
 use bollard::container::LogOutput;
 use bollard::query_parameters::LogsOptionsBuilder;
@@ -21,7 +22,7 @@ const TIME_BYTES: usize = 30;
 /// A line that is longer is written in parts.
 const LINE_BYTES_MAX: usize = 1 << 20;
 /// How long the last lines of a container that has ended may take.
-const LAST: Duration = Duration::from_secs(2);
+const LAST: Duration = Duration::from_secs(10);
 
 impl ContainerDriver {
     /// Copies the output of a container until it ends, unless that is being done.
@@ -129,10 +130,15 @@ pub(super) fn begin(log: &Path) -> std::io::Result<()> {
     File::create(log).map(drop)
 }
 
-/// Adds to the log of a build, which goes on if it cannot be written.
+/// Adds to the log of a build, up to [`LOG_BYTES_MAX`]. The build goes on if the log cannot be written.
 pub(super) fn note(log: &Path, text: &str) {
-    let written = File::options().append(true).open(log);
-    if let Err(error) = written.and_then(|mut file| file.write_all(text.as_bytes())) {
+    let written = File::options().append(true).open(log).and_then(|mut file| {
+        if file.metadata()?.len() >= LOG_BYTES_MAX {
+            return Ok(());
+        }
+        file.write_all(text.as_bytes())
+    });
+    if let Err(error) = written {
         tracing::debug!(%error, log = %log.display(), "a line of a build is lost");
     }
 }

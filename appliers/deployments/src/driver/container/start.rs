@@ -5,6 +5,8 @@ use super::{ContainerDriver, Handle, INSTANCE, SCOPE};
 use crate::data::Store;
 use crate::driver::procfs;
 use crate::driver::{DriverError, InstanceId, Status};
+use crate::launch;
+use crate::limits::{AppLimits, OOM_SCORE_ADJ};
 use crate::user::User;
 use bollard::models::{
     ContainerCreateBody, ContainerInspectResponse, HostConfig, HostConfigLogConfig, ImageConfig, Mount,
@@ -27,6 +29,8 @@ const PORT: u16 = 8080;
 const ENGINE_LOG: &str = "8m";
 /// How long creating or starting a container may take: the engine may have to unpack its image.
 pub(super) const START: Duration = Duration::from_secs(120);
+/// How much of an image's `/etc/passwd` is read.
+const PASSWD_BYTES_MAX: usize = 1 << 20;
 /// The start time of a container that was never started.
 const NEVER: &str = "0001-01-01";
 
@@ -44,6 +48,7 @@ pub struct Contained {
     pub(crate) heeds_image: bool,
     /// Whether the image has files where the app's data usually are.
     pub(crate) fills_data: bool,
+    pub(crate) limits: AppLimits,
 }
 
 impl Contained {
@@ -219,7 +224,25 @@ impl ContainerDriver {
             ("ONWARD_RELEASE", release.to_string()),
         ];
         let own = own.map(|(variable, value)| format!("{variable}={value}"));
-        let env = env.iter().map(|(variable, value)| format!("{variable}={value}"));
+        let is_set = |variable: &str| {
+            let mut of_image = config
+                .env
+                .iter()
+                .flatten()
+                .filter_map(|entry| entry.split_once('='));
+            env.contains_key(variable) || of_image.any(|(name, _)| name == variable)
+        };
+        let defaults = launch::DEFAULTS
+            .into_iter()
+            .filter(|(variable, _)| !is_set(variable));
+        let env = env
+            .iter()
+            .map(|(variable, value)| (variable.as_str(), value.as_str()));
+        let env: Vec<String> = env
+            .chain(defaults)
+            .map(|(variable, value)| format!("{variable}={value}"))
+            .chain(own)
+            .collect();
         let mut folders = vec![(self.data_folder(app), data_path.to_owned())];
         folders.extend(self.volumes(app, &order.image, &order.container.volumes).await?);
         let folders = folders
@@ -236,7 +259,7 @@ impl ContainerDriver {
         };
         Ok(ContainerCreateBody {
             image: Some(order.image.clone()),
-            env: Some(env.chain(own).collect()),
+            env: Some(env),
             // An entrypoint that is given also takes the place of the image's command.
             entrypoint: (!order.run.is_empty())
                 .then(|| order.command(config, declared::by_shell(&order.run))),
@@ -263,7 +286,12 @@ impl ContainerDriver {
                         ("max-file".to_owned(), "2".to_owned()),
                     ])),
                 }),
-                memory: order.container.memory_mib.map(|mib| i64::from(mib) << 20),
+                memory: order
+                    .limits
+                    .memory_for(order.container.memory_mib)
+                    .map(|mib| i64::from(mib) << 20),
+                pids_limit: Some(order.limits.pids.into()),
+                oom_score_adj: Some(OOM_SCORE_ADJ),
                 nano_cpus: order
                     .container
                     .cpu_milli
@@ -298,10 +326,16 @@ impl ContainerDriver {
             .path("/etc/passwd")
             .build();
         let archive = self.shared.engine.ask("reading /etc/passwd", async |docker| {
-            let parts = docker.download_from_container(container, Some(options));
-            parts.try_collect::<Vec<_>>().await
+            let mut parts = docker.download_from_container(container, Some(options));
+            let mut archive = Vec::new();
+            while archive.len() < PASSWD_BYTES_MAX
+                && let Some(part) = parts.try_next().await?
+            {
+                archive.extend_from_slice(&part);
+            }
+            Ok(archive)
         });
-        let archive = archive.await.ok()?.concat();
+        let archive = archive.await.ok()?;
         let mut archive = tar::Archive::new(archive.as_slice());
         let mut text = String::new();
         archive

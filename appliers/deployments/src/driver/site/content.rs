@@ -2,6 +2,7 @@
 
 use super::Site;
 use super::file::{open, open_folder};
+use super::media_types;
 use super::rules::{self, Rules};
 use bytes::Bytes;
 use flate2::Compression;
@@ -10,9 +11,10 @@ use http::StatusCode;
 use nix::errno::Errno;
 use sha2::{Digest, Sha256};
 use std::collections::HashMap;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek, Write};
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
@@ -33,6 +35,8 @@ const COMPRESSED_MIN: u64 = 1 << 10;
 const HASHED_MAX: u64 = 32 << 20;
 /// The memory limit for all compressed files of a site.
 const KEPT_BYTES_MAX: usize = 16 << 20;
+/// The maximum number of files of a site whose metadata is cached.
+const CACHED_FILES_MAX: usize = 100_000;
 
 pub(super) struct Content {
     root: OwnedFd,
@@ -40,8 +44,8 @@ pub(super) struct Content {
     spa: bool,
     pub(super) rules: Rules,
     earlier: Vec<(Content, SystemTime)>,
-    /// Cached metadata, by the path of the file.
-    known: Mutex<HashMap<PathBuf, Arc<FileMetadata>>>,
+    /// Cached metadata, by inode and by whether the name is that of a text. Symbolic links give one file any number of paths.
+    known: Mutex<HashMap<(u64, bool), Arc<FileMetadata>>>,
     kept: Mutex<usize>,
 }
 
@@ -73,6 +77,8 @@ pub(super) enum PathLookup {
     /// A folder, whose path ends with `/`.
     Folder,
     Moved(String, StatusCode),
+    /// The target of the matching redirect is too long.
+    TargetTooLong,
     Nothing,
 }
 
@@ -88,9 +94,13 @@ pub(super) struct Page {
 impl Content {
     pub(super) fn open(site: &Site, earlier: &[(Site, SystemTime)]) -> io::Result<Self> {
         let root = open_folder(&site.folder)?;
-        let earlier = earlier
-            .iter()
-            .filter_map(|(site, until)| Some((Content::open(site, &[]).ok()?, *until)));
+        let earlier = earlier.iter().filter_map(|(site, until)| {
+            let files_only = Site {
+                heeds_rules: false,
+                ..site.clone()
+            };
+            Some((Content::open(&files_only, &[]).ok()?, *until))
+        });
         Ok(Content {
             rules: if site.heeds_rules {
                 Rules::read(&root)
@@ -124,7 +134,10 @@ impl Content {
             }
         }
         let has_file = !matches!(found, PathLookup::Nothing);
-        let (page, status) = match self.rules.redirect(path, has_file) {
+        let Ok(redirect) = self.rules.redirect(path, has_file) else {
+            return Ok(PathLookup::TargetTooLong);
+        };
+        let (page, status) = match redirect {
             Some(it) if it.status.is_redirection() => return Ok(PathLookup::Moved(it.to, it.status)),
             Some(it) => (
                 rules::decoded(it.to.split('?').next().unwrap_or_default()),
@@ -221,14 +234,14 @@ impl Content {
         if !metadata.is_file() {
             return Ok(None);
         }
-        let kind = mime_guess2::from_path(path).first_or_octet_stream();
+        let kind = media_types::of_file(path);
         let is_text = kind.type_() == "text"
             || matches!(kind.subtype().as_str(), "javascript" | "json" | "xml" | "wasm")
             || kind
                 .suffix()
                 .is_some_and(|suffix| matches!(suffix.as_str(), "json" | "xml"));
         let size = metadata.len();
-        let known = self.known(path, &file, size, is_text)?;
+        let known = self.known(path, &file, &metadata, is_text)?;
         let kind = match (kind.type_().as_str(), kind.subtype().as_str()) {
             ("text", _) if !known.is_utf8 => kind.essence_str().to_owned(),
             // RFC 9239 specifies `text/javascript`.
@@ -245,9 +258,17 @@ impl Content {
         }))
     }
 
-    fn known(&self, path: &Path, mut file: &File, size: u64, is_text: bool) -> io::Result<Arc<FileMetadata>> {
+    fn known(
+        &self,
+        path: &Path,
+        mut file: &File,
+        metadata: &Metadata,
+        is_text: bool,
+    ) -> io::Result<Arc<FileMetadata>> {
+        let key = (metadata.ino(), is_text);
+        let size = metadata.len();
         let lock = || self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = lock().get(path) {
+        if let Some(known) = lock().get(&key) {
             return Ok(Arc::clone(known));
         }
         let encodings = ENCODINGS
@@ -287,15 +308,23 @@ impl Content {
             .map(|byte| format!("{byte:02x}"))
             .collect();
         let gzip = compressed.map(GzEncoder::finish).transpose()?;
+        let mut cache = lock();
+        // Another request may have read the file meanwhile.
+        if let Some(known) = cache.get(&key) {
+            return Ok(Arc::clone(known));
+        }
+        let is_cached = cache.len() < CACHED_FILES_MAX;
         let known = Arc::new(FileMetadata {
             tag,
             encodings,
             is_utf8: is_utf8.unwrap_or(true),
             gzip: gzip
-                .filter(|bytes| (bytes.len() as u64) < size)
+                .filter(|bytes| is_cached && (bytes.len() as u64) < size)
                 .and_then(|bytes| self.keep(bytes)),
         });
-        lock().insert(path.to_owned(), Arc::clone(&known));
+        if is_cached {
+            cache.insert(key, Arc::clone(&known));
+        }
         Ok(known)
     }
 

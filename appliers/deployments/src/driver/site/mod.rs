@@ -5,6 +5,7 @@
 
 mod content;
 mod file;
+mod media_types;
 mod respond;
 mod rules;
 
@@ -70,11 +71,19 @@ pub struct Site {
 }
 
 impl Site {
-    /// The lines of its rules that do not count.
+    /// Warnings for whoever deploys the site: ignored rules, and pages that are one directory too deep.
     pub(crate) fn notes(&self) -> Vec<String> {
-        file::open_folder(&self.folder)
+        let mut notes = file::open_folder(&self.folder)
             .map(|root| rules::Rules::read(&root).notes)
-            .unwrap_or_default()
+            .unwrap_or_default();
+        if let Some(directory) = crate::diagnosis::only_directory(&self.folder)
+            && self.folder.join(&directory).join("index.html").exists()
+        {
+            notes.push(format!(
+                "the site contains only the directory `{directory}`, so its home page is at /{directory}/; add that directory to `--static` to serve it at /"
+            ));
+        }
+        notes
     }
 }
 

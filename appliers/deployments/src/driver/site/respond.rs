@@ -1,6 +1,7 @@
 //! Answers of a static site, as RFC 9110 has them: conditional, in part, and compressed.
 
 use super::content::{Content, Page, PathLookup, Question};
+use super::rules::URL_BYTES_MAX;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -12,12 +13,16 @@ use percent_encoding::percent_decode_str;
 use std::io::{self, SeekFrom};
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncSeekExt};
+use tokio::sync::Semaphore;
 use tokio_util::io::ReaderStream;
 
 type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// Browsers ask each time whether they still have the newest, which costs no body.
 const CACHED: HeaderValue = HeaderValue::from_static("public, max-age=0, must-revalidate");
+
+/// Limits concurrent lookups over all sites. Each takes a thread, and the first one of a file compresses it in memory.
+static LOOKUPS: Semaphore = Semaphore::const_new(16);
 
 pub(super) async fn respond(content: &Arc<Content>, mut request: Request<Incoming>) -> Response<Body> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
@@ -31,6 +36,9 @@ pub(super) async fn respond(content: &Arc<Content>, mut request: Request<Incomin
         return response;
     }
     let path = request.uri().path().to_owned();
+    if path.len() > URL_BYTES_MAX {
+        return plain(StatusCode::URI_TOO_LONG, "path too long (maximum 8 KiB)\n");
+    }
     let Ok(decoded) = percent_decode_str(&path).decode_utf8().map(String::from) else {
         return plain(StatusCode::NOT_FOUND, "there is nothing here\n");
     };
@@ -43,13 +51,26 @@ pub(super) async fn respond(content: &Arc<Content>, mut request: Request<Incomin
         .get(header::ACCEPT)
         .and_then(|value| value.to_str().ok());
     let question = Question {
-        path: decoded.clone(),
+        path: decoded,
         is_page: accepts.is_some_and(|types| types.contains("text/html")),
         encodings: encodings(request.headers()),
     };
-    let reads = Arc::clone(content);
-    let found = tokio::task::spawn_blocking(move || reads.find(&question)).await;
-    let found = found.unwrap_or_else(|error| Err(io::Error::other(error)));
+    let content = Arc::clone(content);
+    let permit = LOOKUPS.acquire().await;
+    let looked_up = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        (content.find(&question), content.rules.headers(&question.path))
+    });
+    let (found, custom_headers) = looked_up
+        .await
+        .unwrap_or_else(|error| (Err(io::Error::other(error)), Some(HeaderMap::new())));
+    // Sending only some of them could drop a security header.
+    let Some(custom_headers) = custom_headers else {
+        return plain(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "the site's _headers file sets too many headers for this path (maximum 80 headers and 32 KiB)\n",
+        );
+    };
     let mut response = match found {
         Ok(PathLookup::File(page, StatusCode::OK)) => send(page, request.headers()).await,
         Ok(PathLookup::File(page, status)) => {
@@ -66,6 +87,10 @@ pub(super) async fn respond(content: &Arc<Content>, mut request: Request<Incomin
             moved(&to, request.uri().query(), StatusCode::MOVED_PERMANENTLY)
         }
         Ok(PathLookup::Moved(to, status)) => moved(&to, request.uri().query(), status),
+        Ok(PathLookup::TargetTooLong) => plain(
+            StatusCode::URI_TOO_LONG,
+            "redirect target too long (maximum 8 KiB)\n",
+        ),
         Ok(PathLookup::Nothing) => plain(StatusCode::NOT_FOUND, "there is nothing here\n"),
         Err(error) => {
             tracing::warn!(%error, path, "a file of a static site cannot be read");
@@ -73,7 +98,7 @@ pub(super) async fn respond(content: &Arc<Content>, mut request: Request<Incomin
         }
     };
     let is_missing = response.status().is_client_error() || response.status().is_server_error();
-    content.rules.set_headers(&decoded, response.headers_mut());
+    response.headers_mut().extend(custom_headers);
     // A file that is missing now may come with the next release.
     if is_missing {
         response.headers_mut().insert(header::CACHE_CONTROL, CACHED);
