@@ -42,6 +42,8 @@ pub enum FilesError {
     },
     #[error("{}: it has expired, and the one before has not", .0.display())]
     Expired(PathBuf),
+    #[error("{}: it is not valid yet, and will be used once it is", .0.display())]
+    NotValidYet(PathBuf),
 }
 
 fn unread(path: &Path, error: io::Error) -> FilesError {
@@ -126,6 +128,10 @@ impl ServedCertificate {
         self.validity.is_some_and(|validity| validity.ends < now)
     }
 
+    fn is_premature(&self, now: UnixTime) -> bool {
+        self.validity.is_some_and(|validity| now < validity.begins)
+    }
+
     fn alarm(&self, now: UnixTime) -> Option<String> {
         if let Some(wrong) = &self.wrong {
             return Some(format!(
@@ -206,6 +212,9 @@ impl CertificateFiles {
         if next.has_ended(now) && !shown.has_ended(now) {
             return Err(FilesError::Expired(self.certificate.clone()).to_string());
         }
+        if next.is_premature(now) && !shown.is_premature(now) && !shown.has_ended(now) {
+            return Err(FilesError::NotValidYet(self.certificate.clone()).to_string());
+        }
         if next.certified.cert != shown.certified.cert {
             tracing::info!(certificate = %self.certificate.display(), "a certificate was replaced");
             next.warn(&self.certificate);
@@ -228,11 +237,17 @@ impl CertificateFiles {
             if let Some(found) = &seen
                 && let Err(error) = self.take(found)
             {
-                tracing::warn!(
-                    certificate = %self.certificate.display(), key = %self.key.display(), error,
-                    "the files of a certificate changed and are not right; the one before stays in use"
-                );
-                self.shown.write().unwrap_or_else(PoisonError::into_inner).wrong = Some(error);
+                let mut shown = self.shown.write().unwrap_or_else(PoisonError::into_inner);
+                if shown.wrong.as_ref() != Some(&error) {
+                    tracing::warn!(
+                        certificate = %self.certificate.display(), key = %self.key.display(), error,
+                        "the files of a certificate changed and are not right; the one before stays in use"
+                    );
+                }
+                shown.wrong = Some(error);
+                // The same files are tried again, because a certificate may become valid.
+                taken = None;
+                continue;
             }
             taken.clone_from(&seen);
         }
@@ -347,6 +362,25 @@ mod tests {
                 (Some(Duration::ZERO), Some(alarm))
             );
         }
+    }
+
+    #[test]
+    fn a_certificate_that_is_not_valid_yet_does_not_replace_a_valid_one() {
+        let pem = |year| {
+            let mut params = rcgen::CertificateParams::new(["a.test".to_owned()]).expect("a name");
+            params.not_before = rcgen::date_time_ymd(year, 1, 1);
+            let key = rcgen::KeyPair::generate().expect("a key");
+            (params.self_signed(&key).expect("is signed").pem() + &key.serialize_pem()).into_bytes()
+        };
+        let dir = tempfile::tempdir().expect("temp dir");
+        let file = dir.path().join("tls.pem");
+        fs::write(&file, pem(2020)).expect("writes");
+        let files = CertificateFiles::open(file.clone(), file).expect("is right");
+        let first = files.shown().cert.clone();
+        let future = pem(3000);
+        let error = files.take(&Ok((future.clone(), future))).expect_err("is refused");
+        assert!(error.contains("not valid yet"), "{error}");
+        assert_eq!(files.shown().cert, first);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod certificate_files;
 mod certificates;
 mod chain;
+mod chain_check;
 mod dns;
 mod grants;
 mod key_ring;
@@ -34,7 +35,7 @@ pub use pem::{NotInFile, certificates as certificates_in};
 pub use renewal::{KeyRetirement, Renewal, RenewalError};
 pub use secret::{hash, hash_digits, new_secret};
 pub use session::{AuthorizedView, Caller, Denied, Name, Need, NotProposed, ReadResult, Session};
-pub use site_certificates::{ACME_TLS, NotACertificate, SiteCertificates, presenting};
+pub use site_certificates::{ACME_TLS, NotACertificate, SealedCertificate, SiteCertificates, presenting};
 pub use site_keys::{SharedAuthority, SiteKeys, Unsealed};
 pub use tls::{ApiTls, MemberTls};
 pub use vault::{FirstKey, Vault, VaultError};

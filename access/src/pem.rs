@@ -42,13 +42,31 @@ pub enum NotInFile {
     Wrapped,
 }
 
-/// The file as plain PEM, with unindented lines. Some programs store it in one line, with a literal `
+/// The file as plain PEM: unindented, and with each `-----BEGIN` and `-----END` marker on its own line.
 ///
-/// `.
+/// Files that lack a final newline and are joined by `cat` have two markers on one line, possibly with a byte order mark
+/// between them. Some programs store a whole file in one line, with spaces or a literal `\n` for each newline.
 fn plain(file: &[u8]) -> String {
     let (text, _, _) = UTF_8.decode(file);
     let text = text.replace("\\n", "\n");
-    let lines: Vec<&str> = text.split(['\n', '\r']).map(str::trim).collect();
+    let mut lines = Vec::new();
+    let mut is_in_block = false;
+    for mut rest in text.split(['\n', '\r', '\u{feff}']).map(str::trim) {
+        while !rest.is_empty() {
+            let length = if rest.starts_with("-----BEGIN ") || rest.starts_with("-----END ") {
+                is_in_block = rest.starts_with("-----BEGIN ");
+                rest[5..].find("-----").map(|at| at + 10)
+            } else if is_in_block {
+                rest.find("-----END ")
+            } else {
+                // A marker within other text is prose, or is commented out.
+                None
+            };
+            let (line, tail) = rest.split_at(length.unwrap_or(rest.len()));
+            lines.push(line.trim_end());
+            rest = tail.trim_start();
+        }
+    }
     lines.join("\n")
 }
 
@@ -157,6 +175,7 @@ mod tests {
             text.replace('\n', "\\n").into(),
             text.replace('\n', "\n    ").into(),
             text.replace('\n', " \n").into(),
+            text.replace('\n', " ").into(),
             text.trim_end().into(),
             format!("\u{feff}{text}").into(),
             [b"\xff\xfe".to_vec(), utf16(&text.replace('\n', "\r\n"))].concat(),
@@ -185,6 +204,32 @@ mod tests {
         }
         let both = secret + &pem;
         assert!(private_key(both.as_bytes()).is_ok() && certificates(both.as_bytes()).is_ok());
+    }
+
+    #[test]
+    fn joined_files_lose_no_certificate() {
+        let ((first, key), (second, _)) = (pair(), pair());
+        let both = Ok(vec![first.der().clone(), second.der().clone()]);
+        let prose = "\nCopy from -----BEGIN CERTIFICATE----- to -----END CERTIFICATE-----.\n";
+        for joint in [
+            "",
+            " ",
+            "\r\n",
+            "\u{feff}",
+            "\n\u{feff}",
+            "subject=CN = CA\n",
+            prose,
+        ] {
+            let parts = [first.pem(), second.pem(), key.serialize_pem()];
+            let file = parts.each_ref().map(|part| part.trim_end()).join(joint);
+            assert_eq!(certificates(file.as_bytes()), both, "{joint:?}");
+            assert!(private_key(file.as_bytes()).is_ok(), "{joint:?}");
+        }
+        let commented_out = format!("{}#{}", first.pem(), second.pem());
+        assert_eq!(
+            certificates(commented_out.as_bytes()),
+            Ok(vec![first.der().clone()])
+        );
     }
 
     #[test]

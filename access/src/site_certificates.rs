@@ -4,7 +4,8 @@
 //! handshake nor a change costs more where there are thousands.
 
 use crate::certificates::{Authority, LIFE, Purpose, provider};
-use crate::chain::{NoPair, Validity, pair};
+use crate::chain::{NoPair, pair};
+use crate::chain_check::{self, ChainError, CheckedChain};
 use crate::pem::{self, NotInFile};
 use crate::site_keys::SiteKeys;
 use base64::Engine;
@@ -14,7 +15,7 @@ use onward_statemachine::certificates::{self, Challenge, Issued, Pair};
 use onward_statemachine::{Millis, Revision};
 use rcgen::{CertificateParams, CustomExtension, KeyPair};
 use rustls::ServerConfig;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use sha2::{Digest, Sha256};
@@ -28,6 +29,8 @@ use webpki::EndEntityCert;
 pub const ACME_TLS: &[u8] = b"acme-tls/1";
 /// The most hosts that are kept: under a wildcard, clients can make up any number.
 const CACHED_MAX: usize = 20_000;
+/// The maximum number of certificates in one file.
+const FILE_CERTIFICATES_MAX: usize = 64;
 
 /// Why files are no certificate for HTTPS.
 #[derive(Debug, thiserror::Error)]
@@ -40,15 +43,29 @@ pub enum NotACertificate {
     Pair(#[from] NoPair),
     #[error("certificate: it is for no DNS name: have it issued with one as `subjectAltName`")]
     Nameless,
-    #[error("certificate: it has ended")]
-    Ended,
+    #[error("certificate: {0}")]
+    Invalid(#[from] ChainError),
+    #[error(
+        "certificate: the file contains {0} certificates (maximum {FILE_CERTIFICATES_MAX}); include only the server's \
+         certificate and its issuers"
+    )]
+    TooMany(usize),
     #[error("{0}")]
     NotSealed(String),
+}
+
+/// A checked certificate in the form that the log stores.
+pub struct SealedCertificate {
+    pub issued: Issued,
+    pub pair: Pair,
+    /// Problems that may affect some clients.
+    pub warnings: Vec<String>,
 }
 
 /// The certificates of the site on one server.
 pub struct SiteCertificates {
     keys: SiteKeys,
+    ca_domains: Live<Vec<String>>,
     cache: Mutex<Cache>,
 }
 
@@ -64,12 +81,18 @@ impl SiteCertificates {
     pub fn new(keys: SiteKeys) -> Arc<Self> {
         Arc::new(SiteCertificates {
             keys,
+            ca_domains: Live::default(),
             cache: Mutex::default(),
         })
     }
 
     pub fn keys(&self) -> &SiteKeys {
         &self.keys
+    }
+
+    /// The domains for which the cluster's CA may sign; any domain while the list is empty.
+    pub fn ca_domains(&self) -> Live<Vec<String>> {
+        self.ca_domains.clone()
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
@@ -89,36 +112,34 @@ impl SiteCertificates {
         chain: &[u8],
         key: &[u8],
         directory: Option<String>,
-    ) -> Result<(Issued, Pair), NotACertificate> {
-        let chain = pem::certificates(chain).map_err(NotACertificate::Chain)?;
-        let key = pem::private_key(key).map_err(NotACertificate::Key)?;
-        let chain = pair(chain, key.clone_key())?.cert;
-        let own = EndEntityCert::try_from(&chain[0]).map_err(NoPair::Certificate)?;
-        let hosts = Vec::from_iter(own.valid_dns_names().map(str::to_ascii_lowercase));
-        let validity = Validity::of(&chain[0]).filter(|_| !hosts.is_empty());
-        let Validity { begins, ends } = validity.ok_or(NotACertificate::Nameless)?;
-        let millis = |time: UnixTime| Millis(time.as_secs() * 1000);
-        if millis(ends) <= self.now() {
-            return Err(NotACertificate::Ended);
+    ) -> Result<SealedCertificate, NotACertificate> {
+        let (chain, key, now) = (chain.to_vec(), key.to_vec(), self.now());
+        let (chain, key) = tokio::task::spawn_blocking(move || read_files(&chain, &key, now))
+            .await
+            .map_err(|error| NotACertificate::NotSealed(error.to_string()))??;
+        let leaf = EndEntityCert::try_from(&chain.certificates[0]).map_err(NoPair::Certificate)?;
+        let hosts = Vec::from_iter(leaf.valid_dns_names().map(str::to_ascii_lowercase));
+        if hosts.is_empty() {
+            return Err(NotACertificate::Nameless);
         }
         let sealed_key = self
             .keys
             .seal(key.secret_der())
             .await
             .map_err(NotACertificate::NotSealed)?;
-        let issued = Issued {
-            hosts,
-            begins: millis(begins),
-            ends: millis(ends),
-            directory,
-        };
-        Ok((
-            issued,
-            Pair {
-                chain: chain.iter().map(as_pem).collect(),
+        Ok(SealedCertificate {
+            issued: Issued {
+                hosts,
+                begins: chain.begins,
+                ends: chain.ends,
+                directory,
+            },
+            pair: Pair {
+                chain: chain.certificates.iter().map(as_pem).collect(),
                 sealed_key,
             },
-        ))
+            warnings: chain.warnings,
+        })
     }
 
     /// The certificate in the log that is best for a host.
@@ -133,9 +154,13 @@ impl SiteCertificates {
             return Some(certificate.clone());
         }
         drop(cache);
-        let (pair, issued) = reader.read(|view| match certificates::best_for(view, host, now)? {
-            Some((name, issued)) => Ok(certificates::pair(view, &name)?.zip(Some(issued))),
-            None => Ok(None),
+        let (pair, until) = reader.read(|view| {
+            let Some((name, issued)) = certificates::best_for(view, host, now)? else {
+                return Ok(None);
+            };
+            let successor = certificates::next_valid_from(view, host, now)?;
+            let until = successor.map_or(issued.ends, |begins| begins.min(issued.ends));
+            Ok(certificates::pair(view, &name)?.map(|pair| (pair, until)))
         })?;
         let key = PrivateKeyDer::try_from(self.keys.open(&pair.sealed_key)?.bytes).ok()?;
         let chain = pem::certificates(pair.chain.as_bytes()).ok()?;
@@ -145,15 +170,13 @@ impl SiteCertificates {
         ));
         let mut cache = self.cache();
         if cache.changed == changed {
-            cache
-                .stored
-                .insert(host.to_owned(), (certificate.clone(), issued.ends));
+            cache.stored.insert(host.to_owned(), (certificate.clone(), until));
         }
         Some(certificate)
     }
 
     /// The certificate for a host: one in the log, or else one of the cluster's authority. That signs only for hosts which
-    /// `is_served` knows, and for `localhost` in the place of all others.
+    /// `is_served` knows and [`Self::ca_domains`] allows, and for `localhost` in the place of all others.
     pub async fn for_host(&self, host: &str, is_served: impl FnOnce() -> bool) -> Option<Arc<CertifiedKey>> {
         if let Some(certificate) = self.stored(host) {
             return Some(certificate);
@@ -166,7 +189,9 @@ impl SiteCertificates {
         if let Some(certificate) = self.stored(host) {
             return Some(certificate);
         }
-        let (host, now) = (if is_served() { host } else { "localhost" }, self.now());
+        let may_sign = certificates::domains_allow(&self.ca_domains.get(), host) && is_served();
+        let host = if may_sign { host } else { "localhost" };
+        let now = self.now();
         if let Some((certificate, until, by)) = self.cache().own.get(host)
             && now < *until
             && Arc::ptr_eq(by, &authority)
@@ -221,6 +246,25 @@ impl SiteCertificates {
         });
         Arc::new(config)
     }
+}
+
+/// Parses and checks the files. Blocks, because it may read the system's root certificates.
+fn read_files(
+    chain: &[u8],
+    key: &[u8],
+    now: Millis,
+) -> Result<(CheckedChain, PrivateKeyDer<'static>), NotACertificate> {
+    let chain = pem::certificates(chain).map_err(NotACertificate::Chain)?;
+    if chain.len() > FILE_CERTIFICATES_MAX {
+        return Err(NotACertificate::TooMany(chain.len()));
+    }
+    let key = pem::private_key(key).map_err(NotACertificate::Key)?;
+    let chain = pair(chain, key.clone_key())?.cert;
+    let system_roots = || rustls_native_certs::load_native_certs().certs;
+    Ok((
+        chain_check::check(&chain[0], &chain[1..], system_roots, now)?,
+        key,
+    ))
 }
 
 fn as_pem(certificate: &CertificateDer<'_>) -> String {

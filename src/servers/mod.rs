@@ -137,6 +137,7 @@ impl Bound {
         schedule.configure(&own.backup)?;
 
         let (https, api_names) = (node.site_certificates(), Live::new(own.acme.api_names.clone()));
+        https.ca_domains().set(own.acme.cluster_ca_domains.clone());
         apps.ingress()
             .speak_tls(self.listeners.ingress_tls.listener.clone(), https.clone())?;
         let dns_config = https.before(&self.dns_tls, api_names.clone());
@@ -169,6 +170,7 @@ impl Bound {
             zeo: self.zeo_config,
             files: files_config,
             api_names,
+            ca_domains: https.ca_domains(),
             controllers: controllers.clone(),
             deployments: apps.clone(),
             backups: schedule.clone(),

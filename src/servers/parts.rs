@@ -21,6 +21,7 @@ pub struct Parts {
     pub zeo: Live<zeo::Config>,
     pub files: Live<files::Config>,
     pub api_names: Live<Vec<String>>,
+    pub ca_domains: Live<Vec<String>>,
     pub controllers: Arc<Controllers>,
     pub deployments: Arc<Deployments>,
     pub backups: Arc<backups::Service>,
@@ -49,6 +50,7 @@ impl Parts {
         self.zeo.set(config.zeo.clone());
         self.files.set(config.files.clone());
         self.api_names.set(config.acme.api_names.clone());
+        self.ca_domains.set(config.acme.cluster_ca_domains.clone());
         self.controllers.configure(config.bmc.clone());
         self.config.set(config);
         // Last, so that a port that opens answers by the new settings.

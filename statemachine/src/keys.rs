@@ -179,6 +179,10 @@ pub const CERTIFICATE_PAIRS: u8 = 0x5a;
 pub const CERTIFICATE_HOSTS: u8 = 0x5b;
 /// Who issues certificates, one row.
 pub const CERTIFICATE_ISSUERS: u8 = 0x5c;
+/// ACME orders in progress, by certificate name.
+pub const CERTIFICATE_ORDERS: u8 = 0x5d;
+/// Renewal times that the CA suggested, by certificate name.
+pub const CERTIFICATE_RENEWALS: u8 = 0x5e;
 
 /// What was noted of an app's repository, by app.
 pub const PUSH_WATCHES: u8 = 0x68;

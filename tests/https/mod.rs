@@ -1,6 +1,8 @@
 //! HTTPS: certificates of the cluster's own authority, given ones, and those that `pebble` issues.
 
+mod orders;
 mod pebble;
+mod uploads;
 
 use crate::running::{json, told};
 use crate::support::command::{run, said};
@@ -11,7 +13,7 @@ pub use pebble::self_signed;
 use reqwest::blocking::Response;
 use reqwest::tls::TlsInfo;
 use std::collections::BTreeSet;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
@@ -218,7 +220,7 @@ fn certificates_are_issued_in_each_way_and_outlive_their_authority() {
     }
     alarm(
         &cluster,
-        "certificate `nowhere.test` is not issued: it was not proved by http-01",
+        "certificate `nowhere.test` is not issued: the http-01 challenge (port 80 of the host must reach an ingress) failed",
     );
     let listed = told(&cluster, "https list");
     assert!(
@@ -237,7 +239,7 @@ fn certificates_are_issued_in_each_way_and_outlive_their_authority() {
     pebble.stop();
     cluster.kill(leader);
     told(&cluster, "app set site --route late.shop.test --no-deploy");
-    alarm(&cluster, "issues nothing, and 1 certificates wait");
+    alarm(&cluster, "is failing (certificates waiting: 1)");
     serves(follower, &root, "http.shop.test");
     pebble.restart();
     serves(follower, &pebble.root(), "late.shop.test");
@@ -279,48 +281,6 @@ fn certificates_are_renewed_under_load_without_a_failed_request() {
         ends.insert(json(&cluster, "https list")["items"][0]["ends"].to_string());
         ends.len() >= 3
     });
-}
-
-#[test]
-fn an_authority_that_limits_the_site_is_left_alone_for_as_long_as_it_says() {
-    let cluster = Cluster::start(1);
-    let certificate = self_signed(cluster.dir.path(), "server", "IP:127.0.0.1");
-    let mut server = Command::new("python3");
-    server
-        .args(["-c", include_str!("limits.py")])
-        .current_dir(cluster.dir.path());
-    let mut server = server
-        .stdout(std::process::Stdio::piped())
-        .spawn()
-        .expect("it starts");
-    let mut port = [0; 5];
-    server
-        .stdout
-        .take()
-        .expect("piped")
-        .read_exact(&mut port)
-        .expect("a port");
-    let _server = crate::support::Process::of(server);
-    deploy(&cluster, &["a.test"]);
-    let ca = format!(
-        "acme.ca={}",
-        std::fs::read_to_string(certificate).expect("readable")
-    );
-    cluster.ok(&[
-        "settings",
-        "set",
-        &ca,
-        &format!(
-            "acme.directory=https://127.0.0.1:{}/dir",
-            String::from_utf8_lossy(&port).trim()
-        ),
-    ]);
-    alarm(&cluster, "the authority says `rateLimited`: too many");
-    assert_eq!(
-        json(&cluster, "https list")["items"][0]["ordered_at"],
-        "2099-01-01T00:00:00Z"
-    );
-    serves(&cluster.nodes[0], &cluster.ok(&["https", "authority"]), "a.test");
 }
 
 #[test]

@@ -12,12 +12,13 @@ use crate::server::cursor::List as Cursors;
 use crate::server::params::List;
 use crate::server::problem::{CERTIFICATE_INVALID, NO_KEYS, NOT_READY, Problem, codes};
 use crate::server::request::{Call, Fresh, Json, Params, Path};
-use onward_access::{NotACertificate, SiteCertificates};
-use onward_statemachine::Command as AnyCommand;
+use crate::wire::time;
+use onward_access::{NotACertificate, SealedCertificate, SiteCertificates};
 use onward_statemachine::certificates::{self, Command};
+use onward_statemachine::{Command as AnyCommand, Span};
 use std::collections::BTreeSet;
 pub(crate) use wire::Event;
-use wire::{Authority, Certificate, GivenCertificate};
+use wire::{Authority, Certificate, GivenCertificate, Upload};
 
 const CERTIFICATES: Cursors = Cursors("certificates");
 
@@ -41,7 +42,7 @@ endpoints! {
 
     /// Gives a certificate, which every ingress presents for the hosts in it
     CERTIFICATE_PUT = PUT "/v1/certificates/{name}" => put,
-        All(Write, Cluster), writes, body<GivenCertificate>, done;
+        All(Write, Cluster), writes, body<GivenCertificate>, answer<Upload>;
 
     /// Deletes a certificate
     CERTIFICATE_REMOVE = DELETE "/v1/certificates/{name}" => remove,
@@ -66,12 +67,23 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
     let after = CERTIFICATES.text(which.cursor.as_deref())?;
     let listing = app
         .read(fresh, |view| {
-            certificates::list(view, after.as_ref(), which.limit)
+            let rows = certificates::list(view, after.as_ref(), which.limit)?;
+            let mut items = Vec::new();
+            for row in rows.items {
+                let mut item = Certificate::from(row);
+                if item.failure.is_none()
+                    && let Some(at) = certificates::renewal_time(view, &item.name)?
+                {
+                    item.ordered_at = Some(time(at));
+                }
+                items.push(item);
+            }
+            Ok((items, rows.next))
         })
         .await?;
     let cursor = |name: String| CERTIFICATES.cursor(name.as_bytes());
     listing
-        .map(|listing| page(listing.items, listing.next.map(cursor), Certificate::from))
+        .map(|(items, next)| page(items, next.map(cursor), |item| item))
         .answer()
 }
 
@@ -79,16 +91,42 @@ async fn put(app: App, Path(name): Path<String>, call: Call, Json(given): Json<G
     let sealed = of(&app)?
         .seal(given.certificate.as_bytes(), given.key.as_bytes(), None)
         .await;
-    let (issued, pair) = sealed.map_err(|error| match error {
+    let SealedCertificate {
+        issued,
+        pair,
+        warnings,
+    } = sealed.map_err(|error| match error {
         NotACertificate::NotSealed(why) => NOT_READY.because(why),
         other => CERTIFICATE_INVALID.because(other.to_string()),
     })?;
+    let now = app.dependencies.proposer.now();
+    let is_premature = now < issued.begins;
+    if is_premature {
+        let current = app
+            .read(Fresh::default(), |view| certificates::get(view, &name))
+            .await?;
+        if current
+            .value
+            .and_then(|row| row.issued)
+            .is_some_and(|it| it.is_valid(now))
+        {
+            return Err(CERTIFICATE_INVALID.because(format!(
+                "the certificate is not valid yet (it starts in {}) and would replace the valid certificate `{name}`; \
+                 upload it under another name, and Onward presents it once it is valid",
+                Span(issued.begins.since(now))
+            )));
+        }
+    }
+    let upload = Upload {
+        valid_from: is_premature.then(|| time(issued.begins)),
+        warnings,
+    };
     app.propose(
         call,
         AnyCommand::Certificates(Command::Put { name, issued, pair }),
     )
     .await?
-    .answer()
+    .answer_with(&upload)
 }
 
 async fn remove(app: App, Path(name): Path<String>, call: Call) -> Answer {
@@ -123,6 +161,11 @@ impl Client {
 
     /// Gives a certificate.
     pub async fn certificate_put(&self, name: &str, given: &GivenCertificate) -> Done {
+        self.call(CERTIFICATE_PUT.with(&[&name])?.json(given)).await
+    }
+
+    /// As [`Client::certificate_put`], and returns the server's warnings.
+    pub async fn certificate_upload(&self, name: &str, given: &GivenCertificate) -> client::Answer<Upload> {
         self.call(CERTIFICATE_PUT.with(&[&name])?.json(given)).await
     }
 

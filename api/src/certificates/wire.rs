@@ -15,6 +15,8 @@ pub struct Certificate {
     pub name: String,
     /// The hosts that it is for; none before it is issued.
     pub hosts: Vec<String>,
+    /// The start of its validity period. It is not presented earlier.
+    pub begins: Option<Time>,
     /// The end of its life.
     pub ends: Option<Time>,
     /// The directory of the authority that issued it; null for one that was given.
@@ -34,6 +36,7 @@ impl From<(String, certificates::Certificate)> for Certificate {
             .as_ref()
             .filter(|it| it.directory.is_some())
             .map(certificates::Issued::renewed_at);
+        let begins = row.issued.as_ref().map(|it| time(it.begins));
         let (hosts, ends, directory) = row
             .issued
             .map(|it| (it.hosts, Some(time(it.ends)), it.directory))
@@ -41,6 +44,7 @@ impl From<(String, certificates::Certificate)> for Certificate {
         Certificate {
             name,
             hosts,
+            begins,
             ends,
             directory,
             ordered_at: row.failure.as_ref().map(|it| it.retry_at).or(renewal).map(time),
@@ -58,6 +62,18 @@ pub struct GivenCertificate {
     pub certificate: String,
     /// Its private key, as PEM.
     pub key: String,
+}
+
+/// The result of uploading a certificate.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+#[non_exhaustive]
+#[schema(as = CertificateUpload)]
+pub struct Upload {
+    /// If the certificate is not valid yet: the time from which it is presented.
+    pub valid_from: Option<Time>,
+    /// Problems with the chain that may affect some clients.
+    pub warnings: Vec<String>,
 }
 
 /// The authority of hosts without a better certificate.
@@ -102,6 +118,16 @@ pub enum Event {
     },
     /// The servers of a cluster that requires no access share a new authority.
     AuthoritySet {},
+    /// An ACME order was created or has progressed; or it was abandoned, and is no longer pending.
+    OrderSet {
+        name: String,
+        pending: bool,
+    },
+    /// The CA has suggested a renewal time.
+    RenewalScheduled {
+        name: String,
+        renew_at: Time,
+    },
 }
 
 impl From<certificates::Event> for Event {
@@ -129,6 +155,14 @@ impl From<certificates::Event> for Event {
                 directory: account.directory,
             },
             Logged::AuthoritySet { .. } => Event::AuthoritySet {},
+            Logged::OrderSet { name, order } => Event::OrderSet {
+                name,
+                pending: order.is_some(),
+            },
+            Logged::RenewalScheduled { name, at } => Event::RenewalScheduled {
+                name,
+                renew_at: time(at),
+            },
         }
     }
 }

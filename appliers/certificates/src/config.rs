@@ -15,6 +15,10 @@ pub struct Config {
     pub challenges: Vec<Proof>,
     pub names: Vec<String>,
     pub api_names: Vec<String>,
+    pub domains: Vec<String>,
+    pub certificates_max: usize,
+    pub certificates_per_app_max: usize,
+    pub cluster_ca_domains: Vec<String>,
     pub dns_wait_s: u64,
     pub dns_program: Option<PathBuf>,
 }
@@ -40,6 +44,10 @@ impl Default for Config {
             challenges: vec![Proof::Http, Proof::TlsAlpn, Proof::Dns],
             names: Vec::new(),
             api_names: Vec::new(),
+            domains: Vec::new(),
+            certificates_max: 1000,
+            certificates_per_app_max: 25,
+            cluster_ca_domains: Vec::new(),
             dns_wait_s: 10,
             dns_program: None,
         }
@@ -99,6 +107,20 @@ impl Config {
                 .iter()
                 .try_for_each(|name| check_name(name))
                 .map_err(|error| format!("{setting}: {error}"))?;
+        }
+        for (setting, domains) in [
+            ("acme.domains", &self.domains),
+            ("acme.cluster_ca_domains", &self.cluster_ca_domains),
+        ] {
+            if let Some(domain) = domains
+                .iter()
+                .find(|it| it.starts_with('*') || check_name(it).is_err())
+            {
+                return Err(format!(
+                    "{setting}: `{domain}` is not a valid domain; use a lower-case name without a wildcard, such as \
+                     `shop.example`, which includes its subdomains"
+                ));
+            }
         }
         Ok(())
     }

@@ -1,36 +1,45 @@
 //! Keeps a certificate for each host of the site: the leader orders them by ACME (RFC 8555), and renews them in good time.
 //!
-//! Whatever fails, the certificates in the log go on serving. A name that fails waits by itself, as the log says; an authority that
-//! fails holds all orders back. An order that a leader leaves unfinished is made anew by the next one.
+//! Whatever fails, the certificates in the log continue to serve. The log stores each name's backoff and its order in progress, so
+//! a new leader continues where the last one stopped. An outage or a rate limit of the CA pauses other names too.
 //!
-//! Limit: [`AT_ONCE`].
+//! Limits: [`STEPS_MAX`], and the settings `acme.certificates_max` and `acme.certificates_per_app_max`.
 
+mod authority;
+mod backoff;
 mod config;
 mod dns;
+mod failure;
+mod hosts;
 mod order;
 mod plan;
+mod renewal;
 mod transport;
 
+use authority::Authority;
+use backoff::Backoff;
 pub use config::Config;
+use failure::Failure;
+use hosts::Hosts;
 use onward_access::SiteCertificates;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::certificates::{self, Certificate, Command};
-use onward_statemachine::deployments::{self, apps};
-use onward_statemachine::{Command as AnyCommand, Fault, Millis, Revision, View};
-use order::{Authority, Failure};
+use onward_statemachine::deployments;
+use onward_statemachine::{Command as AnyCommand, Millis, Revision};
+use order::{Progress, Step};
+use plan::{RecentHosts, Stored};
+use renewal::RenewalChecks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// The most orders under way.
-const AT_ONCE: usize = 8;
-/// The longest pause after the authority has failed, in ms.
-const OUTAGE_PAUSE_MS_MAX: u64 = 10 * 60 * 1000;
-/// The pause after a limit whose end the authority does not tell, in ms.
-const LIMITED_MS: u64 = 3600 * 1000;
+/// The maximum number of orders that talk to the CA concurrently.
+const STEPS_MAX: usize = 8;
+/// How long a new host counts against its app's limit even if the app gives it up.
+const RECENT_MS: u64 = 24 * 3600 * 1000;
 
-type Ended = (String, Result<(), Failure>);
+type Ended = (String, Result<Progress, Failure>);
 
 /// Orders certificates, and raises the alarms of all.
 pub struct Orders {
@@ -46,20 +55,19 @@ pub struct Orders {
 #[derive(Default)]
 struct Term {
     tasks: JoinSet<Ended>,
-    ordered: BTreeSet<String>,
+    /// The names that have a task.
+    running: BTreeSet<String>,
     ended: Option<Ended>,
-    outage: Option<Outage>,
+    /// When slow orders are next polled.
+    next_step: BTreeMap<String, Millis>,
+    backoff: Backoff,
+    renewal_checks: RenewalChecks,
     /// The hosts of apps, as of a change to deployments.
-    hosts: (Revision, BTreeSet<String>),
+    hosts: (Revision, Hosts),
+    recent_hosts: RecentHosts,
     /// The revision of each certificate at which its key was found to open.
     opened: BTreeMap<String, Revision>,
     is_required: bool,
-}
-
-struct Outage {
-    reason: String,
-    pause_ms: u64,
-    until: Millis,
 }
 
 impl Orders {
@@ -73,66 +81,34 @@ impl Orders {
         }
     }
 
-    fn hosts(&self, view: &dyn View) -> Result<BTreeSet<String>, Fault> {
-        let mut hosts = BTreeSet::from_iter(apps::routes(view)?.into_iter().map(|(route, _)| route.host));
-        let Some(domain) = &self.domain else {
-            return Ok(hosts);
-        };
-        for (name, apps::App { spec, deleting, .. }) in apps::list(view, None, usize::MAX)?.items {
-            if spec.routes.is_empty() && spec.protocol == apps::Protocol::Http && !deleting {
-                hosts.insert(format!(
-                    "{name}.{}",
-                    domain.trim_matches('.').to_ascii_lowercase()
-                ));
-            }
-        }
-        Ok(hosts)
-    }
-
-    /// Takes note of an order that has ended.
+    /// Records the result of a step.
     async fn note(&mut self, pass: &Pass, (name, outcome): Ended) -> Result<(), PassError> {
-        self.term.ordered.remove(&name);
-        let (now, outage) = (pass.now(), self.term.outage.take());
+        self.term.running.remove(&name);
+        let now = pass.now();
+        let backoff = &mut self.term.backoff;
+        let own_backoff = now.plus(backoff::name_backoff_ms(failures(pass, &name) + 1));
         let (reason, retry_at) = match outcome {
-            Ok(()) => {
-                tracing::info!(name, "a certificate was issued");
+            Ok(progress) => {
+                self.note_progress(pass, name, &progress);
                 return Ok(());
             }
-            Err(Failure::Name(reason)) => (reason, Millis(now.0 + plan::pause_ms(failures(pass, &name) + 1))),
-            Err(Failure::Limited(reason)) => {
-                let until = self
-                    .authority
-                    .as_ref()
-                    .and_then(|it| it.transport.limited_until(now));
-                (
-                    reason,
-                    until
-                        .filter(|until| now < *until)
-                        .unwrap_or(Millis(now.0 + LIMITED_MS)),
-                )
-            }
-            Err(failure) => {
-                let reason = if let Failure::Authority(reason) = failure {
-                    reason
-                } else {
-                    "it does not know its account".to_owned()
-                };
-                // Orders that were under way together fail together.
-                let pause_ms = outage
-                    .map_or(1000, |it| {
-                        if now < it.until {
-                            it.pause_ms
-                        } else {
-                            it.pause_ms * 2
-                        }
-                    })
-                    .min(OUTAGE_PAUSE_MS_MAX);
-                self.term.outage = Some(Outage {
-                    reason,
-                    pause_ms,
-                    until: Millis(now.0 + pause_ms),
-                });
+            Err(Failure::Outage { reason, retry_at }) => {
+                backoff.note_outage(reason, retry_at, now);
                 return Ok(());
+            }
+            Err(Failure::Server { reason, retry_at }) => {
+                backoff.note_outage(reason.clone(), retry_at, now);
+                (reason, retry_at.map_or(own_backoff, |at| at.max(own_backoff)))
+            }
+            Err(Failure::RateLimited { reason, retry_at }) => {
+                let requested = retry_at.filter(|at| now < *at);
+                let until = requested.unwrap_or(now.plus(backoff::LIMIT_MS_DEFAULT));
+                backoff.note_rate_limit(&name, &reason, until, now);
+                (reason, until)
+            }
+            Err(failure @ (Failure::Rejected(_) | Failure::UnknownAccount)) => {
+                backoff.end_outage(now);
+                (failure.to_string(), own_backoff)
             }
         };
         tracing::warn!(name, reason, "a certificate was not issued");
@@ -143,6 +119,21 @@ impl Orders {
         }))
         .await?;
         Ok(())
+    }
+
+    fn note_progress(&mut self, pass: &Pass, name: String, progress: &Progress) {
+        self.term.backoff.end_outage(pass.now());
+        match *progress {
+            Progress::Waiting { until } => {
+                self.term.next_step.insert(name, until);
+            }
+            Progress::Issued { is_renewal } => {
+                tracing::info!(name, "a certificate was issued");
+                if is_renewal && let Some(row) = pass.read(|view| certificates::get(view, &name)) {
+                    self.term.renewal_checks.postpone(name, row.modified, pass.now());
+                }
+            }
+        }
     }
 
     /// Seals anew what the key of an open cluster sealed, and orders anew what no key opens. Returns the given certificates that are lost.
@@ -199,36 +190,93 @@ impl Orders {
         Ok(lost)
     }
 
-    fn start(&mut self, pass: &Pass, names: Vec<String>) -> Result<(), PassError> {
-        let Some(directory) = self.config.directory() else {
-            return Ok(());
-        };
-        let authority = match &self.authority {
-            Some(authority) => authority.clone(),
-            None => self
-                .authority
-                .insert(Arc::new(Authority::new(
-                    &self.config,
-                    directory,
-                    self.certificates.clone(),
-                )?))
-                .clone(),
-        };
-        for name in names {
-            // A name and the wildcard below it have one record of DNS.
-            let host = name.trim_start_matches("*.");
-            let ordered = &mut self.term.ordered;
-            if ordered.len() < AT_ONCE && !ordered.iter().any(|other| other.trim_start_matches("*.") == host)
-            {
-                ordered.insert(name.clone());
-                let (authority, pass) = (authority.clone(), pass.clone());
-                self.term.tasks.spawn(async move {
-                    let outcome = authority.order(&pass, &name, failures(&pass, &name)).await;
-                    (name, outcome)
-                });
+    fn read_stored(&self, pass: &Pass) -> Stored {
+        let mut stored = pass.read(|view| {
+            let mut stored = Stored {
+                rows: BTreeMap::from_iter(certificates::list(view, None, usize::MAX)?.items),
+                ..Stored::default()
+            };
+            if self.config.directory().is_some() {
+                stored.orders.extend(certificates::pending_orders(view)?);
+                for name in stored.rows.keys() {
+                    if let Some(at) = certificates::renewal_time(view, name)? {
+                        stored.renewal_times.insert(name.clone(), at);
+                    }
+                }
             }
+            Ok(stored)
+        });
+        if let Some(authority) = &self.authority {
+            stored.orders.extend(authority.unlogged_orders().clone());
         }
-        Ok(())
+        stored
+    }
+
+    fn authority(&mut self) -> Result<Arc<Authority>, PassError> {
+        if let Some(authority) = &self.authority {
+            return Ok(authority.clone());
+        }
+        let directory = self.config.directory().ok_or("`acme.directory` is not set")?;
+        let authority = Authority::new(&self.config, directory, self.certificates.clone())?;
+        Ok(self.authority.insert(Arc::new(authority)).clone())
+    }
+}
+
+impl Term {
+    fn may_start(&self, name: &str, stored: &Stored) -> bool {
+        // A name and the wildcard below it share one DNS record.
+        let host = name.trim_start_matches("*.");
+        let sibling = if host == name {
+            format!("*.{host}")
+        } else {
+            host.to_owned()
+        };
+        let has_record = |name: &str| {
+            stored
+                .orders
+                .get(name)
+                .is_some_and(|order| order.dns_value.is_some())
+        };
+        if self.running.contains(name) || self.running.contains(&sibling) || self.next_step.contains_key(name)
+        {
+            return false;
+        }
+        if has_record(&sibling) && !has_record(name) {
+            return false;
+        }
+        // A rate limit stops neither an order in progress nor `onward https renew`.
+        let row = stored.rows.get(name);
+        stored.orders.contains_key(name)
+            || row.is_some_and(|row| row.is_due)
+            || !self
+                .backoff
+                .is_rate_limited(name, row.is_some_and(|row| row.issued.is_some()))
+    }
+
+    fn start(&mut self, pass: &Pass, authority: &Arc<Authority>, names: Vec<String>, stored: &Stored) {
+        for name in names {
+            if self.running.len() >= STEPS_MAX || !self.may_start(&name, stored) {
+                continue;
+            }
+            if !stored.rows.contains_key(&name)
+                && let Some(host) = self.hosts.1.get(&name)
+            {
+                self.recent_hosts
+                    .insert(name.clone(), (host.app.clone(), pass.now()));
+            }
+            self.running.insert(name.clone());
+            let (authority, pass) = (authority.clone(), pass.clone());
+            self.tasks.spawn(async move {
+                let step = Step {
+                    authority: &authority,
+                    pass: &pass,
+                    name: &name,
+                    failures: failures(&pass, &name),
+                };
+                let outcome = Box::pin(step.run()).await;
+                (name, outcome)
+            });
+        }
     }
 }
 
@@ -256,45 +304,49 @@ impl Applier for Orders {
         }
         let changed = pass.read(deployments::changed);
         if self.config.directory().is_some() && self.term.hosts.0 != changed {
-            self.term.hosts = (changed, pass.read(|view| self.hosts(view)));
+            self.term.hosts = (
+                changed,
+                pass.read(|view| hosts::read(view, self.domain.as_deref())),
+            );
         }
-        let rows = BTreeMap::from_iter(pass.read(|view| certificates::list(view, None, usize::MAX)).items);
-        let lost = self.check_keys(pass, &rows).await?;
-        let plan = plan::plan(&self.config, &self.term.hosts.1, &rows, pass.now());
-        self.term.outage.take_if(|_| plan.order.is_empty());
-        let outage = self.term.outage.as_ref().map(|it| {
-            let directory = self.config.directory().unwrap_or_default();
-            format!(
-                "the authority {directory} issues nothing, and {} certificates wait for it: {}",
-                plan.order.len(),
-                it.reason
-            )
-        });
-        pass.set_alarms(
-            "certificates",
-            Vec::from_iter(outage.into_iter().chain(lost).chain(plan.alarms)).into_iter(),
-        );
+        let stored = self.read_stored(pass);
+        let lost = self.check_keys(pass, &stored.rows).await?;
+
+        let now = pass.now();
+        let term = &mut self.term;
+        term.next_step
+            .retain(|name, at| now < *at && stored.orders.contains_key(name));
+        term.recent_hosts.retain(|_, (_, at)| now.since(*at) < RECENT_MS);
+        term.backoff.end_rate_limits(now);
+        let plan = plan::plan(&self.config, &term.hosts.1, &term.recent_hosts, &stored, now);
+        if plan.order.is_empty() {
+            term.backoff.end_outage(now);
+        }
+        let directory = self.config.directory().unwrap_or_default();
+        let mut alarms = term.backoff.alarms(directory, plan.order.len(), now);
+        alarms.extend(lost.into_iter().chain(plan.alarms));
+        pass.set_alarms("certificates", alarms.into_iter());
+
         for name in plan.remove {
             pass.propose(AnyCommand::Certificates(Command::Remove { name }))
                 .await?;
         }
-        if !plan.order.is_empty()
-            && self
-                .term
-                .outage
-                .as_ref()
-                .is_none_or(|outage| outage.until <= pass.now())
-        {
+        let has_work = !plan.order.is_empty() || !plan.watch.is_empty();
+        if has_work && !self.term.backoff.is_paused(now) {
             self.certificates.keys().prepare().await?;
-            self.start(pass, plan.order)?;
+            let authority = self.authority()?;
+            self.term.start(pass, &authority, plan.order, &stored);
+            self.term
+                .renewal_checks
+                .run(pass, &authority, &plan.watch, &stored.rows);
         }
-        let next = Next::new(match self.term.ordered.first() {
+        let next = Next::new(match self.term.running.first() {
             Some(name) => format!("orders {name}"),
             None if self.config.directory().is_some() => "waits for hosts and renewals".to_owned(),
             None => "orders none: no `acme.directory` is set".to_owned(),
         });
         // A pass reads all rows.
-        Ok(next.after(Self::INTERVAL + Duration::from_millis(rows.len() as u64)))
+        Ok(next.after(Self::INTERVAL + Duration::from_millis(stored.rows.len() as u64)))
     }
 
     fn step_down(&mut self) {

@@ -1,322 +1,368 @@
-//! The exchange with an authority: the account, and one order.
+//! One ACME order (RFC 8555, section 7.4).
+//!
+//! An order advances in steps, each of which waits a few seconds at most for the CA's decision. The log stores the order
+//! between steps, so a slow order blocks no others, and any leader can finish it.
 
-use crate::config::{Config, Proof};
+use crate::authority::{Authority, propose};
+use crate::config::Proof;
 use crate::dns::Record;
-use crate::transport::Transport;
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use crate::failure::{Failure, describe};
+use crate::renewal;
 use instant_acme::{
-    Account, AuthorizationStatus, ChallengeType, Error, ExternalAccountKey, Identifier, NewAccount, NewOrder,
-    Order, OrderStatus, RetryPolicy,
+    Account, AuthorizationStatus, ChallengeStatus, ChallengeType, Error, Identifier, NewOrder, Order,
+    OrderStatus, RetryPolicy,
 };
-use onward_access::SiteCertificates;
 use onward_node::applier::Pass;
-use onward_statemachine::certificates::{self, Challenge, Command};
-use onward_statemachine::{Command as AnyCommand, Outcome};
-use std::sync::Arc;
-use std::time::Duration;
+use onward_statemachine::certificates::{self, Challenge, Command, PendingOrder};
+use onward_statemachine::{Millis, Span, check_length};
+use rcgen::{CertificateParams, DistinguishedName, KeyPair};
+use std::time::{Duration, Instant};
 
+/// The polling within one step.
 const POLLING: RetryPolicy = RetryPolicy::new()
     .initial_delay(Duration::from_millis(100))
-    .backoff(1.5)
-    .timeout(Duration::from_secs(120));
+    .backoff(2.0)
+    .timeout(Duration::from_secs(5));
+/// The longest pause between two steps. It also bounds `Retry-After`, which some CAs set to a whole day.
+const STEP_PAUSE_MS_MAX: u64 = 10 * 60 * 1000;
+/// An order that is still unfinished at this age is abandoned.
+const ORDER_AGE_MS_MAX: u64 = 24 * 3600 * 1000;
+const TOKEN_BYTES_MAX: usize = 512;
 
-/// Why no certificate came.
+/// The result of a step.
 #[derive(Debug)]
-pub(crate) enum Failure {
-    /// Nothing can be ordered for now.
-    Authority(String),
-    /// The authority has forgotten the account.
-    Account,
-    /// The authority takes no more orders of this kind for a while.
-    Limited(String),
-    /// This name cannot be had.
-    Name(String),
+pub(crate) enum Progress {
+    Issued { is_renewal: bool },
+    Waiting { until: Millis },
 }
 
-impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
-        match error {
-            Error::Api(problem) => {
-                let kind = problem
-                    .r#type
-                    .as_deref()
-                    .and_then(|it| it.rsplit(':').next())
-                    .unwrap_or("error");
-                let said = format!(
-                    "the authority says `{kind}`: {}",
-                    problem.detail.as_deref().unwrap_or("no more")
-                );
-                match kind {
-                    "accountDoesNotExist" => Failure::Account,
-                    "rateLimited" => Failure::Limited(said),
-                    "badNonce" | "serverInternal" => Failure::Authority(said),
-                    _ => Failure::Name(said),
-                }
-            }
-            Error::Timeout(_) => Failure::Name("the authority has not decided in time".to_owned()),
-            Error::Json(_) => {
-                Failure::Authority("its answer is none of ACME: see `acme.directory`".to_owned())
-            }
-            Error::Other(error) => {
-                let causes =
-                    std::iter::successors(Some(&*error as &dyn std::error::Error), |error| error.source());
-                Failure::Authority(causes.last().map(ToString::to_string).unwrap_or_default())
-            }
-            other => Failure::Authority(other.to_string()),
+/// One step of the order for `name`.
+pub(crate) struct Step<'a> {
+    pub(crate) authority: &'a Authority,
+    pub(crate) pass: &'a Pass,
+    pub(crate) name: &'a str,
+    /// The number of consecutive failures, which selects the challenge type.
+    pub(crate) failures: u32,
+}
+
+impl Step<'_> {
+    /// Creates or resumes the order, and advances it as far as possible. Stores the certificate if the CA has issued it.
+    pub(crate) async fn run(&self) -> Result<Progress, Failure> {
+        let result = self.create_or_resume().await;
+        if let Err(Failure::Rejected(_)) = &result {
+            self.abandon().await?;
         }
+        result
     }
-}
 
-/// What all orders share.
-pub(crate) struct Authority {
-    pub(crate) config: Config,
-    pub(crate) directory: String,
-    pub(crate) transport: Transport,
-    pub(crate) certificates: Arc<SiteCertificates>,
-    /// `None` before the first order.
-    account: tokio::sync::Mutex<Option<Account>>,
-}
-
-async fn propose(pass: &Pass, command: Command) -> Result<(), Failure> {
-    match pass.propose(AnyCommand::Certificates(command)).await {
-        Ok(Outcome::Accepted { .. }) => Ok(()),
-        Ok(Outcome::Refused { refusal, .. }) => Err(Failure::Name(refusal.to_string())),
-        Err(error) => Err(Failure::Authority(error.to_string())),
-    }
-}
-
-impl Authority {
-    pub(crate) fn new(
-        config: &Config,
-        directory: &str,
-        certificates: Arc<SiteCertificates>,
-    ) -> reqwest::Result<Self> {
-        Ok(Authority {
-            transport: Transport::new(config.ca.as_deref())?,
-            config: config.clone(),
-            directory: directory.to_owned(),
-            certificates,
-            account: tokio::sync::Mutex::default(),
+    async fn create_or_resume(&self) -> Result<Progress, Failure> {
+        let proof = self.choose_proof()?;
+        let account = self.authority.account(self.pass, None).await?;
+        let Some(pending) = self.authority.pending_order(self.pass, self.name) else {
+            let key = KeyPair::generate().map_err(|error| Failure::outage(error.to_string()))?;
+            let (order, pending) = self.create(&account, &key).await?;
+            return self.advance(order, pending, &key, proof).await;
+        };
+        if let Some(key) = self.usable_key(&pending) {
+            match account.order(pending.url.clone()).await.map_err(Failure::from) {
+                Ok(order) => return self.advance(order, pending, &key, proof).await,
+                Err(Failure::UnknownAccount) => {}
+                Err(_) if self.pass.now().since(pending.created) > ORDER_AGE_MS_MAX => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        // The next plan decides whether the name needs a new order.
+        self.abandon().await?;
+        Ok(Progress::Waiting {
+            until: self.pass.now(),
         })
     }
 
-    /// The site's account: the one in the log, unless it is the one that the authority has forgotten.
-    async fn account(&self, pass: &Pass, forgotten: Option<&str>) -> Result<Account, Failure> {
-        let mut known = self.account.lock().await;
-        if let Some(account) = known.as_ref().filter(|account| Some(account.id()) != forgotten) {
-            return Ok(account.clone());
-        }
-        let stored = pass
-            .read(certificates::issuers)
-            .account
-            .filter(|it| it.directory == self.directory && forgotten.is_none());
-        // One from before access was required is left: strangers may have its key.
-        let stored = stored
-            .and_then(|it| self.certificates.keys().open(&it.sealed))
-            .filter(|it| !it.is_outdated);
-        let builder = Account::builder_with_http(Box::new(self.transport.clone()));
-        if let Some(credentials) = stored.and_then(|it| serde_json::from_slice(&it.bytes).ok()) {
-            return Ok(known.insert(builder.from_credentials(credentials).await?).clone());
-        }
-        let contact = self.config.email.as_ref().map(|email| format!("mailto:{email}"));
-        let new = NewAccount {
-            contact: &Vec::from_iter(contact.as_deref()),
-            terms_of_service_agreed: true,
-            only_return_existing: false,
+    fn choose_proof(&self) -> Result<Proof, Failure> {
+        let config = &self.authority.config;
+        let is_possible = |proof: &&Proof| match proof {
+            Proof::Dns => Record::of(self.pass, config, self.name).is_some(),
+            Proof::Http | Proof::TlsAlpn => !self.name.starts_with('*'),
         };
-        let created = builder
-            .create(&new, self.directory.clone(), self.binding(pass).await?.as_ref())
-            .await;
-        let (account, credentials) = created.map_err(|error| match error.into() {
-            Failure::Name(why) | Failure::Limited(why) => {
-                Failure::Authority(format!("it makes no account: {why}"))
-            }
-            other => other,
-        })?;
-        let sealed = self
+        let proofs = Vec::from_iter(config.challenges.iter().filter(is_possible));
+        if proofs.is_empty() {
+            return Err(Failure::Rejected(
+                "it requires the `dns-01` challenge; add that to `acme.challenges`, and host the zone in this cluster \
+                 or set `acme.dns_program`"
+                    .to_owned(),
+            ));
+        }
+        Ok(*proofs[self.failures as usize % proofs.len()])
+    }
+
+    /// `None` if the order is from another CA, or if its key is lost or was sealed before access was required.
+    fn usable_key(&self, pending: &PendingOrder) -> Option<KeyPair> {
+        let key = self.authority.certificates.keys().open(&pending.sealed_key)?;
+        if key.is_outdated || pending.directory != self.authority.directory {
+            return None;
+        }
+        KeyPair::try_from(key.bytes).ok()
+    }
+
+    async fn create(&self, account: &Account, key: &KeyPair) -> Result<(Order, PendingOrder), Failure> {
+        let sealed_key = self
+            .authority
             .certificates
             .keys()
-            .seal(&serde_json::to_vec(&credentials).map_err(Error::from)?)
+            .seal(&key.serialize_der())
             .await;
-        let stored = certificates::Account {
-            directory: self.directory.clone(),
-            sealed: sealed.map_err(Failure::Authority)?,
-        };
-        propose(pass, Command::SetAccount { account: stored }).await?;
-        Ok(known.insert(account).clone())
-    }
-
-    /// The key that binds a new account to one that the site has with the authority (RFC 8555, section 7.3.4).
-    async fn binding(&self, pass: &Pass) -> Result<Option<ExternalAccountKey>, Failure> {
-        let Some(name) = &self.config.binding_secret else {
-            return Ok(None);
-        };
-        let failed = |why: &str| Failure::Authority(format!("acme.binding_secret: {why}"));
-        let secrets = pass
-            .context
-            .secrets
-            .as_ref()
-            .ok_or_else(|| failed("this cluster has no secrets before `onward secure`"))?;
-        let mut read = secrets
-            .read(vec![name.clone()], "acme".to_owned())
-            .await
-            .map_err(|why| failed(&why))?;
-        let text = read
-            .remove(name)
-            .and_then(onward_node::Unsealed::into_text)
-            .unwrap_or_default();
-        let key = text.trim().split_once(char::is_whitespace).and_then(|(id, key)| {
-            Some(ExternalAccountKey::new(
-                id.to_owned(),
-                &URL_SAFE_NO_PAD.decode(key.trim().trim_end_matches('=')).ok()?,
-            ))
-        });
-        key.map(Some)
-            .ok_or_else(|| failed("the secret has the key's id, a space, and the key in Base64 for URLs"))
-    }
-
-    /// Orders the certificate of a name, and puts it into the log. `failures` chooses the way to prove the name.
-    pub(crate) async fn order(&self, pass: &Pass, name: &str, failures: u32) -> Result<(), Failure> {
-        let record = Record::of(pass, &self.config, name);
-        let can = |proof: &&Proof| {
-            if **proof == Proof::Dns {
-                record.is_some()
-            } else {
-                !name.starts_with('*')
-            }
-        };
-        let proofs = Vec::from_iter(self.config.challenges.iter().filter(can));
-        let proof = **proofs.get(failures as usize % proofs.len().max(1)).ok_or_else(|| {
-            Failure::Name("only `dns-01` can prove it, which takes its zone in this cluster, or `acme.dns_program`, and its place in `acme.challenges`".to_owned())
-        })?;
-        let (account, identifiers) = (
-            self.account(pass, None).await?,
-            [Identifier::Dns(name.to_owned())],
-        );
-        let mut order = match account
-            .new_order(&NewOrder::new(&identifiers))
-            .await
-            .map_err(Failure::from)
-        {
-            Err(Failure::Account) => {
-                self.account(pass, Some(account.id()))
-                    .await?
-                    .new_order(&NewOrder::new(&identifiers))
-                    .await?
+        let sealed_key = sealed_key.map_err(Failure::outage)?;
+        let order = match self.new_order(account).await {
+            Err(Failure::UnknownAccount) => {
+                let account = self.authority.account(self.pass, Some(account.id())).await?;
+                self.new_order(&account).await?
             }
             order => order?,
         };
-        let (record, mut written) = (record.filter(|_| proof == Proof::Dns), None);
-        let proved = self
-            .prove(pass, (name, proof), &mut order, record.as_ref(), &mut written)
-            .await;
-        if let Some((record, value)) = record.zip(written)
-            && let Err(error) = record.write(pass, &value, false).await
-        {
-            tracing::warn!(name, error, "the record of a challenge stays");
-        }
-        proved?;
-        let key = order.finalize().await?;
-        let chain = order.poll_certificate(&POLLING).await?;
-        let sealed = self
-            .certificates
-            .seal(chain.as_bytes(), key.as_bytes(), Some(self.directory.clone()))
-            .await;
-        let (issued, pair) = sealed
-            .map_err(|error| Failure::Name(format!("what the authority issued is of no use: {error}")))?;
-        propose(
-            pass,
-            Command::Put {
-                name: name.to_owned(),
-                issued,
-                pair,
-            },
-        )
-        .await
+        let pending = PendingOrder {
+            directory: self.authority.directory.clone(),
+            url: order.url().to_owned(),
+            sealed_key,
+            created: self.pass.now(),
+            is_answered: false,
+            dns_value: None,
+        };
+        self.save(&pending).await?;
+        Ok((order, pending))
     }
 
-    /// Answers the challenge of an order, and waits for the verdict. `written` becomes the value of the record, once that may be set.
-    async fn prove(
+    /// Whether the name has a certificate from this CA.
+    fn is_renewal(&self) -> bool {
+        let row = self.pass.read(|view| certificates::get(view, self.name));
+        row.and_then(|row| row.issued?.directory).as_ref() == Some(&self.authority.directory)
+    }
+
+    async fn new_order(&self, account: &Account) -> Result<Order, Failure> {
+        let identifiers = [Identifier::Dns(self.name.to_owned())];
+        if self.is_renewal()
+            && let Some(id) = renewal::identifier(self.pass, self.name)
+        {
+            let order = NewOrder::new(&identifiers).replaces(id);
+            match account.new_order(&order).await.map_err(Failure::from) {
+                // The CA lacks RFC 9773, or the certificate is already replaced or belongs to an earlier account.
+                Err(Failure::Rejected(_)) => {}
+                result => return result,
+            }
+        }
+        Ok(account.new_order(&NewOrder::new(&identifiers)).await?)
+    }
+
+    async fn advance(
         &self,
-        pass: &Pass,
-        (name, proof): (&str, Proof),
+        mut order: Order,
+        mut pending: PendingOrder,
+        key: &KeyPair,
+        proof: Proof,
+    ) -> Result<Progress, Failure> {
+        if order.state().status == OrderStatus::Pending {
+            if !pending.is_answered {
+                self.answer(&mut order, &mut pending, proof).await?;
+            }
+            if let Err(error) = order.poll_ready(&POLLING).await {
+                return self.after_poll_error(error, &mut order, &pending).await;
+            }
+        }
+        if order.state().status == OrderStatus::Invalid {
+            return Err(explain_invalid(&mut order).await);
+        }
+        if let Some(value) = pending.dns_value.take() {
+            self.remove_record(&value).await;
+            self.save(&pending).await?;
+        }
+        if order.state().status == OrderStatus::Ready {
+            let request =
+                signing_request(self.name, key).map_err(|error| Failure::Rejected(error.to_string()))?;
+            order.finalize_csr(&request).await?;
+        }
+        match order.poll_certificate(&POLLING).await {
+            Ok(chain) => self.store(&chain, key, &pending).await,
+            Err(error) => self.after_poll_error(error, &mut order, &pending).await,
+        }
+    }
+
+    /// Publishes the answer to a challenge, and asks the CA to validate it.
+    async fn answer(
+        &self,
         order: &mut Order,
-        record: Option<&Record>,
-        written: &mut Option<String>,
+        pending: &mut PendingOrder,
+        proof: Proof,
     ) -> Result<(), Failure> {
-        let (kind, way) = match proof {
-            Proof::Http => (
-                ChallengeType::Http01,
-                "by http-01, for which port 80 of the name has to lead to an ingress",
-            ),
-            Proof::TlsAlpn => (
-                ChallengeType::TlsAlpn01,
-                "by tls-alpn-01, for which port 443 of the name has to lead to an ingress",
-            ),
-            Proof::Dns => (
-                ChallengeType::Dns01,
-                "by dns-01, for which the zone has to be delegated",
-            ),
+        let kind = match proof {
+            Proof::Http => ChallengeType::Http01,
+            Proof::TlsAlpn => ChallengeType::TlsAlpn01,
+            Proof::Dns => ChallengeType::Dns01,
         };
         let mut authorizations = order.authorizations();
-        // The authority may remember an earlier proof.
-        if let Some(mut open) = authorizations
-            .next()
-            .await
-            .transpose()?
-            .filter(|it| it.status == AuthorizationStatus::Pending)
+        let first = authorizations.next().await.transpose()?;
+        // The CA may remember an earlier validation.
+        let Some(mut authorization) = first.filter(|it| it.status == AuthorizationStatus::Pending) else {
+            return Ok(());
+        };
+        let mut challenge = authorization.challenge(kind.clone()).ok_or_else(|| {
+            Failure::Rejected(format!("the CA does not offer {}", describe_challenge(&kind)))
+        })?;
+        check_length("token of the CA's challenge", &challenge.token, TOKEN_BYTES_MAX)
+            .map_err(|error| Failure::Rejected(error.to_string()))?;
+        let answer = challenge.key_authorization();
+        let config = &self.authority.config;
+        if proof == Proof::Dns
+            && let Some(record) = Record::of(self.pass, config, self.name)
         {
-            let mut challenge = open
-                .challenge(kind)
-                .ok_or_else(|| Failure::Name(format!("the authority takes no proof {way}")))?;
-            let answer = challenge.key_authorization();
-            if let Some(record) = record {
-                record
-                    .write(pass, written.insert(answer.dns_value()), true)
-                    .await
-                    .map_err(Failure::Name)?;
-                tokio::time::sleep(Duration::from_secs(self.config.dns_wait_s)).await;
-            } else {
-                let challenge = Challenge {
+            // Saved first, so that the record is removed even if another leader takes over now.
+            pending.dns_value = Some(answer.dns_value());
+            self.save(pending).await?;
+            let written = record.write(self.pass, &answer.dns_value(), true).await;
+            written.map_err(Failure::Rejected)?;
+            tokio::time::sleep(Duration::from_secs(config.dns_wait_s)).await;
+        } else {
+            let command = Command::Answer {
+                name: self.name.to_owned(),
+                challenge: Challenge {
                     token: challenge.token.clone(),
                     answer: answer.as_str().to_owned(),
-                };
-                propose(
-                    pass,
-                    Command::Answer {
-                        name: name.to_owned(),
-                        challenge,
-                    },
-                )
-                .await?;
-            }
+                },
+            };
+            propose(self.pass, command).await?;
+        }
+        if challenge.status == ChallengeStatus::Pending {
             challenge.set_ready().await?;
         }
-        let error = match order.poll_ready(&POLLING).await {
-            Ok(OrderStatus::Ready) => return Ok(()),
-            Ok(_) => verdict(order).await?,
-            Err(error) => error,
-        };
-        Err(match error.into() {
-            Failure::Name(why) => Failure::Name(format!("it was not proved {way}; {why}")),
-            other => other,
+        pending.is_answered = true;
+        self.save(pending).await
+    }
+
+    async fn after_poll_error(
+        &self,
+        error: Error,
+        order: &mut Order,
+        pending: &PendingOrder,
+    ) -> Result<Progress, Failure> {
+        if order.state().status == OrderStatus::Invalid {
+            return Err(explain_invalid(order).await);
+        }
+        match error {
+            Error::Timeout(retry_at) => self.wait(pending, retry_at),
+            other => Err(other.into()),
+        }
+    }
+
+    /// Schedules the next step. The pause grows with the age of the order.
+    fn wait(&self, pending: &PendingOrder, retry_at: Option<Instant>) -> Result<Progress, Failure> {
+        let now = self.pass.now();
+        let age_ms = now.since(pending.created);
+        if age_ms > ORDER_AGE_MS_MAX {
+            return Err(Failure::Rejected(format!(
+                "the CA did not finish the order within {}",
+                Span(ORDER_AGE_MS_MAX)
+            )));
+        }
+        let requested_ms = retry_at.map_or(0, |at| {
+            at.saturating_duration_since(Instant::now()).as_millis() as u64
+        });
+        let pause_ms = requested_ms.max(age_ms / 4).clamp(1000, STEP_PAUSE_MS_MAX);
+        Ok(Progress::Waiting {
+            until: now.plus(pause_ms),
         })
+    }
+
+    async fn store(&self, chain: &str, key: &KeyPair, pending: &PendingOrder) -> Result<Progress, Failure> {
+        let directory = Some(self.authority.directory.clone());
+        let key = key.serialize_pem();
+        let sealed = self
+            .authority
+            .certificates
+            .seal(chain.as_bytes(), key.as_bytes(), directory);
+        let sealed = sealed.await.map_err(|error| match error {
+            onward_access::NotACertificate::NotSealed(why) => Failure::outage(why),
+            other => Failure::Rejected(format!("the CA issued an unusable {other}")),
+        })?;
+        if !sealed.issued.hosts.iter().any(|host| host == self.name) {
+            return Err(Failure::Rejected(
+                "the CA issued a certificate for other names".to_owned(),
+            ));
+        }
+        // The CA's clock may be ahead of ours. The current certificate serves until the new one is valid.
+        if self.pass.now() < sealed.issued.begins {
+            return self.wait(pending, None);
+        }
+        let is_renewal = self.is_renewal();
+        let command = Command::Put {
+            name: self.name.to_owned(),
+            issued: sealed.issued,
+            pair: sealed.pair,
+        };
+        propose(self.pass, command).await?;
+        self.authority.unlogged_orders().remove(self.name);
+        Ok(Progress::Issued { is_renewal })
+    }
+
+    async fn save(&self, pending: &PendingOrder) -> Result<(), Failure> {
+        self.authority
+            .save_order(self.pass, self.name, Some(pending))
+            .await
+    }
+
+    async fn abandon(&self) -> Result<(), Failure> {
+        let Some(pending) = self.authority.pending_order(self.pass, self.name) else {
+            return Ok(());
+        };
+        if let Some(value) = &pending.dns_value {
+            self.remove_record(value).await;
+        }
+        self.authority.save_order(self.pass, self.name, None).await
+    }
+
+    async fn remove_record(&self, value: &str) {
+        if let Some(record) = Record::of(self.pass, &self.authority.config, self.name)
+            && let Err(error) = record.write(self.pass, value, false).await
+        {
+            tracing::warn!(
+                name = self.name,
+                error,
+                "cannot remove the DNS record of a challenge"
+            );
+        }
     }
 }
 
-/// Why an order is invalid, which its challenge tells.
-async fn verdict(order: &mut Order) -> Result<Error, Error> {
+fn signing_request(name: &str, key: &KeyPair) -> Result<Vec<u8>, rcgen::Error> {
+    let mut params = CertificateParams::new([name.to_owned()])?;
+    params.distinguished_name = DistinguishedName::new();
+    Ok(params.serialize_request(key)?.der().to_vec())
+}
+
+fn describe_challenge(kind: &ChallengeType) -> &'static str {
+    match kind {
+        ChallengeType::Http01 => "the http-01 challenge (port 80 of the host must reach an ingress)",
+        ChallengeType::TlsAlpn01 => "the tls-alpn-01 challenge (port 443 of the host must reach an ingress)",
+        ChallengeType::Dns01 => "the dns-01 challenge (the zone must be delegated)",
+        _ => "a challenge",
+    }
+}
+
+/// Why an order is invalid: the error of its challenge, or else its own.
+async fn explain_invalid(order: &mut Order) -> Failure {
+    if let Some(reason) = failed_challenge(order).await {
+        return Failure::Rejected(reason);
+    }
+    let reason = order.state().error.as_ref().map(describe);
+    Failure::Rejected(reason.unwrap_or_else(|| "the CA marked the order as invalid".to_owned()))
+}
+
+async fn failed_challenge(order: &mut Order) -> Option<String> {
     let mut authorizations = order.authorizations();
-    let mut first = authorizations
-        .next()
-        .await
-        .ok_or(Error::Str("the order has no authorization"))??;
-    let problem = first
-        .refresh()
-        .await?
-        .challenges
-        .iter()
-        .find_map(|challenge| challenge.error.clone());
-    Ok(problem.map_or(Error::Timeout(None), Error::Api))
+    let mut first = authorizations.next().await?.ok()?;
+    let state = first.refresh().await.ok()?;
+    state.challenges.iter().find_map(|challenge| {
+        let problem = describe(challenge.error.as_ref()?);
+        Some(format!(
+            "{} failed; {problem}",
+            describe_challenge(&challenge.r#type)
+        ))
+    })
 }

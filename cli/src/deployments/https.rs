@@ -1,6 +1,6 @@
 //! `onward https`: the certificates that the ingress presents.
 
-use crate::shell::{Cell, Failure, Result, Session, Table, Tone, commands, exact, examples, text};
+use crate::shell::{Cell, Failure, Result, Session, Table, Tone, commands, exact, examples, printable, text};
 use clap::Args;
 use onward_api::wire::Time;
 use onward_api::wire::certificates::{Certificate, GivenCertificate};
@@ -63,6 +63,9 @@ pub struct Remove {
 fn state(certificate: &Certificate, now: Time) -> Cell {
     match (certificate.ends, &certificate.failure) {
         (Some(ends), _) if ends <= now => Cell::toned("ended", Tone::Bad),
+        _ if certificate.begins.is_some_and(|begins| now < begins) => {
+            Cell::toned("not valid yet", Tone::Fair)
+        }
         (Some(_), Some(_)) => Cell::toned("not renewed", Tone::Fair),
         (Some(_), None) if certificate.directory.is_none() => Cell::toned("given", Tone::Good),
         (Some(_), None) => Cell::toned("issued", Tone::Good),
@@ -116,12 +119,21 @@ async fn put(
         key: pem(key.as_ref().unwrap_or(&certificate))?,
         certificate: pem(&certificate)?,
     };
-    let done = session.client.certificate_put(&name, &given).await?;
-    session.output.done(&done, |done| {
-        format!(
+    let done = session.client.certificate_upload(&name, &given).await?;
+    for warning in &done.value.warnings {
+        session
+            .output
+            .message(&format!("warning: {}", printable(warning)));
+    }
+    session.output.done(&done, |done| match done.value.valid_from {
+        Some(begins) => format!(
+            "certificate `{name}` is stored but not valid yet; it will be presented from {}",
+            exact(begins)
+        ),
+        None => format!(
             "certificate `{name}` is presented from revision {} on",
             done.revision
-        )
+        ),
     })
 }
 

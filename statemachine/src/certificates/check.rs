@@ -2,7 +2,8 @@ use super::types::*;
 use crate::core::{Fault, Range, View, Violation};
 use std::collections::BTreeSet;
 
-/// Exactly the certificates that were issued have a pair, and the index has exactly their hosts.
+/// Exactly the certificates that were issued have a pair, and the index has exactly their hosts. Orders and renewal times
+/// belong to a certificate.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let (mut names, mut hosts) = (Vec::new(), BTreeSet::new());
     for (name, row) in CERTIFICATES.list(view, &Range::all(), usize::MAX)? {
@@ -24,6 +25,17 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
             "certificates",
             format!("the index of hosts is not {hosts:?}"),
         ));
+    }
+    let orders = ORDERS.list(view, &Range::all(), usize::MAX)?;
+    let renewals = RENEWALS.list(view, &Range::all(), usize::MAX)?;
+    let owners = orders.iter().map(|(name, _)| name);
+    for name in owners.chain(renewals.iter().map(|(name, _)| name)) {
+        if !CERTIFICATES.contains(view, name)? {
+            violations.push(Violation::new(
+                "certificates",
+                format!("`{name}` has an order or a renewal time, but no certificate row"),
+            ));
+        }
     }
     Ok(())
 }

@@ -2,8 +2,8 @@ use super::types::*;
 use super::{Event, query};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
-    Accepted, Context, Decision, DiskEffect, Millis, NameError, Properties, Stop, View, check_label,
-    check_length,
+    Accepted, Context, Decision, DiskEffect, Millis, NameError, Properties, Revision, Stop, View,
+    check_label, check_length,
 };
 use crate::deployments::instances::{REASON_BYTES_MAX, bounded};
 use serde::{Deserialize, Serialize};
@@ -36,6 +36,17 @@ pub enum Command {
         certificate: String,
         instead_of: Option<String>,
     },
+    /// Store the order in progress for a certificate, or forget it.
+    SetOrder {
+        name: String,
+        order: Option<PendingOrder>,
+    },
+    /// Set the renewal time that the CA suggests. Changes nothing unless the certificate was last modified at `modified`.
+    ScheduleRenewal {
+        name: String,
+        at: Millis,
+        modified: Revision,
+    },
 }
 
 impl Properties for Command {
@@ -49,7 +60,10 @@ impl Properties for Command {
     }
 
     fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
+        match self {
+            Command::SetOrder { .. } | Command::ScheduleRenewal { .. } => ORDERS_FEATURE_LEVEL,
+            _ => FEATURE_LEVEL,
+        }
     }
 }
 
@@ -155,6 +169,25 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
                 return Ok(Accepted::unchanged());
             }
             Event::AuthoritySet { certificate }
+        }
+        Command::SetOrder { name, order } => {
+            if let Some(order) = &order {
+                orderable(&name)?;
+                check_length("URL of an order", &order.url, ORDER_URL_BYTES_MAX)
+                    .map_err(|error| Stop::Refuse(error.into()))?;
+            }
+            if query::pending_order(view, &name)? == order {
+                return Ok(Accepted::unchanged());
+            }
+            Event::OrderSet { name, order }
+        }
+        Command::ScheduleRenewal { name, at, modified } => {
+            let is_current =
+                orderable(&name)?.is_some_and(|row| row.issued.is_some() && row.modified == modified);
+            if !is_current || query::renewal_time(view, &name)? == Some(at) {
+                return Ok(Accepted::unchanged());
+            }
+            Event::RenewalScheduled { name, at }
         }
     };
     Ok(Accepted::event(event))

@@ -33,6 +33,14 @@ pub enum Event {
     AuthoritySet {
         certificate: String,
     },
+    OrderSet {
+        name: String,
+        order: Option<PendingOrder>,
+    },
+    RenewalScheduled {
+        name: String,
+        at: Millis,
+    },
 }
 
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
@@ -77,6 +85,21 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         Event::AuthoritySet { certificate } => change_issuers(txn, |row| {
             (row.authority, row.changed) = (Some(certificate), ctx.revision);
         }),
+        Event::OrderSet { name, order } => {
+            match &order {
+                Some(order) => ORDERS.put(txn, &name, order),
+                None => ORDERS.delete(txn, &name),
+            }
+            change(txn, ctx, &name, |row| {
+                if order.is_none() {
+                    row.challenge = None;
+                }
+            })
+        }
+        Event::RenewalScheduled { name, at } => {
+            RENEWALS.put(txn, &name, &at);
+            Ok(())
+        }
     }
 }
 
@@ -84,6 +107,13 @@ fn remove(txn: &mut Txn<'_>, ctx: &Context, name: &String) -> Result<(), Fault> 
     let issued = get(txn, name)?.and_then(|row| row.issued);
     for host in issued.into_iter().flat_map(|issued| issued.hosts) {
         HOSTS.delete(txn, &(host, name.clone()));
+    }
+    // Deleting an absent row counts as a change, which members of an older release would not make.
+    if ORDERS.contains(txn, name)? {
+        ORDERS.delete(txn, name);
+    }
+    if RENEWALS.contains(txn, name)? {
+        RENEWALS.delete(txn, name);
     }
     PAIRS.delete(txn, name);
     CERTIFICATES.delete(txn, name);

@@ -4,6 +4,10 @@ use serde::{Deserialize, Serialize};
 
 /// The feature level from which on the log knows certificates.
 pub const FEATURE_LEVEL: u32 = 10;
+/// The feature level from which the log stores orders in progress and renewal times.
+pub const ORDERS_FEATURE_LEVEL: u32 = 11;
+/// The maximum length of an order's URL, in bytes.
+pub const ORDER_URL_BYTES_MAX: usize = 2048;
 /// The secret that servers keep, from which they derive the key that seals those of certificates.
 pub const SEED: &str = "onward.certificates";
 /// The most hosts of one certificate.
@@ -40,6 +44,11 @@ impl Issued {
         Millis(self.begins.0 + self.ends.since(self.begins) / 3 * 2)
     }
 
+    /// Whether `now` is within its validity period.
+    pub fn is_valid(&self, now: Millis) -> bool {
+        self.begins <= now && now < self.ends
+    }
+
     /// Whether it was given and has not ended, so that none is ordered in its place.
     pub fn stands(&self, now: Millis) -> bool {
         self.directory.is_none() && now < self.ends
@@ -61,6 +70,22 @@ pub struct Challenge {
     pub token: String,
     /// The key authorization (RFC 8555, section 8.1).
     pub answer: String,
+}
+
+/// An ACME order in progress, with all that another leader needs to finish it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PendingOrder {
+    /// The ACME directory of the CA.
+    pub directory: String,
+    pub url: String,
+    /// The private key of the future certificate.
+    #[serde(with = "crate::core::bytes_field")]
+    pub sealed_key: Vec<u8>,
+    pub created: Millis,
+    /// Whether the CA has been asked to validate a challenge.
+    pub is_answered: bool,
+    /// The value of the `dns-01` record, until the record is removed.
+    pub dns_value: Option<String>,
 }
 
 /// Orders that failed in a row.
@@ -95,6 +120,10 @@ pub(super) const PAIRS: Table<String, Pair> = Table::new(keys::CERTIFICATE_PAIRS
 pub(super) const HOSTS: Table<(String, String), ()> =
     Table::new(keys::CERTIFICATE_HOSTS, "certificate hosts");
 pub(super) const ISSUERS: Table<(), Issuers> = Table::new(keys::CERTIFICATE_ISSUERS, "certificate issuers");
+pub(super) const ORDERS: Table<String, PendingOrder> =
+    Table::new(keys::CERTIFICATE_ORDERS, "certificate orders");
+pub(super) const RENEWALS: Table<String, Millis> =
+    Table::new(keys::CERTIFICATE_RENEWALS, "certificate renewals");
 
 /// This area's tables.
-pub(crate) const TABLES: Tables = &[&CERTIFICATES, &PAIRS, &HOSTS, &ISSUERS];
+pub(crate) const TABLES: Tables = &[&CERTIFICATES, &PAIRS, &HOSTS, &ISSUERS, &ORDERS, &RENEWALS];
