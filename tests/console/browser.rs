@@ -241,26 +241,15 @@ impl Browser {
         let area = self.run(script, &[selector]);
         let [x, y, width, height] =
             ["x", "y", "width", "height"].map(|name| area[name].as_f64().expect("a number"));
-        let mouse = |action: Value| {
-            self.post(
-                "actions",
-                &json!({"actions": [{"type": "pointer", "id": "mouse", "actions": [action]}]}),
-            );
-            // The page redraws between the moves, as it does under a real hand.
-            self.run(
-                "return new Promise((done) => requestAnimationFrame(() => setTimeout(done)))",
-                &[],
-            );
-        };
-        for (index, fraction) in fractions.iter().enumerate() {
-            mouse(
-                json!({"type": "pointerMove", "x": (x + width * fraction).round(), "y": (y + height / 2.0).round(), "duration": 0}),
-            );
-            if index == 0 {
-                mouse(json!({"type": "pointerDown", "button": 0}));
-            }
-        }
-        mouse(json!({"type": "pointerUp", "button": 0}));
+        // The page redraws during the moves, as it does under a real hand.
+        let move_to = |fraction: &f64| json!({"type": "pointerMove", "x": (x + width * fraction).round(), "y": (y + height / 2.0).round(), "duration": 100});
+        let mut actions: Vec<Value> = fractions.iter().map(move_to).collect();
+        actions.insert(1, json!({"type": "pointerDown", "button": 0}));
+        actions.push(json!({"type": "pointerUp", "button": 0}));
+        self.post(
+            "actions",
+            &json!({"actions": [{"type": "pointer", "id": "mouse", "actions": actions}]}),
+        );
     }
 
     /// Presses the last button of a dialog, and waits until the dialog has closed.
