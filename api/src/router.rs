@@ -33,6 +33,7 @@ pub fn router(dependencies: Dependencies) -> Router {
 /// The rules of commands that depend on the settings of this node.
 fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
     settings::check(app, commands)?;
+    deployments::apps::server_names::check(app, commands)?;
     deployments::addresses::check_names(app, commands)
 }
 

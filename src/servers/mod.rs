@@ -226,6 +226,7 @@ impl Bound {
             certificates,
             required: node.required.clone(),
             cluster_name: own.cluster.clone(),
+            host_names: http::names::names(own),
             keys: node.keys.clone(),
             renewal,
             check: check_content,

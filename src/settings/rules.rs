@@ -52,6 +52,12 @@ fn check_domains(Config { dns, ingress, .. }: &Config) -> Result<()> {
             "{setting}: takes a name of ASCII letters, digits and `-`, as `north.example`; `idn2 NAME` gives that form of others"
         );
     }
+    for domain in &ingress.route_domains {
+        ensure!(
+            !domain.is_empty() && domain.bytes().all(is_plain),
+            "ingress.route_domains: `{domain}` is not a valid domain; write `north.example`, which includes its subdomains"
+        );
+    }
     Ok(())
 }
 

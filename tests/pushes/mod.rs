@@ -2,6 +2,7 @@
 
 mod hooks;
 mod limits;
+mod previews;
 mod reports;
 mod signed_in;
 

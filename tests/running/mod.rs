@@ -6,6 +6,7 @@ mod figures;
 mod health;
 mod images;
 mod limits;
+mod neighbours;
 mod ordinary;
 mod private_names;
 mod processes;

@@ -147,10 +147,13 @@ impl Draft {
         self.command().map(|command| tried(view, command)).transpose()
     }
 
-    /// Warns of the machines that a new address plan gives another index, as far as the caller may see them.
-    pub(crate) fn note_moves(&mut self, view: &AuthorizedView<'_>) -> Result<(), Fault> {
+    /// Warns of the machines that a new address plan gives another index, as far as the caller may see them, and of previews that
+    /// can reach production's data.
+    pub(crate) fn add_warnings(&mut self, view: &AuthorizedView<'_>) -> Result<(), Fault> {
         for command in &self.commands {
             self.plan.warnings.extend(ipam::moves(view, command)?);
+            let warning = crate::deployments::apps::manifest::warning(view, command)?;
+            self.plan.warnings.extend(warning);
         }
         Ok(())
     }

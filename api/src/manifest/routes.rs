@@ -52,7 +52,7 @@ async fn plan(
                 Ok(draft) => draft,
                 Err(hidden) => return Ok(Err(hidden)),
             };
-            draft.note_moves(view)?;
+            draft.add_warnings(view)?;
             let outcome = draft.rehearse(view, try_template)?;
             Ok(Ok((draft, outcome)))
         })

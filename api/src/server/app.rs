@@ -71,6 +71,8 @@ pub struct Dependencies {
     pub required: Required,
     /// The name that all members have for the cluster.
     pub cluster_name: String,
+    /// The host names under which this node serves the API.
+    pub host_names: Vec<String>,
     /// The keys for a joining server; without them, no server can be invited.
     pub keys: Option<KeyRing>,
     /// Renews the keys.
@@ -120,6 +122,7 @@ impl Dependencies {
             certificates: Vec::new(),
             required: Required::default(),
             cluster_name: String::new(),
+            host_names: Vec::new(),
             keys: None,
             renewal: None,
             check: |_| Ok(()),

@@ -43,6 +43,8 @@ pub struct Ingress {
     /// The ports that apps may publish beside the ingress, as `5432,7000-7999`; all from 1024 on by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ports: Option<String>,
+    /// The domains in which developers may declare routes; any domain if empty. The state machine enforces it.
+    pub route_domains: Vec<String>,
 }
 
 /// The repositories that apps come from.
@@ -154,6 +156,7 @@ impl Default for Ingress {
             trusted_proxies: loopback(),
             timeout_s: 120,
             ports: None,
+            route_domains: Vec::new(),
         }
     }
 }

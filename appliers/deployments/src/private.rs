@@ -64,12 +64,28 @@ fn name_of(app: &Name) -> String {
     format!("{app}.internal")
 }
 
+/// The variables that hold the host and the port of an app.
+pub(crate) fn variables_of(app: &Name) -> [String; 2] {
+    let stem = app.0.to_ascii_uppercase().replace('-', "_");
+    [format!("{stem}_HOST"), format!("{stem}_PORT")]
+}
+
 impl Worker {
     /// The private ports of all apps.
     fn private_ports(&self) -> Vec<(Name, u16)> {
         let all = self.reader.read(instances::private_ports).into_iter();
         let all = all.filter(|(app, _)| name_of(app) != self.names.zone);
         all.map(|(app, ports)| (app, ports.port)).collect()
+    }
+
+    /// The apps whose variables a program of `spec` gets, with their ports.
+    pub(crate) fn used_apps(&self, spec: &Spec) -> Vec<(Name, u16)> {
+        let mut apps = self.private_ports();
+        apps.retain(|(app, _)| {
+            let is_valid_name = !app.0.starts_with(|first: char| first.is_ascii_digit());
+            is_valid_name && spec.uses.as_ref().is_none_or(|uses| uses.contains(app))
+        });
+        apps
     }
 
     pub(crate) fn private_names(&self) -> Vec<String> {
@@ -116,20 +132,17 @@ impl Worker {
         let user = self.user_of_apps().await?;
         let sees_names = user.sees_names() || matches!(program, Program::Image(_));
         let mut env = BTreeMap::new();
-        for (app, port) in self.private_ports() {
-            if Some(&app) == unnamed || app.0.starts_with(|first: char| first.is_ascii_digit()) {
+        for (app, port) in self.used_apps(spec) {
+            if Some(&app) == unnamed {
                 continue;
             }
-            let stem = app.0.to_ascii_uppercase().replace('-', "_");
+            let [host_variable, port_variable] = variables_of(&app);
             let host = if sees_names {
                 name_of(&app)
             } else {
                 self.names.address.to_string()
             };
-            env.extend([
-                (format!("{stem}_HOST"), host),
-                (format!("{stem}_PORT"), port.to_string()),
-            ]);
+            env.extend([(host_variable, host), (port_variable, port.to_string())]);
         }
         env.extend(self.unsealed(&spec.env, reader).await?);
         Ok((env, user))

@@ -11,18 +11,23 @@ const BYTES_MAX: u64 = 64 << 10;
 
 /// The Procfile of a tree; an empty one where there is none.
 pub(crate) fn read(tree: &Path) -> Result<Procfile, String> {
+    parse(&read_text(tree, "Procfile")?)
+}
+
+/// A small text file at the top of a tree; empty if there is none.
+pub(crate) fn read_text(tree: &Path, name: &str) -> Result<String, String> {
     let mut text = String::new();
     // The tree is its users', and a link in it may lead to a file of the server.
     let flags = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
     let file = OpenOptions::new()
         .read(true)
         .custom_flags(flags.bits())
-        .open(tree.join("Procfile"));
+        .open(tree.join(name));
     match file.and_then(|file| file.take(BYTES_MAX + 1).read_to_string(&mut text)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Procfile::new()),
-        Err(error) => Err(format!("the Procfile is no plain file of text in UTF-8: {error}")),
-        Ok(count) if count as u64 > BYTES_MAX => Err(format!("the Procfile has more than {BYTES_MAX} bytes")),
-        Ok(_) => parse(&text),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(text),
+        Err(error) => Err(format!("the {name} is not a regular UTF-8 text file: {error}")),
+        Ok(count) if count as u64 > BYTES_MAX => Err(format!("the {name} has more than {BYTES_MAX} bytes")),
+        Ok(_) => Ok(text),
     }
 }
 

@@ -107,6 +107,9 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "ingress.trusted_proxies": List = r#"["127.0.0.0/8","::1/128"]"#;
     /// The ports that [apps may publish](ingress.md#ports-for-other-protocols), as `5432,7000-7999`; empty for none.
     "ingress.ports": Text = "1024-65535";
+    /// The domains in which developers may [declare routes](ingress.md#host-ownership), including their subdomains. Other hosts
+    /// require `write settings`.
+    "ingress.route_domains": List = "[]", or "any domain";
     /// The seconds that nothing may move between the ingress and an instance that owes it an answer.
     "ingress.timeout_s": Number = "120";
     /// The [secret](access.md#secrets) that has logins for registries of images: [containers](apps.md#containers).

@@ -13,7 +13,7 @@ use onward_statemachine::deployments::instances::{self, PrivatePorts};
 use onward_statemachine::{Fault, View, deployments};
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr as LocalAddr, UnixDatagram};
@@ -66,6 +66,21 @@ struct Target {
     port: Option<u16>,
     /// Who may connect to a private port.
     clients: Option<Ipv4Net>,
+    /// Of a port that is published on all addresses: another app's private port with the same number, by local address. It cannot
+    /// have a socket of its own.
+    private: BTreeMap<IpAddr, Target>,
+}
+
+impl Target {
+    /// The target of a connection between these addresses; `None` if the client may not connect.
+    fn of_connection(&self, local: IpAddr, client: IpAddr) -> Option<&Target> {
+        let target = self.private.get(&local.to_canonical()).unwrap_or(self);
+        // Neighbours of the machine can route to a gateway, too.
+        let is_allowed = target
+            .clients
+            .is_none_or(|clients| IpNet::from(clients).contains(&client.to_canonical()));
+        is_allowed.then_some(target)
+    }
 }
 
 struct Open {
@@ -87,7 +102,8 @@ impl Published {
             let (permitted, gateways) = (self.permitted.get(), self.gateways.get());
             let mut alarms = BTreeMap::new();
             let mut wanted = published(&declared, &permitted, &mut alarms);
-            self.add_private(&declared, &gateways, &mut wanted);
+            let networks = [&[Ipv4Net::new_assert(self.private, 8)], &gateways[..]].concat();
+            add_private(&declared, &networks, &mut wanted);
             let count = open.len();
             open.retain(|address, open| wanted.get(address) == Some(&open.target));
             if open.len() < count {
@@ -135,37 +151,6 @@ impl Published {
         let count = listening.values().map(Vec::len).sum();
         self.listening.set(listening);
         count
-    }
-
-    fn add_private(
-        &self,
-        declared: &[Declared],
-        gateways: &[Ipv4Net],
-        wanted: &mut BTreeMap<SocketAddr, Target>,
-    ) {
-        let networks = [&[Ipv4Net::new_assert(self.private, 8)], gateways].concat();
-        for Declared { app, private, .. } in declared {
-            for port in private
-                .iter()
-                .flat_map(|ports| ports.own.into_iter().chain([ports.port]))
-            {
-                let is_everywhere =
-                    |any: IpAddr| wanted.get(&(any, port).into()).is_some_and(|it| it.app == *app);
-                if is_everywhere(Ipv4Addr::UNSPECIFIED.into())
-                    || is_everywhere(std::net::Ipv6Addr::UNSPECIFIED.into())
-                {
-                    continue;
-                }
-                for network in &networks {
-                    let target = Target {
-                        app: app.clone(),
-                        port: None,
-                        clients: Some(*network),
-                    };
-                    wanted.entry((network.addr(), port).into()).or_insert(target);
-                }
-            }
-        }
     }
 
     /// Opens a port; `None` where another node of the cluster on this machine has it, as in `onward dev`.
@@ -265,12 +250,45 @@ fn published(
                         app: app.clone(),
                         port,
                         clients: None,
+                        private: BTreeMap::new(),
                     },
                 );
             }
         }
     }
     wanted
+}
+
+/// Adds the private ports, at the address of each network. They take precedence over the published ports of other apps.
+fn add_private(declared: &[Declared], networks: &[Ipv4Net], wanted: &mut BTreeMap<SocketAddr, Target>) {
+    for Declared { app, private, .. } in declared {
+        for port in private
+            .iter()
+            .flat_map(|ports| ports.own.into_iter().chain([ports.port]))
+        {
+            let wildcards: [SocketAddr; 2] = [
+                (Ipv4Addr::UNSPECIFIED, port).into(),
+                (Ipv6Addr::UNSPECIFIED, port).into(),
+            ];
+            let wildcard = wildcards.into_iter().find(|address| wanted.contains_key(address));
+            for network in networks {
+                let address = SocketAddr::from((network.addr(), port));
+                let target = Target {
+                    app: app.clone(),
+                    port: None,
+                    clients: Some(*network),
+                    private: BTreeMap::new(),
+                };
+                match wanted.get_mut(&wildcard.unwrap_or(address)) {
+                    Some(published) if published.app == *app => {}
+                    Some(published) if wildcard.is_some() => {
+                        drop(published.private.insert(address.ip(), target))
+                    }
+                    _ => drop(wanted.insert(address, target)),
+                }
+            }
+        }
+    }
 }
 
 /// The addresses of this machine in a network. No app listens beyond loopback where the ingress does not.
@@ -297,13 +315,10 @@ async fn accept(listener: TcpListener, target: Target, reach: Reach, places: Arc
                 continue;
             }
         };
-        // Neighbours of the machine can route to a gateway, too.
-        if target
-            .clients
-            .is_some_and(|clients| !IpNet::from(clients).contains(&from.ip()))
-        {
+        let Ok(local) = client.local_addr() else { continue };
+        let Some(target) = target.of_connection(local.ip(), from.ip()) else {
             continue;
-        }
+        };
         let place = Arc::clone(&places).acquire_owned().await;
         let (Target { app, port, .. }, reach) = (target.clone(), reach.clone());
         tokio::spawn(async move {
@@ -317,5 +332,58 @@ async fn accept(listener: TcpListener, target: Target, reach: Reach, places: Arc
             }
             drop(place);
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PORT: u16 = 61_008;
+
+    /// The listeners when `bob` publishes the private port of `alice` at this address.
+    fn listeners(address: &str) -> BTreeMap<SocketAddr, Target> {
+        let declared = [
+            Declared {
+                app: Name("alice".to_owned()),
+                published: BTreeMap::new(),
+                publish_at: None,
+                private: Some(PrivatePorts {
+                    port: PORT,
+                    own: None,
+                }),
+            },
+            Declared {
+                app: Name("bob".to_owned()),
+                published: [(PORT, None)].into(),
+                publish_at: None,
+                private: None,
+            },
+        ];
+        let permitted = Permitted {
+            address: address.parse().unwrap(),
+            ports: vec![PORT..=PORT],
+        };
+        let mut wanted = published(&declared, &permitted, &mut BTreeMap::new());
+        add_private(&declared, &["172.18.0.1/16".parse().unwrap()], &mut wanted);
+        wanted
+    }
+
+    #[test]
+    fn a_published_port_never_gets_the_connections_of_a_private_port() {
+        for address in ["0.0.0.0", "::", "172.18.0.1"] {
+            let listeners = Vec::from_iter(listeners(address).into_values());
+            assert_eq!(listeners.len(), 1, "{address}");
+            let app = |local: &str, client: &str| {
+                let target = listeners[0].of_connection(local.parse().unwrap(), client.parse().unwrap());
+                target.map(|target| target.app.0.as_str())
+            };
+            assert_eq!(app("172.18.0.1", "172.18.0.2"), Some("alice"));
+            assert_eq!(app("::ffff:172.18.0.1", "::ffff:172.18.0.2"), Some("alice"));
+            assert_eq!(app("172.18.0.1", "10.0.0.9"), None);
+            if address != "172.18.0.1" {
+                assert_eq!(app("10.0.0.1", "10.0.0.9"), Some("bob"));
+            }
+        }
     }
 }

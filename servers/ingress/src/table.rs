@@ -29,6 +29,8 @@ pub(crate) struct Table {
     upstreams: HashMap<Name, Vec<Arc<Upstream>>>,
     /// Apps without an upstream whose next instance is about to start.
     replaced: BTreeSet<Name>,
+    /// The other HTTP apps without an upstream, whose `NAME.DOMAIN` answers 503.
+    unavailable: BTreeSet<Name>,
     /// By app, the narrowest first.
     options: HashMap<Name, Vec<(Route, RouteOptions)>>,
     /// The domain below which every app has a name.
@@ -80,6 +82,7 @@ impl Table {
             routes,
             active,
             replaced,
+            unavailable,
             options,
         } = routing;
         let options = options.into_iter().map(|(app, all)| {
@@ -115,6 +118,7 @@ impl Table {
             hosts,
             upstreams,
             replaced,
+            unavailable,
             options: options.collect(),
             domain,
         }
@@ -158,7 +162,10 @@ impl Table {
                 .strip_suffix('.')?
                 .to_owned(),
         );
-        (self.upstreams.contains_key(&name) || self.replaced.contains(&name)).then_some(name)
+        let is_known = self.upstreams.contains_key(&name)
+            || self.replaced.contains(&name)
+            || self.unavailable.contains(&name);
+        is_known.then_some(name)
     }
 
     pub(crate) fn has_host(&self, host: &str) -> bool {
@@ -278,6 +285,7 @@ mod tests {
         routing.routes.insert(route("h", "/new"), target("a", false));
         routing.active.insert(Name("a".into()), vec![active(1)]);
         routing.active.insert(Name("b".into()), vec![active(2)]);
+        routing.unavailable.insert(Name("stopped".into()));
         let table = Table::new(routing, Some("apps.test".into()), &HashMap::new());
         let port = |host: &str, path: &str| match table.find(host, path, &HeaderMap::new()) {
             RouteMatch::Upstream(upstream, _) => Some(upstream.port()),
@@ -292,6 +300,10 @@ mod tests {
         assert_eq!(port("c.apps.test", "/"), None);
         assert!(matches!(
             table.find("h", "/new", &HeaderMap::new()),
+            RouteMatch::Unavailable { .. }
+        ));
+        assert!(matches!(
+            table.find("stopped.apps.test", "/", &HeaderMap::new()),
             RouteMatch::Unavailable { .. }
         ));
         assert!(matches!(

@@ -25,6 +25,7 @@ pub use event::Event;
 pub(crate) use event::evolve;
 pub use grants::{Grants, Objects, missing, reading};
 pub(crate) use grants::{Needs, authorize};
+pub(crate) use query::grants_of_actor;
 pub use query::{
     grants_of, invitation, is_required, is_unnoted, last_used, role, roles, token, token_of, tokens,
 };

@@ -63,6 +63,16 @@ pub fn grants_of(view: &dyn View, name: &str, now: Millis) -> Result<Result<Gran
     }
 }
 
+/// The permissions of the actor of a command, for an area whose rules depend on its own state.
+pub(crate) fn grants_of_actor(view: &dyn View, ctx: &crate::core::Context) -> Result<Grants, Fault> {
+    match ctx.actor.token() {
+        Some(token) if is_required(view)? => {
+            Ok(grants_of(view, token, ctx.now)?.unwrap_or_else(|_| Grants::rules(Vec::new())))
+        }
+        _ => Ok(Grants::All),
+    }
+}
+
 /// The rules of all roles of a token. A role that was deleted allows nothing.
 pub(super) fn rules_of(
     view: &dyn View,

@@ -63,6 +63,13 @@ enum Field {
     /// Of routes in `RouteOptions`, which stands before it.
     Https(Vec<(Route, apps::HttpsOptions)>),
     Delivery(Box<apps::Delivery>),
+    Uses(BTreeSet<apps::Name>),
+    WebOnly,
+    ApprovedHosts(BTreeSet<String>),
+    /// This and the next two complete `Delivery`, which comes first.
+    EnvironmentBuildEnv(BTreeMap<String, Env>),
+    PreviewBuildEnv(Env),
+    PreviewInherit(bool),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -111,6 +118,27 @@ impl From<RouteOptions> for apps::RouteOptions {
     }
 }
 
+/// The fields of [`apps::ISOLATION_FEATURE_LEVEL`] that are set.
+fn isolation_fields(spec: &apps::Spec) -> Vec<Field> {
+    let environments = spec.delivery.environments.iter();
+    let build_envs: BTreeMap<String, Env> = environments
+        .filter(|(_, it)| !it.build_env.is_empty())
+        .map(|(name, it)| (name.clone(), it.build_env.clone()))
+        .collect();
+    let previews = spec.delivery.previews.as_ref();
+    let fields = [
+        spec.uses.clone().map(Field::Uses),
+        spec.web_only.then_some(Field::WebOnly),
+        (!spec.approved_hosts.is_empty()).then(|| Field::ApprovedHosts(spec.approved_hosts.clone())),
+        (!build_envs.is_empty()).then_some(Field::EnvironmentBuildEnv(build_envs)),
+        previews
+            .filter(|it| !it.build_env.is_empty())
+            .map(|it| Field::PreviewBuildEnv(it.build_env.clone())),
+        previews.and_then(|it| it.inherit).map(Field::PreviewInherit),
+    ];
+    fields.into_iter().flatten().collect()
+}
+
 /// The fields of [`pushes::FEATURE_LEVEL`] that are set.
 fn delivery_fields(spec: &apps::Spec) -> Vec<Field> {
     let https = spec
@@ -151,7 +179,9 @@ fn later_fields(spec: &apps::Spec) -> Vec<Field> {
 /// The lowest feature level whose members all understand this declaration.
 pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
     let has_fields = matches!(Spec::from(spec.clone()).protocol, Protocol::With(..));
-    if !delivery_fields(spec).is_empty() {
+    if !isolation_fields(spec).is_empty() {
+        apps::ISOLATION_FEATURE_LEVEL
+    } else if !delivery_fields(spec).is_empty() {
         pushes::FEATURE_LEVEL
     } else if !later_fields(spec).is_empty() {
         deployments::PROCESSES_FEATURE_LEVEL
@@ -166,7 +196,10 @@ pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
 
 impl From<apps::Spec> for Spec {
     fn from(spec: apps::Spec) -> Self {
-        let later = later_fields(&spec).into_iter().chain(delivery_fields(&spec));
+        let later = later_fields(&spec)
+            .into_iter()
+            .chain(delivery_fields(&spec))
+            .chain(isolation_fields(&spec));
         let Container {
             dockerfile,
             base_image,
@@ -266,6 +299,26 @@ impl From<Spec> for apps::Spec {
                     }
                 }
                 Field::Delivery(delivery) => spec.delivery = delivery,
+                Field::Uses(uses) => spec.uses = Some(uses),
+                Field::WebOnly => spec.web_only = true,
+                Field::ApprovedHosts(hosts) => spec.approved_hosts = hosts,
+                Field::EnvironmentBuildEnv(build_envs) => {
+                    for (name, build_env) in build_envs {
+                        if let Some(environment) = spec.delivery.environments.get_mut(&name) {
+                            environment.build_env = build_env;
+                        }
+                    }
+                }
+                Field::PreviewBuildEnv(build_env) => {
+                    if let Some(previews) = &mut spec.delivery.previews {
+                        previews.build_env = build_env;
+                    }
+                }
+                Field::PreviewInherit(inherit) => {
+                    if let Some(previews) = &mut spec.delivery.previews {
+                        previews.inherit = Some(inherit);
+                    }
+                }
                 Field::Ignored(ignored) => spec.container.ignored = ignored,
             }
         }

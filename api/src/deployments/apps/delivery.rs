@@ -73,6 +73,15 @@ pub struct Environment {
     /// Whether each new commit of its ref is deployed; as `push.deploy` if not said.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deploy: Option<bool>,
+    /// Build variables, added to the app's plain build variables.
+    #[serde(
+        skip_serializing_if = "BTreeMap::is_empty",
+        deserialize_with = "crate::wire::text::map"
+    )]
+    pub build_env: BTreeMap<String, String>,
+    /// Build variables that get the value of a secret, with its name. The app's build secrets are not inherited.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub build_secrets: BTreeMap<String, String>,
 }
 
 /// An environment for each branch, made and removed with it.
@@ -105,6 +114,29 @@ pub struct Previews {
     /// Variables that get the value of a secret, with its name. Whoever may push a branch can read them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
+    /// Build variables, added to the app's plain build variables.
+    #[serde(
+        skip_serializing_if = "BTreeMap::is_empty",
+        deserialize_with = "crate::wire::text::map"
+    )]
+    pub build_env: BTreeMap<String, String>,
+    /// Build variables that get the value of a secret, with its name. The app's build secrets are not inherited.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub build_secrets: BTreeMap<String, String>,
+    /// Whether previews get the app's plain variables and run its release command and workers, so that any branch can reach
+    /// production's data. `false` for the previews that a first push enables; `true` by default for declared previews.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub inherit: Option<bool>,
+}
+
+impl Previews {
+    /// The warning for an app whose previews are not isolated.
+    pub fn inheritance_warning(app: &str) -> String {
+        format!(
+            "previews of `{app}` inherit its plain variables and run its release command and workers, so any branch can \
+             change production's data; override the variables in `previews.env`, or run `onward app set {app} --preview-inherit false`"
+        )
+    }
 }
 
 type Parts = (Push, BTreeMap<String, Environment>, Option<Previews>);
@@ -112,12 +144,15 @@ type Parts = (Push, BTreeMap<String, Environment>, Option<Previews>);
 pub(super) fn to_log((push, environments, previews): Parts) -> Result<apps::Delivery, Invalid> {
     let environment = |(name, it): (String, Environment)| {
         let env = with_secrets(&format!("environments.{name}.secrets"), it.env, it.secrets)?;
+        let field = format!("environments.{name}.build_secrets");
+        let build_env = with_secrets(&field, it.build_env, it.build_secrets)?;
         let routes = routes_to_log(it.routes);
         Ok((
             name,
             apps::Environment {
                 reference: it.reference,
                 env,
+                build_env,
                 routes,
                 replicas: it.replicas,
                 deploy: it.deploy,
@@ -133,6 +168,8 @@ pub(super) fn to_log((push, environments, previews): Parts) -> Result<apps::Deli
             limit: it.limit.unwrap_or(usual.limit),
             expire_s: it.expire_s.unwrap_or(usual.expire_s),
             env: with_secrets("previews.secrets", it.env, it.secrets)?,
+            build_env: with_secrets("previews.build_secrets", it.build_env, it.build_secrets)?,
+            inherit: it.inherit,
         })
     });
     let report = push.report.map(|forge| match forge {
@@ -169,9 +206,12 @@ pub(super) fn from_log(
             without_secrets(it.env),
             it.routes.into_iter().map(Route::from).collect(),
         );
+        let (build_env, build_secrets) = without_secrets(it.build_env);
         (
             name,
             Environment {
+                build_env,
+                build_secrets,
                 reference: it.reference,
                 env,
                 secrets,
@@ -184,7 +224,11 @@ pub(super) fn from_log(
     let usual = apps::Previews::default();
     let previews = previews.map(|it| {
         let (env, secrets) = without_secrets(it.env);
+        let (build_env, build_secrets) = without_secrets(it.build_env);
         Previews {
+            build_env,
+            build_secrets,
+            inherit: it.inherit,
             host: it.host,
             branches: Some(it.branches).filter(|branches| *branches != usual.branches),
             pull_requests: it.pull_requests,

@@ -1,12 +1,12 @@
 //! Apps in manifests.
 
-use super::wire::Spec;
+use super::wire::{Spec, preview_warning};
 use crate::manifest::{Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
 use crate::wire::Invalid;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances;
-use onward_statemachine::{Command, Fault, Revision, View};
+use onward_statemachine::{Command, Fault, Revision, View, system};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -30,6 +30,14 @@ impl App {
     }
 }
 
+/// The warning for a command that declares previews which inherit from production.
+pub(crate) fn warning(view: &dyn View, command: &Command) -> Result<Option<String>, Fault> {
+    match command {
+        Command::Apps(apps::Command::Set { name, spec, .. }) => preview_warning(view, name, spec),
+        _ => Ok(None),
+    }
+}
+
 impl Kind for App {
     type Desired = (Name, Box<apps::Spec>);
     const OF: access::Kind = access::Kind::App;
@@ -40,6 +48,10 @@ impl Kind for App {
     fn wanted(self) -> Result<Self::Desired, Invalid> {
         Ok((Name(self.name), Box::new(self.spec.try_into()?)))
     }
+    fn stored((name, mut spec): Self::Desired, view: &dyn View) -> Result<Self::Desired, Fault> {
+        apps::resolve_previews(view, &name, &mut spec)?;
+        Ok((name, spec))
+    }
     fn present((name, _): &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
         Ok(apps::get(view, name)?.map(|row| (App::new(name.clone(), row.spec), row.modified)))
     }
@@ -48,11 +60,12 @@ impl Kind for App {
     }
     fn needs_deploy((name, spec): &Self::Desired, view: &dyn View) -> Result<bool, Fault> {
         let mut needs = instances::needs_deploy(view, name, spec)?;
+        let level = system::gate(view)?.feature_level;
         for (environment, differences) in &spec.delivery.environments {
             needs |= instances::needs_deploy(
                 view,
                 &apps::environment_name(name, environment),
-                &spec.environment(name, differences),
+                &spec.environment(name, differences, level),
             )?;
         }
         Ok(needs)

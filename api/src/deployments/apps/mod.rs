@@ -6,6 +6,7 @@ mod delivery;
 pub(crate) mod manifest;
 mod parts;
 mod routes;
+pub(crate) mod server_names;
 mod spec;
 mod state;
 pub mod wire;
@@ -60,6 +61,8 @@ codes!(apps::Refusal {
     NameTaken => 409 "app_name_taken",
     Member => 400 "app_environment",
     NoPreview => 409 "app_no_preview",
+    HostTaken => 409 "app_host_taken",
+    HostReserved => 403 "app_host_reserved",
 });
 
 pub(crate) fn delete(app: AppName) -> Result<Command, Invalid> {

@@ -7,7 +7,7 @@ use crate::wire::Invalid;
 use onward_statemachine::compat;
 use onward_statemachine::deployments::apps::{self, Env, EnvValue};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use utoipa::ToSchema;
 
 /// The full declaration of an app, without its name. It gains fields over time: start from the default.
@@ -153,6 +153,9 @@ pub struct Spec {
     /// An environment for each branch, as the app `APP-BRANCH`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previews: Option<Previews>,
+    /// The apps whose `NAME_HOST` and `NAME_PORT` variables this app gets, at most 128. By default it gets those of all apps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uses: Option<BTreeSet<String>>,
 }
 
 impl Default for Spec {
@@ -197,6 +200,7 @@ impl Default for Spec {
             push: Push::default(),
             environments: BTreeMap::new(),
             previews: None,
+            uses: None,
         }
     }
 }
@@ -392,7 +396,7 @@ impl From<apps::Route> for Route {
 
 /// Routes as the log has them: sorted, and none twice.
 pub(super) fn routes_to_log(routes: Vec<Route>) -> Vec<apps::Route> {
-    let sorted = std::collections::BTreeSet::from_iter(routes).into_iter();
+    let sorted = BTreeSet::from_iter(routes).into_iter();
     sorted
         .map(|Route { host, path }| apps::Route { host, path })
         .collect()
@@ -517,6 +521,9 @@ impl TryFrom<Spec> for apps::Spec {
                 .collect(),
             lineage: apps::Lineage::default(),
             delivery: Box::new(delivery::to_log((spec.push, spec.environments, spec.previews))?),
+            uses: spec.uses.map(|uses| uses.into_iter().map(apps::Name).collect()),
+            web_only: false,
+            approved_hosts: BTreeSet::new(),
         })
     }
 }
@@ -538,6 +545,7 @@ impl From<apps::Spec> for Spec {
             push,
             environments,
             previews,
+            uses: spec.uses.map(|uses| uses.into_iter().map(|app| app.0).collect()),
             image: spec.source.full_image(),
             archive: spec.source.archive().map(str::to_owned),
             dockerfile: spec.container.dockerfile,

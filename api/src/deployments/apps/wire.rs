@@ -81,11 +81,13 @@ impl App {
         let release = release
             .map(|number| onward_statemachine::deployments::releases::get(view, &name, number))
             .transpose()?;
+        let mut notes = release
+            .flatten()
+            .map(|it| it.spec.lineage.findings.notes)
+            .unwrap_or_default();
+        notes.extend(preview_warning(view, &name, &row.spec)?.map(|text| format!("warning: {text}")));
         Ok(App {
-            notes: release
-                .flatten()
-                .map(|it| it.spec.lineage.findings.notes)
-                .unwrap_or_default(),
+            notes,
             data: data.map(Data::from),
             trouble: trouble.map(|trouble| trouble.as_str().to_owned()),
             needs_deploy,
@@ -131,6 +133,18 @@ impl From<(apps::Name, apps::App, Option<instances::Serving>)> for App {
             notes: Vec::new(),
         }
     }
+}
+
+/// The warning for an app whose previews are not isolated.
+pub(super) fn preview_warning(
+    view: &dyn View,
+    name: &apps::Name,
+    spec: &apps::Spec,
+) -> Result<Option<String>, Fault> {
+    if spec.delivery.previews.is_none() || spec.isolates_previews(name) && apps::enforces_isolation(view)? {
+        return Ok(None);
+    }
+    Ok(Some(Previews::inheritance_warning(&name.0)))
 }
 
 /// Creates an app, or replaces its declaration.

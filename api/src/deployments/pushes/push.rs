@@ -12,7 +12,7 @@ use crate::server::app::App;
 use crate::server::request::Call;
 use futures::Stream;
 use onward_node::{Contents, Freshness, Pack, Received};
-use onward_statemachine::deployments::apps::{self, Name, Previews, SourceId, Spec};
+use onward_statemachine::deployments::apps::{self, Name, SourceId, Spec};
 use onward_statemachine::deployments::instances;
 use onward_statemachine::deployments::pushes::{self, BRANCHES};
 use onward_statemachine::{Actor, Command, Fault, Revision, View, files};
@@ -225,7 +225,7 @@ impl Push {
         };
         let kind = AppKind::of(contents).ok_or_else(|| detect::undetected(app, branch, contents))?;
         let mut spec = kind.declaration(app, branch);
-        spec.delivery.previews = Some(Previews::default());
+        spec.delivery.previews = self.read(apps::automatic_previews);
         if self.app.session.permit(&set(&spec, Revision(0))).is_err() {
             spec.delivery.previews = None;
         }

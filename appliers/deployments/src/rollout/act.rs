@@ -227,7 +227,9 @@ impl Worker {
                 let reason = format!("node {node} is out of contact");
                 ended(&id, node, Ending::Lost, reason)
             }
-            Action::ReportExit { id, reason } if reason == WITH_CLUSTER => {
+            Action::ReportExit { id, reason }
+                if reason == WITH_CLUSTER || self.is_finished_worker(&id, &reason) =>
+            {
                 ended(&id, self.node, Ending::Stopped, reason)
             }
             Action::ReportExit { id, reason } => ended(&id, self.node, Ending::Exited, reason),
@@ -400,6 +402,16 @@ impl Worker {
     /// The user that builds and apps run as.
     pub(crate) async fn user(&self) -> Result<User, Failure> {
         Ok(self.users.ready().await?)
+    }
+
+    /// Whether an instance is a worker that exited successfully. Queue workers do that to release their memory, and expect to be
+    /// started again, so it is not a crash.
+    fn is_finished_worker(&self, id: &InstanceId, reason: &str) -> bool {
+        let instance = self
+            .reader
+            .read(|view| instances::instance(view, &id.app, id.release, id.ordinal));
+        instance.is_some_and(|it| !it.process_name.is_web())
+            && crate::logs::without_output(reason) == crate::driver::exit(0)
     }
 
     async fn start(&self, app: &Name, rollout: &Rollout) -> Result<StepEnd, ActError> {

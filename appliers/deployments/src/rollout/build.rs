@@ -1,8 +1,7 @@
 //! The first two steps of a rollout: its commit is fetched, and built unless that was done before.
 
 use super::act::{ActError, Failure, PROPOSE_MS, StepEnd, Worker};
-use super::artifacts::{Artifact, Code, bare};
-use crate::procfile;
+use super::artifacts::{Artifact, Code};
 use onward_statemachine::deployments::apps::{self, Findings, Name, Source, SourceId, Spec};
 use onward_statemachine::deployments::builds::{self, Inputs};
 use onward_statemachine::deployments::instances::{self, Kind, Progress, Rollout, RolloutNumber};
@@ -155,18 +154,7 @@ impl Worker {
                 _ => Findings::default(),
             },
         };
-        if spec.reads_procfile() {
-            let tree = match &made {
-                Artifact::Tree(tree) => tree.clone(),
-                Artifact::Image(_) => self.make_tree(code, &bare(inputs)).await?,
-            };
-            let lasting = |reason| Failure {
-                reason,
-                permanent: true,
-            };
-            spec.lineage.findings.procfile = procfile::read(&tree).map_err(lasting)?;
-            apps::check_procfile(&spec).map_err(|refusal| lasting(refusal.to_string()))?;
-        }
+        self.inspect(code, &mut spec, inputs, &made).await?;
         if spec.before().is_some() {
             let program = self.program(code.app, &spec, inputs, made).await?;
             self.prepare_release(code.app, &spec, program, &self.builds.log_file(code.app, inputs))

@@ -14,6 +14,7 @@ mod check;
 mod data;
 mod drain;
 mod explain;
+mod inspect;
 mod jobs;
 mod observe;
 mod plan;

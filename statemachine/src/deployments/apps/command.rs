@@ -1,7 +1,8 @@
+use super::hosts::Hosts;
 use super::types::*;
 use super::validate::check_spec;
-use super::{Event, Parent, environment_name, family, query};
-use crate::access::{Kind, Needs, Objects, Verb};
+use super::{Event, Parent, claims, enforces_isolation, environment_name, family, query, resolve_previews};
+use crate::access::{self, Kind, Needs, Objects, Verb};
 use crate::compat::app_spec;
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, Properties, Revision, Stop, View, check_label,
@@ -249,15 +250,25 @@ pub enum Refusal {
     Member { app: Name, reason: String },
     #[error("app `{app}` has no preview for branch `{branch}`")]
     NoPreview { app: Name, branch: String },
+    /// A route on the host of another app.
+    #[error("host `{host}` belongs to app `{owner}`: adding a route on it requires `write app/{owner}`")]
+    HostTaken { host: String, owner: Name },
+    /// A route on a host that the site reserves.
+    #[error("host `{host}` {reason}: adding a route on it requires `{permission}`")]
+    HostReserved {
+        host: String,
+        reason: String,
+        permission: String,
+    },
 }
 
 pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
     Err(Stop::Refuse(refusal))
 }
 
-pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
+pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
     match command {
-        Command::Set { name, spec, expect } => decide_set(view, name, spec, *expect),
+        Command::Set { name, spec, expect } => decide_set(view, ctx, name, spec, *expect),
         Command::Delete { name, expect } => {
             let app = expected(view, name, *expect)?;
             if app.deleting {
@@ -294,6 +305,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
 
 fn decide_set(
     view: &dyn View,
+    ctx: &Context,
     name: &Name,
     spec: &Spec,
     expect: Option<Revision>,
@@ -303,6 +315,24 @@ fn decide_set(
     check_expected(name, before.as_ref(), expect)?;
     let mut spec = Box::new(spec.clone());
     spec.delivery.parent = before.as_ref().and_then(|app| app.spec.delivery.parent.clone());
+    let stored = before.as_ref().map(|app| &app.spec);
+    spec.web_only = stored.is_some_and(|it| it.web_only);
+    spec.approved_hosts = stored.map(|it| it.approved_hosts.clone()).unwrap_or_default();
+    let hosts = Hosts::read(view)?;
+    let grants = access::grants_of_actor(view, ctx)?;
+    let is_deleting = before.as_ref().is_some_and(|app| app.deleting);
+    if enforces_isolation(view)? && spec.delivery.parent.is_none() && !is_deleting {
+        resolve_previews(view, name, &mut spec)?;
+        claims::check_build_variables(stored, &spec)?;
+        claims::check_ports(view, name, stored, &spec)?;
+        hosts.claim(&grants, name, stored, &mut spec)?;
+        if stored == Some(&*spec) {
+            // Environments and previews may have been derived at an earlier feature level.
+            return Ok(Accepted::events(family::follow(
+                view, &hosts, &grants, name, &spec,
+            )?));
+        }
+    }
     match (&before, &spec.delivery.parent) {
         (Some(app), _) if app.deleting => return refuse(Refusal::Deleting { app: name.clone() }),
         (Some(app), _) if app.spec == *spec => return Ok(Accepted::unchanged()),
@@ -321,7 +351,7 @@ fn decide_set(
         _ => {}
     }
     check_claims(view, name, &spec)?;
-    let others = family::follow(view, name, &spec)?;
+    let others = family::follow(view, &hosts, &grants, name, &spec)?;
     Ok(Accepted::events(
         [
             vec![Event::Set {

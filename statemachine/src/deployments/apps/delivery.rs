@@ -1,10 +1,12 @@
 //! How the code of an app comes to it, and the apps that its declaration makes besides: environments and previews.
 
 use super::container::refuse;
-use super::{Backup, Env, Name, Refusal, Route, Source, Spec};
-use crate::core::{Millis, check_label};
+use super::{
+    Backup, Env, ISOLATION_FEATURE_LEVEL, Name, Refusal, Route, Source, Spec, enforces_isolation, query,
+};
+use crate::core::{Fault, Millis, View, check_label};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What stands for the branch in the host of previews.
 pub const BRANCH: &str = "{branch}";
@@ -57,6 +59,9 @@ pub struct Environment {
     pub replicas: Option<u32>,
     /// In the place of [`Push::deploy`].
     pub deploy: Option<bool>,
+    /// Added to the app's plain build variables. Stored by [`Spec`].
+    #[serde(skip)]
+    pub build_env: Env,
 }
 
 /// An app for each branch.
@@ -73,6 +78,13 @@ pub struct Previews {
     pub expire_s: u32,
     /// As [`Environment::env`].
     pub env: Env,
+    /// As [`Environment::build_env`]. Stored by [`Spec`].
+    #[serde(skip)]
+    pub build_env: Env,
+    /// Whether previews get the app's plain variables, release command and workers; see [`Spec::isolates_previews`]. Stored by
+    /// [`Spec`].
+    #[serde(skip)]
+    pub inherit: Option<bool>,
 }
 
 impl Default for Previews {
@@ -84,6 +96,8 @@ impl Default for Previews {
             limit: 5,
             expire_s: 7 * 24 * 3600,
             env: Env::new(),
+            build_env: Env::new(),
+            inherit: None,
         }
     }
 }
@@ -93,6 +107,35 @@ impl Previews {
     pub fn end(&self, pushed: Millis) -> Option<Millis> {
         (self.expire_s > 0).then_some(Millis(pushed.0 + u64::from(self.expire_s) * 1000))
     }
+}
+
+/// The previews of an app that a push creates. There are none until the cluster can isolate them from production.
+pub fn automatic_previews(view: &dyn View) -> Result<Option<Previews>, Fault> {
+    let isolated = Previews {
+        inherit: Some(false),
+        ..Previews::default()
+    };
+    Ok(enforces_isolation(view)?.then_some(isolated))
+}
+
+/// Decides whether previews that specify nothing (`previews: {}`) inherit.
+///
+/// Isolated previews stay isolated: older clients drop `inherit` when they change any other field. Other previews are marked as
+/// inheriting if they could be mistaken for those that a push enabled.
+pub fn resolve_previews(view: &dyn View, app: &Name, spec: &mut Spec) -> Result<(), Fault> {
+    if spec.delivery.previews != Some(Previews::default()) || !enforces_isolation(view)? {
+        return Ok(());
+    }
+    let inherit = if query::get(view, app)?.is_some_and(|row| row.spec.isolates_previews(app)) {
+        Some(false)
+    } else {
+        spec.isolates_previews(app).then_some(true)
+    };
+    spec.delivery.previews = Some(Previews {
+        inherit,
+        ..Previews::default()
+    });
+    Ok(())
 }
 
 /// The app whose declaration makes another.
@@ -156,8 +199,8 @@ impl Spec {
         } = &*self.delivery;
         let others = environments
             .values()
-            .map(|it| &it.env)
-            .chain(previews.iter().map(|it| &it.env));
+            .flat_map(|it| [&it.env, &it.build_env])
+            .chain(previews.iter().flat_map(|it| [&it.env, &it.build_env]));
         let others = others
             .flatten()
             .filter_map(|(variable, value)| Some((variable.as_str(), value.secret()?)));
@@ -184,8 +227,21 @@ impl Spec {
             })
     }
 
-    /// The declaration of an environment of `app`.
-    pub fn environment(&self, app: &Name, environment: &Environment) -> Spec {
+    /// Whether the previews of `app` are isolated from production, once the cluster is at [`ISOLATION_FEATURE_LEVEL`].
+    ///
+    /// Before that level, a first push stored the default previews without a marker. Those count as isolated.
+    pub fn isolates_previews(&self, app: &Name) -> bool {
+        let Some(previews) = &self.delivery.previews else {
+            return false;
+        };
+        match previews.inherit {
+            Some(inherit) => !inherit,
+            None => *previews == Previews::default() && self.source.pushed_to().as_ref() == Some(app),
+        }
+    }
+
+    /// The declaration of an environment of `app`, at a feature level.
+    pub fn environment(&self, app: &Name, environment: &Environment, level: u32) -> Spec {
         let mut spec = self.clone();
         if let Some(own) = &environment.reference {
             let (Source::Repository { reference, .. }
@@ -195,6 +251,11 @@ impl Spec {
         }
         spec.env.retain(|_, value| value.secret().is_none());
         spec.env.extend(environment.env.clone());
+        if level >= ISOLATION_FEATURE_LEVEL {
+            spec.build_env.retain(|_, value| value.secret().is_none());
+        }
+        spec.build_env.extend(environment.build_env.clone());
+        spec.approved_hosts.clear();
         spec.routes.clone_from(&environment.routes);
         spec.route_options.retain(|route, _| {
             route.host.is_empty() || environment.routes.iter().any(|it| it.host == route.host)
@@ -217,7 +278,7 @@ impl Spec {
     }
 
     /// The declaration of the preview of a branch: an environment with one copy, and without jobs and backups.
-    pub(super) fn preview(&self, app: &Name, branch: &str) -> Option<Spec> {
+    pub(super) fn preview(&self, app: &Name, branch: &str, level: u32) -> Option<Spec> {
         let previews = self.delivery.previews.as_ref()?;
         let route = |host: &String| Route {
             host: host.replace(BRANCH, &slug(app, branch)),
@@ -229,8 +290,17 @@ impl Spec {
             routes: previews.host.iter().map(route).collect(),
             replicas: Some(1),
             deploy: Some(true),
+            build_env: previews.build_env.clone(),
         };
-        let mut spec = self.environment(app, &environment);
+        let mut spec = self.environment(app, &environment, level);
+        if level >= ISOLATION_FEATURE_LEVEL && self.isolates_previews(app) {
+            spec.env = environment.env;
+            spec.build_env = environment.build_env;
+            spec.uses = Some(BTreeSet::new());
+            spec.before = None;
+            spec.workers.clear();
+            spec.web_only = true;
+        }
         spec.jobs.clear();
         spec.backup = Backup {
             scheduled: false,
@@ -308,7 +378,69 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::{EnvValue, ProcessName};
     use super::*;
+
+    fn shop(previews: Previews) -> (Name, Spec) {
+        let app = Name("shop".to_owned());
+        let mut spec = Spec::of(Source::of_pushes(&app, "main"));
+        let plain = |name: &str| (name.to_owned(), EnvValue::Plain("production".to_owned()));
+        spec.env = [plain("DATABASE_URL")].into();
+        spec.build_env = [
+            plain("API_URL"),
+            ("NPM_TOKEN".to_owned(), EnvValue::Secret("npm".to_owned())),
+        ]
+        .into();
+        spec.before = Some("./migrate".to_owned());
+        spec.delivery.previews = Some(previews);
+        (app, spec)
+    }
+
+    fn preview_at(level: u32, previews: Previews) -> Spec {
+        let (app, spec) = shop(previews);
+        let mut preview = spec.preview(&app, "fix", level).expect("previews are on");
+        preview.lineage.findings.procfile = ["web", "release", "mail"]
+            .map(|name| (ProcessName(name.to_owned()), "true".to_owned()))
+            .into();
+        preview
+    }
+
+    #[test]
+    fn previews_that_a_push_enabled_get_nothing_from_production() {
+        // Without a marker, as earlier releases stored them, and with one.
+        for inherit in [None, Some(false)] {
+            let previews = Previews {
+                inherit,
+                ..Previews::default()
+            };
+            let preview = preview_at(ISOLATION_FEATURE_LEVEL, previews);
+            assert!(preview.env.is_empty() && preview.build_env.is_empty());
+            assert_eq!(preview.uses, Some(BTreeSet::new()));
+            assert_eq!(preview.before(), None);
+            assert_eq!(preview.process_names(), [ProcessName::default()]);
+        }
+        let earlier = preview_at(ISOLATION_FEATURE_LEVEL - 1, Previews::default());
+        assert_eq!((earlier.env.len(), earlier.build_env.len()), (1, 2));
+    }
+
+    #[test]
+    fn declared_previews_inherit_plain_variables_and_name_their_own_build_secrets() {
+        let previews = Previews {
+            build_env: [("OWN".to_owned(), EnvValue::Secret("preview".to_owned()))].into(),
+            ..Previews::default()
+        };
+        assert!(
+            shop(previews.clone())
+                .1
+                .all_secrets()
+                .any(|(_, name)| name == "preview")
+        );
+        let preview = preview_at(ISOLATION_FEATURE_LEVEL, previews);
+        assert!(preview.env.contains_key("DATABASE_URL"));
+        assert_eq!(Vec::from_iter(preview.build_env.keys()), ["API_URL", "OWN"]);
+        assert_eq!(preview.before(), Some("./migrate"));
+        assert_eq!(preview.process_names().len(), 2);
+    }
 
     #[test]
     fn every_branch_makes_a_name() {

@@ -1,27 +1,37 @@
 //! The apps that one declaration makes: decided together, so that all of them change or none.
 
 use super::command::{Refusal, check_declaration, check_shape, refuse};
-use super::{App, Event, Name, Spec, environment_name, preview_name, query};
+use super::hosts::Hosts;
+use super::{App, Event, Name, Spec, enforces_isolation, environment_name, preview_name, query};
+use crate::access::Grants;
 use crate::core::{Fault, Stop, View};
+use crate::log::system;
 use std::collections::BTreeMap;
 
 /// The events that make the environments and previews of an app follow its new declaration.
-pub(super) fn follow(view: &dyn View, app: &Name, spec: &Spec) -> Result<Vec<Event>, Stop<Refusal>> {
+pub(super) fn follow(
+    view: &dyn View,
+    hosts: &Hosts<'_>,
+    grants: &Grants,
+    app: &Name,
+    spec: &Spec,
+) -> Result<Vec<Event>, Stop<Refusal>> {
+    let level = system::gate(view)?.feature_level;
     let environments = spec.delivery.environments.iter();
     let mut declared: BTreeMap<Name, Spec> = environments
-        .map(|(name, it)| (environment_name(app, name), spec.environment(app, it)))
+        .map(|(name, it)| (environment_name(app, name), spec.environment(app, it, level)))
         .collect();
     let mut events = Vec::new();
     for (name, row) in query::children(view, app)? {
         let preview = branch_of(&row).filter(|branch| spec.previews(branch));
-        match preview.and_then(|branch| spec.preview(app, branch)) {
+        match preview.and_then(|branch| spec.preview(app, branch, level)) {
             _ if declared.contains_key(&name) => {}
             Some(preview) => drop(declared.insert(name, preview)),
             None => events.push(release(name, row)),
         }
     }
     // A declaration that no preview could have is refused now, and not when a branch comes.
-    if let Some(example) = spec.preview(app, "branch") {
+    if let Some(example) = spec.preview(app, "branch", level) {
         let name = preview_name(app, "branch");
         check_shape(view, &name, &example).map_err(within(&name))?;
     }
@@ -35,7 +45,7 @@ pub(super) fn follow(view: &dyn View, app: &Name, spec: &Spec) -> Result<Vec<Eve
                 });
             }
         }
-        events.extend(declare(view, name, member.clone())?);
+        events.extend(declare(view, hosts, grants, name, member.clone())?);
     }
     Ok(events)
 }
@@ -47,13 +57,51 @@ pub(super) fn preview(
     parent: &Spec,
     branch: &str,
 ) -> Result<Option<Event>, Stop<Refusal>> {
-    match parent.preview(app, branch).filter(|_| parent.previews(branch)) {
-        Some(spec) => declare(view, &preview_name(app, branch), spec),
+    let level = system::gate(view)?.feature_level;
+    match parent
+        .preview(app, branch, level)
+        .filter(|_| parent.previews(branch))
+    {
+        Some(spec) => {
+            let nobody = Grants::rules(Vec::new());
+            declare(
+                view,
+                &Hosts::read(view)?,
+                &nobody,
+                &preview_name(app, branch),
+                spec,
+            )
+        }
         None => refuse(Refusal::NoPreview {
             app: app.clone(),
             branch: branch.to_owned(),
         }),
     }
+}
+
+/// The declaration of an environment or a preview by today's rules; `None` for other apps. Its stored declaration differs if it
+/// was derived at an earlier feature level.
+pub(crate) fn rederived(view: &dyn View, name: &Name, stored: &Spec) -> Result<Option<Spec>, Fault> {
+    let Some(parent) = &stored.delivery.parent else {
+        return Ok(None);
+    };
+    let Some(App { spec, .. }) = query::get(view, &parent.app)? else {
+        return Ok(None);
+    };
+    let level = system::gate(view)?.feature_level;
+    let derived = match &parent.branch {
+        Some(branch) => spec.preview(&parent.app, branch, level),
+        None => {
+            let mut environments = spec.delivery.environments.iter();
+            let own = environments.find(|(it, _)| environment_name(&parent.app, it) == *name);
+            own.map(|(_, it)| spec.environment(&parent.app, it, level))
+        }
+    };
+    Ok(derived.map(|derived| Spec {
+        paused: stored.paused,
+        approved_hosts: stored.approved_hosts.clone(),
+        ..derived
+    }))
 }
 
 /// The events for the environments and previews of an app that is deleted.
@@ -78,8 +126,15 @@ fn branch_of(row: &App) -> Option<&str> {
     row.spec.delivery.parent.as_ref()?.branch.as_deref()
 }
 
-fn declare(view: &dyn View, name: &Name, mut spec: Spec) -> Result<Option<Event>, Stop<Refusal>> {
-    if let Some(before) = query::get(view, name)? {
+fn declare(
+    view: &dyn View,
+    hosts: &Hosts<'_>,
+    grants: &Grants,
+    name: &Name,
+    mut spec: Spec,
+) -> Result<Option<Event>, Stop<Refusal>> {
+    let before = query::get(view, name)?;
+    if let Some(before) = &before {
         let (was, is) = (&before.spec.delivery.parent, &spec.delivery.parent);
         let may_take = match (was, is) {
             (Some(was), Some(is)) => was.app == is.app && (is.branch.is_none() || was == is),
@@ -99,9 +154,15 @@ fn declare(view: &dyn View, name: &Name, mut spec: Spec) -> Result<Option<Event>
             return refuse(Refusal::NameTaken { app: name.clone() });
         }
         spec.paused = before.spec.paused;
-        if before.spec == spec {
-            return Ok(None);
-        }
+    }
+    let stored = before.as_ref().map(|row| &row.spec);
+    if enforces_isolation(view)? {
+        hosts
+            .claim(grants, name, stored, &mut spec)
+            .map_err(within(name))?;
+    }
+    if stored == Some(&spec) {
+        return Ok(None);
     }
     check_declaration(view, name, &spec).map_err(within(name))?;
     Ok(Some(Event::Set {

@@ -10,31 +10,42 @@
 //!
 //! Limits: [`ENV_ENTRIES_MAX`], [`ENV_BYTES_MAX`], [`ROUTES_MAX`], [`COMMAND_BYTES_MAX`], [`URL_BYTES_MAX`].
 
+mod alarms;
 mod archive;
 mod backup;
 mod check;
+mod claims;
 mod command;
 mod container;
 mod delivery;
 mod event;
 mod family;
+mod hosts;
 mod lineage;
 mod processes;
 mod query;
 mod route_options;
 mod site;
 mod source;
+#[cfg(test)]
+mod tests;
 mod types;
 mod validate;
 
+pub use alarms::alarms;
 pub use archive::{ARCHIVE_HOLDERS, archive_holder, archive_id, archived};
 pub use backup::{BACKUPS_KEPT_DEFAULT, Backup};
 pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use container::{Container, Instruction, at as image_at, digest, digest_of};
-pub use delivery::{Delivery, Environment, Forge, Parent, Previews, Push, environment_name, preview_name};
+pub use delivery::{
+    BRANCH, Delivery, Environment, Forge, Parent, Previews, Push, automatic_previews, environment_name,
+    preview_name, resolve_previews,
+};
 pub use event::Event;
 pub(crate) use event::evolve;
+pub(crate) use family::rederived;
+pub(crate) use hosts::foreign_owner;
 pub use lineage::{Findings, ForeignBuild, Lineage, REBUILT};
 pub use processes::{Process, ProcessName, Procfile, check_procfile};
 pub use query::{children, get, list, route_owner, routes};
@@ -44,3 +55,13 @@ pub use source::{Source, pushed_to};
 pub(crate) use types::TABLES;
 pub use types::*;
 pub use validate::{check_reference, check_repository};
+
+use crate::core::{Fault, View};
+
+/// The feature level that separates apps from each other: isolated previews, host ownership, reserved ports and `uses`.
+pub const ISOLATION_FEATURE_LEVEL: u32 = 11;
+
+/// Whether the cluster is at [`ISOLATION_FEATURE_LEVEL`].
+pub fn enforces_isolation(view: &dyn View) -> Result<bool, Fault> {
+    Ok(crate::system::gate(view)?.feature_level >= ISOLATION_FEATURE_LEVEL)
+}

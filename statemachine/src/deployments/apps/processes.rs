@@ -85,6 +85,9 @@ impl Spec {
 
     /// The names of its processes, `web` first.
     pub fn process_names(&self) -> Vec<ProcessName> {
+        if self.web_only {
+            return vec![ProcessName::default()];
+        }
         let mut names: BTreeSet<&ProcessName> = self
             .workers
             .keys()
@@ -132,12 +135,32 @@ impl Spec {
 
     /// The shell text that runs once before the first instance of a release.
     pub fn before(&self) -> Option<&str> {
+        if self.web_only {
+            return None;
+        }
         let of_procfile = self
             .lineage
             .findings
             .procfile
             .get(&ProcessName(RELEASE.to_owned()));
         self.before.as_ref().or(of_procfile).map(String::as_str)
+    }
+
+    /// Whether a worker is declared without a command, and the Procfile has no line for it either.
+    fn is_orphan(&self, name: &ProcessName, worker: &Process) -> bool {
+        let procfile = &self.lineage.findings.procfile;
+        worker.run.is_empty() && !procfile.is_empty() && !procfile.contains_key(name)
+    }
+
+    /// Removes the workers that were scaled but are not in the Procfile any more, and returns their names.
+    pub fn remove_orphaned_workers(&mut self) -> Vec<ProcessName> {
+        let orphans = self
+            .workers
+            .iter()
+            .filter(|(name, worker)| self.is_orphan(name, worker));
+        let orphans: Vec<ProcessName> = orphans.map(|(name, _)| name.clone()).collect();
+        self.workers.retain(|name, _| !orphans.contains(name));
+        orphans
     }
 
     /// That of a release, with all that takes no deploy as it is declared now.
@@ -155,6 +178,7 @@ impl Spec {
             log_requests: declared.log_requests,
             route_options: declared.route_options.clone(),
             delivery: declared.delivery.clone(),
+            approved_hosts: declared.approved_hosts.clone(),
             ..self.clone()
         };
         for name in self.process_names().into_iter().filter(|name| !name.is_web()) {
@@ -179,7 +203,8 @@ impl Spec {
             let says_nothing = |name: &ProcessName, worker: &Process| {
                 self.lineage.findings.procfile.contains_key(name) && *worker == Process::default()
             };
-            spec.workers.retain(|name, worker| !says_nothing(name, worker));
+            spec.workers
+                .retain(|name, worker| !says_nothing(name, worker) && !self.is_orphan(name, worker));
             spec.lineage = super::Lineage::default();
             spec
         };
@@ -242,6 +267,16 @@ pub fn check_procfile(spec: &Spec) -> Result<(), Refusal> {
     }
     let mut names = spec.process_names().into_iter();
     match names.find(|name| spec.process(name).run.is_empty()) {
+        Some(_) if spec.web_only => refuse(
+            "Procfile",
+            "it has no `web` process, and an isolated preview runs nothing else; set `previews.inherit` to run workers in previews",
+        ),
+        Some(name) if spec.workers.contains_key(&name) => refuse(
+            &format!("processes.{name}"),
+            &format!(
+                "it has no command; add the line `{name}: COMMAND` to the Procfile, or remove the process with `onward app set APP --process {name}-`"
+            ),
+        ),
         Some(name) => refuse(
             "run",
             &format!(

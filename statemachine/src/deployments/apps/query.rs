@@ -32,6 +32,12 @@ pub fn route_owner(view: &dyn View, route: &Route) -> Result<Option<Name>, Fault
     ROUTES.get(view, &(route.host.clone(), route.path.clone()))
 }
 
+/// The declared routes of one host, each as its path and its app.
+pub(super) fn paths_of(view: &dyn View, host: &str) -> Result<Vec<(String, Name)>, Fault> {
+    let rows = ROUTES.list(view, &Range::within(&host.to_owned()), usize::MAX)?;
+    Ok(rows.into_iter().map(|((_, path), app)| (path, app)).collect())
+}
+
 /// Every declared route and its app.
 pub fn routes(view: &dyn View) -> Result<Vec<(Route, Name)>, Fault> {
     let rows = ROUTES.list(view, &Range::all(), usize::MAX)?;

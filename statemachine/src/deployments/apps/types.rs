@@ -9,7 +9,7 @@ use crate::keys;
 use crate::machines::registry::Selector;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The most entries of an environment.
@@ -26,6 +26,8 @@ pub const URL_BYTES_MAX: usize = 2048;
 pub const REFERENCE_BYTES_MAX: usize = 255;
 /// The most published ports of an app.
 pub const PORTS_MAX: usize = 32;
+/// The maximum number of apps in [`Spec::uses`].
+pub const USES_MAX: usize = 128;
 /// The most copies of an app.
 pub const REPLICAS_MAX: u32 = 100;
 /// The longest path prefix of a route, and the longest path of a health check, in bytes.
@@ -128,6 +130,12 @@ pub struct Spec {
     pub route_options: BTreeMap<Route, RouteOptions>,
     pub lineage: Lineage,
     pub delivery: Box<Delivery>,
+    /// The apps whose `NAME_HOST` and `NAME_PORT` variables it gets; `None` for all apps.
+    pub uses: Option<BTreeSet<Name>>,
+    /// Whether only `web` runs, without workers or a release command. Set for isolated previews; users cannot declare it.
+    pub web_only: bool,
+    /// The hosts that require an extra permission, and were declared by somebody who had it. Users cannot declare it.
+    pub approved_hosts: BTreeSet<String>,
 }
 
 impl Spec {
@@ -162,6 +170,9 @@ impl Spec {
             route_options: BTreeMap::new(),
             lineage: Lineage::default(),
             delivery: Box::default(),
+            uses: None,
+            web_only: false,
+            approved_hosts: BTreeSet::new(),
         }
     }
 

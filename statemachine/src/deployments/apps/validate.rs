@@ -56,10 +56,23 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     super::delivery::check(spec)?;
     backup::check(&spec.backup)?;
     check_jobs(&spec.jobs)?;
+    check_uses(spec)?;
     check_env("build_env", &spec.build_env, with_secrets)?;
     check_env("env", &spec.env, with_secrets)?;
     check_routes(app, spec)?;
     check_times(&spec.health, spec.stop_grace_ms, spec.drain_ms)
+}
+
+fn check_uses(spec: &Spec) -> Result<(), Refusal> {
+    let Some(uses) = &spec.uses else { return Ok(()) };
+    if uses.len() > USES_MAX {
+        let rule = format!("too many apps: {} (maximum {USES_MAX})", uses.len());
+        return container::refuse("uses", &rule);
+    }
+    for app in uses {
+        check_label("app in `uses`", &app.0)?;
+    }
+    Ok(())
 }
 
 fn check_single(spec: &Spec) -> Result<(), Refusal> {

@@ -11,6 +11,9 @@ use std::ops::ControlFlow;
 /// The number of consecutive crashes at which an app counts as crashing.
 const CRASHES_MIN: u32 = 2;
 
+/// How long a worker that exited successfully may take to run again before it counts as missing, in ms.
+const WORKER_RESTART_MS: u64 = 30_000;
+
 /// A problem of an app.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trouble {
@@ -56,7 +59,8 @@ pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Re
     let crashes = serving.crashes;
     let Some(active) = serving.active.last() else {
         if serving.release.is_some() {
-            let replaced = is_being_replaced(view, name, serving)?;
+            let replaced =
+                is_being_replaced(view, name, serving)? || is_worker_restarting(view, name, serving)?;
             return Ok((!replaced).then_some(Trouble::Down { crashes }));
         }
         let rollout = serving.last_rollout;
@@ -77,7 +81,10 @@ pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Re
             wanted(&spec, serving, process) > 0 && serving.copies_of(process).next().is_none()
         };
         let lacking = spec.process_names().into_iter().find(lacks);
-        if let Some(process) = lacking.filter(|_| serving.release == Some(active.release)) {
+        if let Some(process) = lacking
+            && serving.release == Some(active.release)
+            && (process.is_web() || !is_worker_restarting(view, name, serving)?)
+        {
             return Ok(Some(Trouble::Incomplete { process }));
         }
     }
@@ -108,6 +115,24 @@ fn failed_deploy(view: &dyn View, name: &Name) -> Result<Option<RolloutNumber>, 
         },
     )?;
     Ok(failed)
+}
+
+/// Whether the last instance that ended was a worker, just now, and nothing has failed since it was started.
+fn is_worker_restarting(view: &dyn View, name: &Name, serving: &Serving) -> Result<bool, Fault> {
+    let Some(&(release, ordinal)) = serving.ended.last() else {
+        return Ok(false);
+    };
+    let Some(instance) = INSTANCES.get(view, &(name.clone(), release, ordinal))? else {
+        return Ok(false);
+    };
+    let failure = FAILURES.get(view, &(name.clone(), serving.last_failure))?;
+    let ended_ms = system::clock(view)?
+        .now
+        .since(instance.ended_at.unwrap_or_default());
+    Ok(!instance.process_name.is_web()
+        && instance.state == State::Stopped
+        && ended_ms < WORKER_RESTART_MS
+        && failure.is_none_or(|failure| failure.at < instance.placed_at))
 }
 
 /// Whether nothing of an app listens because its next instance is on its way: it never runs twice, or its data are restored.

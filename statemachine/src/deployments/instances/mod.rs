@@ -49,7 +49,7 @@ pub use command::{Command, Fence, Progress, Refusal, decide};
 pub use condition::{Condition, Trouble, conditions, needs_deploy, trouble};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub use private::{PrivatePorts, private_ports};
+pub use private::{PRIVATE_PORTS, PrivatePorts, private_ports};
 pub use query::{
     InstanceCursor, Routing, Target, failures, instance, instances, rollout, rollouts, routing, serving,
     serving_page,

@@ -1,5 +1,6 @@
 use super::condition::is_being_replaced;
 use super::types::*;
+use super::wanted::running_as;
 use crate::core::{Fault, Order, Page, Range, Revision, View};
 use crate::deployments::apps::{self, Name, Route};
 use crate::deployments::releases;
@@ -81,6 +82,8 @@ pub struct Routing {
     pub active: BTreeMap<Name, Vec<Active>>,
     /// Apps without an active instance that will have the next in a moment.
     pub replaced: BTreeSet<Name>,
+    /// The other HTTP apps that were deployed and have no active instance: stopped, failed or restarting.
+    pub unavailable: BTreeSet<Name>,
     /// Of the apps in `active` that have some.
     pub options: BTreeMap<Name, BTreeMap<Route, apps::RouteOptions>>,
 }
@@ -91,6 +94,15 @@ pub struct Target {
     pub app: Name,
     /// Whether the app's active release has the route; one that was declared since waits for a deploy.
     pub released: bool,
+}
+
+/// Whether an app serves HTTP when it runs.
+fn is_web_app(view: &dyn View, app: &Name, serving: &Serving) -> Result<bool, Fault> {
+    if apps::get(view, app)?.is_none_or(|row| row.deleting) {
+        return Ok(false);
+    }
+    let spec = running_as(view, app, serving.release)?;
+    Ok(spec.protocol == apps::Protocol::Http && spec.process_names()[0].is_web())
 }
 
 /// The routing table as of this view. Its size is that of all routes, so it is for keeping, not for each request.
@@ -108,6 +120,8 @@ pub fn routing(view: &dyn View) -> Result<Routing, Fault> {
         if web.is_empty() {
             if is_being_replaced(view, &app, &serving)? {
                 routing.replaced.insert(app);
+            } else if is_web_app(view, &app, &serving)? {
+                routing.unavailable.insert(app);
             }
             return Ok(ControlFlow::Continue(()));
         }

@@ -38,10 +38,14 @@ fn queue_deploy(view: &dyn View, name: &Name, app: &App, chosen: Chosen) -> Deci
         let app = name.clone();
         return refuse(Refusal::NoPlace { app, reason });
     }
-    let spec = Spec {
-        lineage: chosen.lineage,
-        ..app.spec.clone()
-    };
+    let mut spec = app.spec.clone();
+    // A preview that was derived at an earlier feature level must not run new code with production's variables.
+    if apps::enforces_isolation(view)?
+        && let Some(derived) = apps::rederived(view, name, &spec)?
+    {
+        spec = derived;
+    }
+    spec.lineage = chosen.lineage;
     let kind = Kind::Deploy {
         reference: chosen.reference,
         spec: Some(Box::new(spec)),
@@ -112,7 +116,11 @@ pub(super) fn rollback(
     };
     let release = existing_release(view, name, number)?;
     for route in &release.spec.routes {
-        if let Some(owner) = apps::route_owner(view, route)?.filter(|owner| owner != name) {
+        let mut owner = apps::route_owner(view, route)?.filter(|owner| owner != name);
+        if owner.is_none() && apps::enforces_isolation(view)? {
+            owner = apps::foreign_owner(view, name, &app.spec, route)?;
+        }
+        if let Some(owner) = owner {
             return refuse(Refusal::RouteTaken {
                 app: name.clone(),
                 release: number,

@@ -117,6 +117,9 @@ fn decide_create(
         });
     };
     spec.lineage.findings.clone_from(findings);
+    if apps::enforces_isolation(view)? {
+        spec.remove_orphaned_workers();
+    }
     let inputs = spec.inputs(commit.clone());
     let made = builds::get(view, app, build)?
         .filter(|row| row.inputs == inputs)

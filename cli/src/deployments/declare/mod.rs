@@ -1,11 +1,14 @@
 //! `onward app set` and `app scale`: changing what is named of a declaration, and rolling that out.
 
+mod edit;
+
 use super::follow::{Wait, follow};
 use crate::documents;
 use crate::shell::{Failure, LabelChange, Result, Session, label_change, unique};
 use clap::Args;
+use edit::{changed, parsed, put};
 use onward_api::client::{Error, Paging};
-use onward_api::wire::latest::apps::{App, PublishedPort, Route, Spec};
+use onward_api::wire::latest::apps::{App, Previews, PublishedPort, Spec};
 use onward_api::wire::rollouts::NewRelease;
 use serde_json::{Map, Value, json};
 use std::path::PathBuf;
@@ -37,6 +40,9 @@ const WITHOUT_RELEASE: [&str; 14] = [
     "environments",
     "previews",
 ];
+
+const CRLF_ADVICE: &str =
+    "if it comes from a file with Windows line endings, remove them: $(tr -d '\\r' < .env)";
 
 /// Arguments of `app set`.
 #[derive(Debug, Args)]
@@ -130,6 +136,12 @@ pub struct Set {
     /// Give each other branch a preview, at this host: '{branch}.shop.example'; `--unset previews` ends that
     #[arg(long, value_name = "HOST")]
     previews: Option<String>,
+    /// Give previews the app's plain variables, release command and workers, and so access to production's data
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    preview_inherit: Option<bool>,
+    /// Set NAME_HOST and NAME_PORT only for these apps; '' for none [default: all apps]
+    #[arg(long, value_name = "APP", value_delimiter = ',')]
+    uses: Option<Vec<String>>,
     /// Refuse requests with a larger body; `route_options` of a manifest has limits by path
     #[arg(long, value_name = "MIB")]
     max_body: Option<u32>,
@@ -201,7 +213,13 @@ pub struct Scale {
 }
 
 fn change(text: &str) -> std::result::Result<LabelChange, String> {
-    label_change(text).map_err(|_| "write NAME=VALUE to set it, NAME- to remove it".to_owned())
+    label_change(text).map_err(|_| {
+        if text.ends_with('\r') {
+            format!("it ends with a carriage return; {CRLF_ADVICE}")
+        } else {
+            "write NAME=VALUE to set it, NAME- to remove it".to_owned()
+        }
+    })
 }
 
 /// A port, and whether it is to be open.
@@ -293,6 +311,11 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     if !changes.is_empty() {
         declared += &format!(": {}", changes.join(", "));
     }
+    // Either change can give previews the address of production's database.
+    let concerns_previews = |change: &String| change.starts_with("previews") || change.starts_with("env");
+    if spec.previews.is_some() && (present.is_none() || changes.iter().any(concerns_previews)) {
+        warn_of_inheritance(session, &app).await;
+    }
     let has_served = present.is_some_and(|present| present.running && present.serving.release.is_some());
     let takes_release = |change: &String| {
         !WITHOUT_RELEASE
@@ -318,8 +341,30 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     session.output.done(&done, |_| declared)
 }
 
+/// Prints the server's warning if the previews of an app are not isolated.
+async fn warn_of_inheritance(session: &mut Session<'_>, app: &str) {
+    let warning = format!("warning: {}", Previews::inheritance_warning(app));
+    let found = session.client.app_get(app).await;
+    if found.is_ok_and(|found| found.value.notes.contains(&warning)) {
+        session.output.message(&warning);
+    }
+}
+
 /// A whole declaration: by itself, in a manifest, or as `app get` prints it.
 fn read(session: &mut Session<'_>, file: &std::path::Path) -> Result<Spec> {
+    let declaration = read_declaration(session, file);
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    if declaration.is_err() && file.exists() && (name.starts_with(".env") || name.ends_with(".env")) {
+        return Err(Failure::usage(format!(
+            "cannot read `{}`: --file takes an app declaration in YAML or JSON, and .env files are not supported; pass the \
+             variables as arguments: `onward app set APP NAME=VALUE ...`",
+            file.display()
+        )));
+    }
+    declaration
+}
+
+fn read_declaration(session: &mut Session<'_>, file: &std::path::Path) -> Result<Spec> {
     let mut document = documents::only(session.output, file)?;
     if let Some(spec) = document.value.get_mut("spec") {
         document.value = without_repeated_source(spec.take());
@@ -409,178 +454,4 @@ pub(super) fn differences(before: &Value, after: &Value) -> Vec<String> {
         }
     }
     found
-}
-
-/// Sets the field at a path such as `resources.memory_mib`, or removes it for `null`; returns what was there.
-fn put(spec: &mut Value, path: &str, value: Value) -> Option<Value> {
-    let fields = spec.as_object_mut()?;
-    match path.split_once('.') {
-        Some((first, rest)) if value.is_null() => put(fields.get_mut(first)?, rest, value),
-        Some((first, rest)) => put(fields.entry(first).or_insert(json!({})), rest, value),
-        None if value.is_null() => fields.remove(path),
-        None => fields.insert(path.to_owned(), value),
-    }
-}
-
-fn parsed(spec: Value) -> Result<Spec> {
-    serde_json::from_value(spec).map_err(|error| Failure::usage(format!("the declaration: {error}")))
-}
-
-/// A declaration with what the arguments name, and without the fields that cannot go with that.
-fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
-    for field in &set.unset {
-        if put(&mut spec, field, Value::Null).is_none() {
-            return Err(Failure::usage(format!(
-                "the declaration has no `{field}`: `onward app get {} -o yaml` shows what it has below `spec`",
-                set.app
-            )));
-        }
-    }
-    let had_command = !(spec["image"].is_null() && spec["dockerfile"].is_null());
-    if set.image.as_ref().or(set.dockerfile.as_ref()).is_some() && !had_command {
-        put(&mut spec, "run", Value::Null);
-    }
-    if set.repository.is_some() && spec["source"].is_null() {
-        spec["source"] = json!({"ref": "main"});
-    }
-    let named: [(&str, Value, &[&str]); 33] = [
-        (
-            "image",
-            json!(set.image),
-            &[&OF_CODE[..], &["archive", "spa"]].concat(),
-        ),
-        ("archive", json!(set.archive), &["source", "image"]),
-        ("source.repository", json!(set.repository), &["archive", "image"]),
-        ("source.ref", json!(set.reference), &[]),
-        ("dockerfile", json!(set.dockerfile), &["build", "base_image"]),
-        ("base_image", json!(set.base_image), &["dockerfile"]),
-        ("build", json!(set.build), &["dockerfile"]),
-        ("run", json!(set.run), &["static", "spa"]),
-        ("static", json!(set.static_folder), &["run"]),
-        ("spa", json!(set.spa.then_some(true)), &[]),
-        (
-            "protocol",
-            json!(set.tcp.then_some("tcp")),
-            &["routes", "route_options", "health.http_path"],
-        ),
-        ("port", json!(set.port), &[]),
-        ("before", json!(set.before), &[]),
-        ("health.http_path", json!(set.health), &[]),
-        ("resources.memory_mib", json!(set.memory), &[]),
-        (
-            "resources.cpu_milli",
-            json!(set.cpus.map(|cpus| (cpus * 1000.0).round() as u32)),
-            &[],
-        ),
-        ("replicas", json!(set.replicas), &["every_node"]),
-        ("single", json!(set.single), &[]),
-        ("publish_at", json!(set.publish_at), &[]),
-        ("log_requests", json!(set.log_requests), &[]),
-        ("ignore", json!(set.ignore), &[]),
-        ("route_options./.sticky", json!(set.sticky), &[]),
-        ("route_options./.http2", json!(set.http2), &[]),
-        ("route_options./.body_mib", json!(set.max_body), &[]),
-        ("route_options./.requests_per_s", json!(set.max_rate), &[]),
-        ("route_options./.https_only", json!(set.https_only), &[]),
-        ("route_options./.hsts_s", json!(set.hsts), &[]),
-        ("push.deploy", json!(set.deploy_on_push), &[]),
-        ("push.refuse_failed", json!(set.refuse_failed), &[]),
-        ("push.report", json!(set.report), &[]),
-        ("previews.host", json!(set.previews), &[]),
-        ("placement.selector", json!(set.on), &[]),
-        ("placement.spread", json!(set.spread), &[]),
-    ];
-    for (field, value, displaced) in named.into_iter().filter(|(_, value, _)| !value.is_null()) {
-        for other in displaced {
-            put(&mut spec, other, Value::Null);
-        }
-        put(&mut spec, field, value);
-    }
-    let jobs = set
-        .job
-        .as_chunks()
-        .0
-        .iter()
-        .map(|[name, schedule, run]| (name.clone(), (schedule, run)));
-    for (name, (schedule, run)) in unique("job", jobs.collect())? {
-        let job = &mut spec["jobs"][name];
-        (job["schedule"], job["run"]) = (json!(schedule), json!(run));
-    }
-    let mut spec = parsed(spec)?;
-    set.env.append(&mut set.variables);
-    change_lists(&mut spec, set)?;
-    Ok(spec)
-}
-
-/// Changes by name; a removal is `None`.
-fn by_name(
-    what: &str,
-    changes: Vec<LabelChange>,
-) -> Result<std::collections::BTreeMap<String, Option<String>>> {
-    let pair = |change| match change {
-        LabelChange::Set(name, value) => (name, Some(value)),
-        LabelChange::Remove(name) => (name, None),
-    };
-    unique(what, changes.into_iter().map(pair).collect())
-}
-
-fn change_lists(spec: &mut Spec, set: Set) -> Result {
-    let variable = "environment variable";
-    let (env, secrets) = (by_name(variable, set.env)?, by_name(variable, set.secret)?);
-    // A variable is one of the two.
-    for name in env.keys().chain(secrets.keys()) {
-        spec.env.remove(name);
-        spec.secrets.remove(name);
-    }
-    let maps = [
-        (&mut spec.env, env),
-        (&mut spec.secrets, secrets),
-        (&mut spec.build_env, by_name(variable, set.build_env)?),
-        (&mut spec.build_secrets, by_name(variable, set.build_secret)?),
-        (&mut spec.volumes, by_name("volume", set.volume)?),
-    ];
-    for (map, changes) in maps {
-        for (name, value) in changes {
-            map.remove(&name);
-            map.extend(value.map(|value| (name, value)));
-        }
-    }
-    for (name, command) in by_name("process", set.process)? {
-        match command {
-            Some(command) if name == "web" => spec.run = command,
-            Some(command) => spec.processes.entry(name).or_default().run = Some(command),
-            None => drop(spec.processes.remove(&name)),
-        }
-    }
-    for text in &set.route {
-        // A path may end with `-` too.
-        match text
-            .strip_suffix('-')
-            .map(route)
-            .filter(|it| it.path == "/" || spec.routes.contains(it))
-        {
-            Some(removed) => spec.routes.retain(|route| *route != removed),
-            None => spec.routes.push(route(text)),
-        }
-    }
-    spec.routes.sort();
-    spec.routes.dedup();
-    spec.ports
-        .retain(|open| set.publish.iter().all(|(named, _)| named.listen != open.listen));
-    spec.ports.extend(
-        set.publish
-            .iter()
-            .filter(|(_, is_open)| *is_open)
-            .map(|(port, _)| port),
-    );
-    spec.ports.sort_by_key(|port| port.listen);
-    Ok(())
-}
-
-fn route(text: &str) -> Route {
-    let (host, path) = text.find('/').map_or((text, "/"), |slash| text.split_at(slash));
-    Route {
-        host: host.to_owned(),
-        path: path.to_owned(),
-    }
 }

@@ -1,0 +1,200 @@
+//! Applies the arguments of `app set` to a declaration.
+
+use super::{CRLF_ADVICE, OF_CODE, Set};
+use crate::shell::{Failure, LabelChange, Result, unique};
+use onward_api::wire::latest::apps::{Route, Spec};
+use serde_json::{Value, json};
+
+/// Sets the field at a path such as `resources.memory_mib`, or removes it for `null`; returns what was there.
+pub(super) fn put(spec: &mut Value, path: &str, value: Value) -> Option<Value> {
+    let fields = spec.as_object_mut()?;
+    match path.split_once('.') {
+        Some((first, rest)) if value.is_null() => put(fields.get_mut(first)?, rest, value),
+        Some((first, rest)) => put(fields.entry(first).or_insert(json!({})), rest, value),
+        None if value.is_null() => fields.remove(path),
+        None => fields.insert(path.to_owned(), value),
+    }
+}
+
+pub(super) fn parsed(spec: Value) -> Result<Spec> {
+    serde_json::from_value(spec).map_err(|error| Failure::usage(format!("the declaration: {error}")))
+}
+
+/// A declaration with what the arguments name, and without the fields that cannot go with that.
+pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
+    for field in &set.unset {
+        if put(&mut spec, field, Value::Null).is_none() {
+            return Err(Failure::usage(format!(
+                "the declaration has no `{field}`: `onward app get {} -o yaml` shows what it has below `spec`",
+                set.app
+            )));
+        }
+    }
+    let had_command = !(spec["image"].is_null() && spec["dockerfile"].is_null());
+    if set.image.as_ref().or(set.dockerfile.as_ref()).is_some() && !had_command {
+        put(&mut spec, "run", Value::Null);
+    }
+    if set.repository.is_some() && spec["source"].is_null() {
+        spec["source"] = json!({"ref": "main"});
+    }
+    // Giving a host to the previews that a push enabled declares them, and declared previews inherit by default.
+    if set.previews.is_some() && spec["previews"] == json!({"inherit": false}) {
+        put(&mut spec, "previews.inherit", Value::Null);
+    }
+    if let Some(uses) = &mut set.uses {
+        uses.retain(|app| !app.is_empty());
+    }
+    let named: [(&str, Value, &[&str]); 35] = [
+        (
+            "image",
+            json!(set.image),
+            &[&OF_CODE[..], &["archive", "spa"]].concat(),
+        ),
+        ("archive", json!(set.archive), &["source", "image"]),
+        ("source.repository", json!(set.repository), &["archive", "image"]),
+        ("source.ref", json!(set.reference), &[]),
+        ("dockerfile", json!(set.dockerfile), &["build", "base_image"]),
+        ("base_image", json!(set.base_image), &["dockerfile"]),
+        ("build", json!(set.build), &["dockerfile"]),
+        ("run", json!(set.run), &["static", "spa"]),
+        ("static", json!(set.static_folder), &["run"]),
+        ("spa", json!(set.spa.then_some(true)), &[]),
+        (
+            "protocol",
+            json!(set.tcp.then_some("tcp")),
+            &["routes", "route_options", "health.http_path"],
+        ),
+        ("port", json!(set.port), &[]),
+        ("before", json!(set.before), &[]),
+        ("health.http_path", json!(set.health), &[]),
+        ("resources.memory_mib", json!(set.memory), &[]),
+        (
+            "resources.cpu_milli",
+            json!(set.cpus.map(|cpus| (cpus * 1000.0).round() as u32)),
+            &[],
+        ),
+        ("replicas", json!(set.replicas), &["every_node"]),
+        ("single", json!(set.single), &[]),
+        ("publish_at", json!(set.publish_at), &[]),
+        ("log_requests", json!(set.log_requests), &[]),
+        ("ignore", json!(set.ignore), &[]),
+        ("route_options./.sticky", json!(set.sticky), &[]),
+        ("route_options./.http2", json!(set.http2), &[]),
+        ("route_options./.body_mib", json!(set.max_body), &[]),
+        ("route_options./.requests_per_s", json!(set.max_rate), &[]),
+        ("route_options./.https_only", json!(set.https_only), &[]),
+        ("route_options./.hsts_s", json!(set.hsts), &[]),
+        ("push.deploy", json!(set.deploy_on_push), &[]),
+        ("push.refuse_failed", json!(set.refuse_failed), &[]),
+        ("push.report", json!(set.report), &[]),
+        ("previews.host", json!(set.previews), &[]),
+        ("previews.inherit", json!(set.preview_inherit), &[]),
+        ("uses", json!(set.uses), &[]),
+        ("placement.selector", json!(set.on), &[]),
+        ("placement.spread", json!(set.spread), &[]),
+    ];
+    for (field, value, displaced) in named.into_iter().filter(|(_, value, _)| !value.is_null()) {
+        for other in displaced {
+            put(&mut spec, other, Value::Null);
+        }
+        put(&mut spec, field, value);
+    }
+    let jobs = set
+        .job
+        .as_chunks()
+        .0
+        .iter()
+        .map(|[name, schedule, run]| (name.clone(), (schedule, run)));
+    for (name, (schedule, run)) in unique("job", jobs.collect())? {
+        let job = &mut spec["jobs"][name];
+        (job["schedule"], job["run"]) = (json!(schedule), json!(run));
+    }
+    let mut spec = parsed(spec)?;
+    set.env.append(&mut set.variables);
+    change_lists(&mut spec, set)?;
+    Ok(spec)
+}
+
+/// Changes by name; a removal is `None`.
+fn by_name(
+    what: &str,
+    changes: Vec<LabelChange>,
+) -> Result<std::collections::BTreeMap<String, Option<String>>> {
+    for change in &changes {
+        // A value of several lines, such as a PEM file, may have CRLF on purpose.
+        if let LabelChange::Set(name, value) = change
+            && value.ends_with('\r')
+            && !value.contains('\n')
+        {
+            return Err(Failure::usage(format!(
+                "the value of {what} `{name}` ends with a carriage return; {CRLF_ADVICE}"
+            )));
+        }
+    }
+    let pair = |change| match change {
+        LabelChange::Set(name, value) => (name, Some(value)),
+        LabelChange::Remove(name) => (name, None),
+    };
+    unique(what, changes.into_iter().map(pair).collect())
+}
+
+fn change_lists(spec: &mut Spec, set: Set) -> Result {
+    let variable = "environment variable";
+    let (env, secrets) = (by_name(variable, set.env)?, by_name(variable, set.secret)?);
+    // A variable is one of the two.
+    for name in env.keys().chain(secrets.keys()) {
+        spec.env.remove(name);
+        spec.secrets.remove(name);
+    }
+    let maps = [
+        (&mut spec.env, env),
+        (&mut spec.secrets, secrets),
+        (&mut spec.build_env, by_name(variable, set.build_env)?),
+        (&mut spec.build_secrets, by_name(variable, set.build_secret)?),
+        (&mut spec.volumes, by_name("volume", set.volume)?),
+    ];
+    for (map, changes) in maps {
+        for (name, value) in changes {
+            map.remove(&name);
+            map.extend(value.map(|value| (name, value)));
+        }
+    }
+    for (name, command) in by_name("process", set.process)? {
+        match command {
+            Some(command) if name == "web" => spec.run = command,
+            Some(command) => spec.processes.entry(name).or_default().run = Some(command),
+            None => drop(spec.processes.remove(&name)),
+        }
+    }
+    for text in &set.route {
+        // A path may end with `-` too.
+        match text
+            .strip_suffix('-')
+            .map(route)
+            .filter(|it| it.path == "/" || spec.routes.contains(it))
+        {
+            Some(removed) => spec.routes.retain(|route| *route != removed),
+            None => spec.routes.push(route(text)),
+        }
+    }
+    spec.routes.sort();
+    spec.routes.dedup();
+    spec.ports
+        .retain(|open| set.publish.iter().all(|(named, _)| named.listen != open.listen));
+    spec.ports.extend(
+        set.publish
+            .iter()
+            .filter(|(_, is_open)| *is_open)
+            .map(|(port, _)| port),
+    );
+    spec.ports.sort_by_key(|port| port.listen);
+    Ok(())
+}
+
+fn route(text: &str) -> Route {
+    let (host, path) = text.find('/').map_or((text, "/"), |slash| text.split_at(slash));
+    Route {
+        host: host.to_owned(),
+        path: path.to_owned(),
+    }
+}
