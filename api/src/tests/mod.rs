@@ -172,10 +172,18 @@ impl Site {
         };
         let commit = "1".repeat(40);
         let process = json!({"address": "127.0.0.1", "port": 4001, "pid": 7, "start_ticks": 7});
+        let mut env = json!({});
+        if self
+            .dependencies
+            .reader
+            .read(onward_statemachine::deployments::apps::enforces_isolation)
+        {
+            env["ONWARD_APP"] = json!(app);
+        }
         for command in [
             json!({"Instances": {"Deploy": {"app": app}}}),
             json!({"Instances": {"Assign": {"app": app, "rollout": 1, "node": 1}}}),
-            json!({"Builds": {"Queue": {"app": app, "inputs": {"commit": commit, "env": {}}}}}),
+            json!({"Builds": {"Queue": {"app": app, "inputs": {"commit": commit, "env": env}}}}),
             advance("Fetching", json!({"Fetched": {"commit": commit, "build": 1}})),
             json!({"Builds": {"Start": {"app": app, "number": 1, "node": 1}}}),
             json!({"Builds": {"Finish": {"app": app, "number": 1, "node": 1, "attempt": 1}}}),

@@ -70,6 +70,8 @@ enum Field {
     EnvironmentBuildEnv(BTreeMap<String, Env>),
     PreviewBuildEnv(Env),
     PreviewInherit(bool),
+    /// Completes `Lineage`, which comes first.
+    BuildOwner(apps::Name),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -135,6 +137,7 @@ fn isolation_fields(spec: &apps::Spec) -> Vec<Field> {
             .filter(|it| !it.build_env.is_empty())
             .map(|it| Field::PreviewBuildEnv(it.build_env.clone())),
         previews.and_then(|it| it.inherit).map(Field::PreviewInherit),
+        spec.lineage.build_owner.clone().map(Field::BuildOwner),
     ];
     fields.into_iter().flatten().collect()
 }
@@ -300,6 +303,7 @@ impl From<Spec> for apps::Spec {
                 }
                 Field::Delivery(delivery) => spec.delivery = delivery,
                 Field::Uses(uses) => spec.uses = Some(uses),
+                Field::BuildOwner(app) => spec.lineage.build_owner = Some(app),
                 Field::WebOnly => spec.web_only = true,
                 Field::ApprovedHosts(hosts) => spec.approved_hosts = hosts,
                 Field::EnvironmentBuildEnv(build_envs) => {

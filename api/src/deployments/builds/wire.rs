@@ -59,6 +59,7 @@ impl Build {
                 .inputs
                 .env
                 .into_iter()
+                .filter(|(name, _)| name != apps::BUILD_OWNER)
                 .map(|(name, value)| (name, value.into()))
                 .collect(),
             state: state.to_owned(),

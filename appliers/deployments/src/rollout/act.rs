@@ -232,7 +232,9 @@ impl Worker {
             {
                 ended(&id, self.node, Ending::Stopped, reason)
             }
-            Action::ReportExit { id, reason } => ended(&id, self.node, Ending::Exited, reason),
+            Action::ReportExit { id, reason } => {
+                ended(&id, self.node, Ending::Exited, self.explain_crash(&id, reason))
+            }
             Action::Forget { app } => return self.forget(app),
             Action::ReportOffer { offer } => {
                 let node = self.node;

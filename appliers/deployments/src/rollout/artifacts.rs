@@ -72,6 +72,7 @@ impl Worker {
         }
         let mut env = inputs.env.clone();
         env.remove(apps::REBUILT);
+        env.remove(apps::BUILD_OWNER);
         let dockerfile = match &inputs.recipe {
             Recipe::Dockerfile { path } => Dockerfile::At(path.clone()),
             Recipe::Within { image, command } => Dockerfile::within(image, command.as_deref(), &env),

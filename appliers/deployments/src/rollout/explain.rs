@@ -4,9 +4,10 @@ use super::act::Worker;
 use super::artifacts::bare;
 use crate::build::Builds;
 use crate::diagnosis::{amend, crlf_in_tree, wrapped_archive};
-use onward_statemachine::deployments::apps::{EnvValue, Name, Source, Spec};
+use crate::driver::InstanceId;
+use onward_statemachine::deployments::apps::{EnvValue, Name, ProcessName, Source, Spec};
 use onward_statemachine::deployments::builds::Inputs;
-use onward_statemachine::deployments::instances::{Kind, Rollout, Step};
+use onward_statemachine::deployments::instances::{self, Kind, Rollout, Step};
 
 impl Worker {
     pub(super) async fn explain(&self, app: &Name, rollout: &Rollout, reason: String) -> String {
@@ -18,6 +19,17 @@ impl Worker {
             _ => None,
         };
         explained.unwrap_or(reason)
+    }
+
+    /// Names the process of a replica that crashed while it served.
+    pub(super) fn explain_crash(&self, id: &InstanceId, reason: String) -> String {
+        let instance = self
+            .reader
+            .read(|view| instances::instance(view, &id.app, id.release, id.ordinal));
+        match instance {
+            Some(instance) => amend(&reason, &subject(&instance.process_name, id), ""),
+            None => reason,
+        }
     }
 
     /// [`Builds::make`] explains a failed build command itself, because it removes the tree.
@@ -60,11 +72,7 @@ impl Worker {
                 "; if `{name}` is not meant to run permanently, turn it off with `onward app scale {app} {name}=0`"
             );
         }
-        Some(amend(
-            reason,
-            &format!("process `{name}` (instance {}): ", id.ordinal),
-            &advice,
-        ))
+        Some(amend(reason, &subject(name, &id), &advice))
     }
 
     fn cause_in_tree(&self, spec: &Spec, inputs: &Inputs, command: &str) -> Option<String> {
@@ -84,6 +92,10 @@ impl Worker {
         }
         crlf_in_tree(&tree, command)
     }
+}
+
+fn subject(process: &ProcessName, id: &InstanceId) -> String {
+    format!("process `{process}` (instance {}): ", id.ordinal)
 }
 
 /// Advice if a command was not found and the app's `PATH` refers to a variable.

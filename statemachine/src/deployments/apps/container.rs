@@ -1,7 +1,7 @@
 //! Apps that run in containers: of an image from a registry, or of one that a Dockerfile in their source makes.
 
 use super::types::{PATH_BYTES_MAX, PORTS_MAX, Spec};
-use super::{EnvValue, REBUILT, Refusal, Source, SourceId};
+use super::{BUILD_OWNER, EnvValue, REBUILT, Refusal, Source, SourceId};
 use crate::core::{check_label, check_length};
 use crate::deployments::PROCESSES_FEATURE_LEVEL;
 use crate::deployments::builds::{Inputs, Recipe};
@@ -93,6 +93,9 @@ impl Spec {
         let mut env = self.build_env.clone();
         let rebuilt = self.lineage.rebuilt;
         env.extend(rebuilt.map(|at| (REBUILT.to_owned(), EnvValue::Plain(at.to_string()))));
+        if let Some(owner) = &self.lineage.build_owner {
+            env.insert(BUILD_OWNER.to_owned(), EnvValue::Plain(owner.0.clone()));
+        }
         Inputs { commit, recipe, env }
     }
 }

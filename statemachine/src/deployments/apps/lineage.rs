@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 
 /// The variable among the inputs of a build by which it differs from an earlier one of the same source.
 pub const REBUILT: &str = "ONWARD_REBUILT";
+/// The variable among the inputs of a build by which it differs from another app's build of the same source.
+pub const BUILD_OWNER: &str = "ONWARD_APP";
 
 /// What a release knows besides the declaration that it was made of. A declaration has none of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +27,10 @@ pub struct Lineage {
     /// Whether what its image or its site declares holds. Earlier releases go on starting without.
     pub heeds_source: bool,
     pub findings: Findings,
+    /// The app that its build belongs to. Without one, as before feature level 11, all apps with the same inputs share the
+    /// build. It is stored as a separate field of the declaration.
+    #[serde(skip)]
+    pub build_owner: Option<Name>,
 }
 
 /// What a node has found in a build.

@@ -46,7 +46,7 @@ pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use family::rederived;
 pub(crate) use hosts::foreign_owner;
-pub use lineage::{Findings, ForeignBuild, Lineage, REBUILT};
+pub use lineage::{BUILD_OWNER, Findings, ForeignBuild, Lineage, REBUILT};
 pub use processes::{Process, ProcessName, Procfile, check_procfile};
 pub use query::{children, get, list, route_owner, routes};
 pub use route_options::{HttpsOptions, RouteOptions};

@@ -1,6 +1,7 @@
 //! Builds: each makes a release's files out of a commit. They are numbered per app.
 //!
-//! Owns the `builds` table. A build is known by its inputs: commit, build command and build environment. One that
+//! Owns the `builds` table. A build is known by its inputs: commit, build command and build environment,
+//! which names the app. One that
 //! succeeded is never made twice, whatever else changes about the app. The files themselves are on the nodes, under a
 //! name made of the same inputs; a node that lacks them builds again under the same number.
 //!

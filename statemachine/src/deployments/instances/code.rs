@@ -120,6 +120,8 @@ fn present(view: &dyn View, app: &Name, spec: &Spec) -> Result<Chosen, Stop<Refu
     }
     let lineage = Lineage {
         rebuilt: release.spec.lineage.rebuilt,
+        // New settings keep the build that serves, even one that has no owner.
+        build_owner: release.spec.lineage.build_owner.clone(),
         ..inherited(view, app)?
     };
     Ok(same_as(lineage, is_foreign.then_some(app), release))
@@ -154,6 +156,7 @@ pub(super) fn inherited(view: &dyn View, app: &Name) -> Result<Lineage, Fault> {
         return Ok(lineage);
     }
     lineage.heeds_source = true;
+    lineage.build_owner = apps::enforces_isolation(view)?.then(|| app.clone());
     lineage.rebuilt = releases::newest(view, app)?.and_then(|(_, last)| last.spec.lineage.rebuilt);
     let serving = query::serving(view, app)?.unwrap_or_default();
     let Some(present) = serving.release else {
