@@ -36,7 +36,7 @@ fn records(cluster: &Cluster, browser: &Browser) {
         &json!({"objects": [{"kind": "zone", "name": "example.org", "text": text}]}),
     );
     let data = |host: &str| {
-        get(cluster, &format!("zones/example.org/records?host={host}"))["items"][0]["data"].take()
+        get(cluster, &format!("zones/example.org/records?host={host}"))["items"][0]["data"].clone()
     };
     browser.go("zone/example.org");
 

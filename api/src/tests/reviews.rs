@@ -117,8 +117,6 @@ async fn a_failed_deploy_of_a_serving_app_is_an_alarm_until_it_is_rolled_back() 
 async fn a_crashed_app_is_down_while_it_restarts() {
     let site = site().await;
     site.run_app("web").await;
-    site.propose_rollout("Finish", json!({"app": "web", "rollout": 1}))
-        .await;
     let ended = json!({"app": "web", "release": 1, "ordinal": 1, "node": 1, "ending": "Exited", "reason": "exit status 3"});
     site.propose_rollout("ReportEnded", ended).await;
     site.propose_rollout(

@@ -13,7 +13,7 @@ use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::params::query;
 use crate::server::problem::{self, Problem, QUERY_INVALID};
-use crate::server::request::{Params, Path, Present};
+use crate::server::request::{Fresh, Params, Path};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{instances, releases};
 use onward_statemachine::{Command, Fault, Outcome, View};
@@ -33,7 +33,7 @@ query! {
         rollback: Option<bool>,
         /// the release to roll back to; by default the one that a rollback would choose
         release: Option<u64>,
-        fresh: Present,
+        fresh: Fresh,
     }
 }
 
@@ -43,7 +43,7 @@ async fn plan(app: App, Path(name): Path<String>, Params(which): Params<Which>) 
     if which.release.is_some() && !is_rollback {
         return Err(QUERY_INVALID.because("query parameter `release` requires `rollback=true`"));
     }
-    let read = app.read(which.fresh.0, |view| {
+    let read = app.read(which.fresh, |view| {
         if apps::get(view, &name)?.is_none() {
             return Ok(Err(missing(&name)));
         }
