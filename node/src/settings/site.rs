@@ -133,7 +133,7 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// The hosts that ssh trusts besides those in `~/.ssh/known_hosts`: the lines that `ssh-keyscan HOST` prints.
     "git.known_hosts": Text;
 
-    /// The URL of the authority that [issues certificates](https.md#certificates-by-themselves), or `letsencrypt`, or
+    /// The URL of the authority that [issues certificates](https.md#automatic-certificates), or `letsencrypt`, or
     /// `letsencrypt-staging`. Whoever sets it agrees to the authority's terms.
     "acme.directory": Text, or "none are ordered";
     /// The address to which the authority writes.
@@ -148,6 +148,14 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "acme.names": List = "[]", or "none";
     /// The names under which the API and DNS over TLS present a certificate that was ordered or given.
     "acme.api_names": List = "[]", or "none";
+    /// The domains, with their subdomains, in which hosts of apps [get automatic certificates](https.md#allowed-domains-and-limits).
+    "acme.domains": List = "[]", or "any domain";
+    /// The maximum number of hosts of all apps that get automatic certificates. Renewals are not limited.
+    "acme.certificates_max": Number = "1000";
+    /// The same limit for one app, including its previews and environments.
+    "acme.certificates_per_app_max": Number = "25";
+    /// The domains, with their subdomains, for whose hosts [the cluster's CA](https.md#the-clusters-ca) signs at the ingress.
+    "acme.cluster_ca_domains": List = "[]", or "any domain";
     /// The seconds that a record takes to reach all name servers of its zone.
     "acme.dns_wait_s": Number = "10";
 
