@@ -12,6 +12,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::mpsc::{self, TryRecvError};
 use std::thread;
 
 /// Unpacks the binary of a release into `dir`.
@@ -135,14 +136,22 @@ impl Site {
     }
 
     /// Runs `steps` while a client writes, and checks that no write was refused or lost.
-    fn while_writing(&self, steps: impl FnOnce() + Send) {
-        let mut written = 0;
-        thread::scope(|scope| {
-            let steps = scope.spawn(steps);
-            while !steps.is_finished() {
-                written += 1;
-                said(&self.client(&["kv", "put", &format!("written/{written}"), &written.to_string()]));
-            }
+    fn while_writing(&self, steps: impl FnOnce()) {
+        let written = thread::scope(|scope| {
+            // The writer stops when `running` is dropped, which a panic does too.
+            let (running, stop) = mpsc::channel::<()>();
+            let writer = scope.spawn(move || {
+                let mut written = 0;
+                while stop.try_recv() == Err(TryRecvError::Empty) {
+                    written += 1;
+                    said(&self.client(&["kv", "put", &format!("written/{written}"), &written.to_string()]));
+                }
+                written
+            });
+            // Servers exit with the thread that started them, so the steps stay on this one.
+            steps();
+            drop(running);
+            writer.join().expect("no write is refused")
         });
         let listed = said(&self.client(&words("kv list written/ --limit 100000 -o json")));
         let listed: Value = serde_json::from_str(&listed).expect("JSON");
