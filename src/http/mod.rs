@@ -38,6 +38,8 @@ use tower::Layer;
 
 /// The most requests at once on one HTTP/2 connection; further ones wait on it.
 const REQUESTS_MAX: u32 = 1024;
+/// The largest head of an HTTP/1 request. Each connection may buffer this much before its client has authenticated.
+const HEAD_BYTES_MAX: usize = 64 << 10;
 /// The interval between pings to an HTTP/2 client, and the timeout for its reply.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
@@ -82,6 +84,7 @@ fn server(requests: connection::Started) -> auto::Builder<connection::Started> {
         .timer(TokioTimer::new())
         // The slot's timeout covers this.
         .header_read_timeout(None)
+        .max_buf_size(HEAD_BYTES_MAX)
         .pipeline_flush(true);
     server
         .http2()

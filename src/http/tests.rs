@@ -112,6 +112,15 @@ async fn silent_strangers_take_no_place_from_those_who_ask() {
 }
 
 #[tokio::test]
+async fn an_oversized_request_head_is_refused() {
+    let address = listen(Limits::default(), None).await;
+    let mut head = "GET /v1/whoami HTTP/1.1\r\nHost: localhost\r\nPadding: ".to_owned();
+    head.push_str(&"x".repeat(super::HEAD_BYTES_MAX - head.len()));
+    let response = ask(&mut connect(address).await, &head).await;
+    assert!(response.starts_with("HTTP/1.1 431"), "{response}");
+}
+
+#[tokio::test]
 async fn who_asks_for_nothing_is_not_waited_for() {
     let keys = Keys::new().expect("are made");
     let ring = KeyRing::fixed(keys.clone()).expect("are whole");
