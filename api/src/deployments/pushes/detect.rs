@@ -131,10 +131,10 @@ pub(super) struct Mismatch {
 
 /// Compares a declaration with a commit. `app` is the app whose declaration has to change.
 pub(super) fn review(app: &Name, spec: &Spec, contents: &Contents) -> Option<Mismatch> {
-    if spec.container.dockerfile.is_some() || spec.build.is_some() {
+    if spec.container.dockerfile.is_some() {
         return None;
     }
-    let build = Build::of(contents);
+    let build = Build::of(contents).filter(|_| spec.build.is_none());
     let Some(site) = &spec.site else {
         let build =
             build.filter(|build| build.file != "package.json" || !contents.names.contains("node_modules"))?;
@@ -148,7 +148,8 @@ pub(super) fn review(app: &Name, spec: &Spec, contents: &Contents) -> Option<Mis
             ),
         });
     };
-    let serves_everything = matches!(site.folder.as_str(), "" | "." | "./");
+    // A declared build command shows that someone has decided what the site consists of.
+    let serves_sources = spec.build.is_none() && matches!(site.folder.as_str(), "" | "." | "./");
     let as_they_are = format!("To publish the files as they are:\n  onward app set {app} --build true");
     let unset = if site.spa {
         "--unset static --unset spa"
@@ -159,20 +160,21 @@ pub(super) fn review(app: &Name, spec: &Spec, contents: &Contents) -> Option<Mis
         let arguments = build
             .map(|build| format!(" {}", build.arguments()))
             .unwrap_or_default();
-        let exposure = if serves_everything {
-            " and its source code would be public"
-        } else {
-            ""
-        };
+        let mut message = format!(
+            "the commit has a Procfile, but app `{app}` is a static site, so the program does not run. To run it:\n  \
+             onward app set {app} {unset}{arguments} --no-deploy"
+        );
+        if serves_sources {
+            message.push_str(&format!(
+                "\nAs a static site, the program's source code is public. {as_they_are}"
+            ));
+        }
         return Some(Mismatch {
-            is_serious: serves_everything,
-            message: format!(
-                "the commit has a Procfile, but app `{app}` is a static site, so the program does not run{exposure}. To run \
-                 it:\n  onward app set {app} {unset}{arguments} --no-deploy\n{as_they_are}"
-            ),
+            is_serious: serves_sources,
+            message,
         });
     }
-    if serves_everything && package(contents)["scripts"]["build"].is_string() {
+    if serves_sources && package(contents)["scripts"]["build"].is_string() {
         return Some(Mismatch {
             is_serious: true,
             message: format!(
@@ -183,7 +185,7 @@ pub(super) fn review(app: &Name, spec: &Spec, contents: &Contents) -> Option<Mis
             ),
         });
     }
-    contents.names.contains("Dockerfile").then(|| Mismatch {
+    (spec.build.is_none() && contents.names.contains("Dockerfile")).then(|| Mismatch {
         is_serious: false,
         message: format!(
             "the commit has a Dockerfile, but app `{app}` is a static site, so the Dockerfile is not used. To use it:\n  \
@@ -304,7 +306,8 @@ mod tests {
             assert!(mismatch.message.contains(advice), "{mismatch:?}");
             assert_eq!(mismatch.is_serious, is_serious, "{mismatch:?}");
             spec.build = Some("true".to_owned());
-            assert_eq!(review(&shop(), &spec, &contents), None);
+            let remaining = review(&shop(), &spec, &contents).map(|mismatch| mismatch.is_serious);
+            assert_eq!(remaining, names.contains(&"Procfile").then_some(false));
         }
     }
 
