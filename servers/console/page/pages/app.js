@@ -172,12 +172,18 @@ const readRolloutPlan = async (name, query) => {
 
 const rolloutChanges = (title, fields) => changeList([{ how: "changed", title, fields: veiled(fields) }]);
 
+const supersedes = ({ serving }) =>
+  serving.rollout && notice("fair", `This supersedes rollout ${serving.rollout}, which is in progress.`);
+
 /** A deploy applies the whole declaration, including what a rollback took back. */
 async function reviewDeploy(name, start) {
-  const plan = await readRolloutPlan(name);
+  const [plan, app] = await Promise.all([readRolloutPlan(name), send("GET", path`apps/${name}`)]);
   const unchanged = plan.from ? `The configuration is the same as in release ${plan.from}.` : "This is the first release.";
   return {
-    view: plan.fields.length ? rolloutChanges(`Compared with release ${plan.from}`, plan.fields) : h("p", unchanged),
+    view: [
+      plan.fields.length ? rolloutChanges(`Compared with release ${plan.from}`, plan.fields) : h("p", unchanged),
+      supersedes(app),
+    ],
     async apply() {
       checkUnchanged(plan, await readRolloutPlan(name));
       await start();
@@ -253,7 +259,7 @@ async function reviewVariables(name, changes) {
   ];
   return {
     app,
-    view: [view, warning],
+    view: [view, warning, supersedes(app)],
     async apply() {
       checkUnchanged(pending, await readRolloutPlan(name));
       await apply();

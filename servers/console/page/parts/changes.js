@@ -75,9 +75,10 @@ function fieldChange({ field, from, to, diff }) {
 /** `changes` have `how` (a key of `SIGNS`), `title` and maybe `fields`. */
 export function changeList(changes) {
   let left = FIELDS_MAX;
+  const share = Math.max(12, Math.floor(FIELDS_MAX / changes.length));
   const item = ({ how, title, fields = [] }) => {
     const all = fields.flatMap(expanded).filter(({ field }) => !BOOKKEEPING.test(field));
-    const shown = all.slice(0, Math.max(1, Math.min(12, left)));
+    const shown = all.slice(0, Math.max(1, Math.min(share, left)));
     left -= shown.length;
     const more = all.length > shown.length && h("li.quiet", `and ${count(all.length - shown.length, "field")} more`);
     const sign = h("span.sign", { role: "img", "aria-label": how }, SIGNS[how]);
