@@ -58,15 +58,20 @@ fn in_short(reason: &str) -> String {
     short.unwrap_or_default().to_owned()
 }
 
-/// The output of an instance, once its process was started. One that exits immediately never reports a process.
+/// Whether the process of an instance was started. One that exits immediately is reported only by the reason of its end.
+fn was_started(row: &instances::Instance) -> bool {
+    let reason = row.reason.as_deref().unwrap_or_default();
+    row.process.is_some() || reason.starts_with("it exited") || reason.starts_with("it was ended")
+}
+
+/// The output of an instance, once its process was started.
 fn of_instance(
     view: &dyn View,
     app: &Name,
     (release, ordinal): (releases::Number, Ordinal),
 ) -> Result<Option<Source>, Fault> {
     let row = instances::instance(view, app, release, ordinal)?;
-    let row = row.filter(|row| row.process.is_some() || row.state != instances::State::Starting);
-    Ok(row.map(|row| Source {
+    Ok(row.filter(was_started).map(|row| Source {
         speaker: Speaker::Instance(release, ordinal),
         node: row.node,
         process: worker(row.process_name),
