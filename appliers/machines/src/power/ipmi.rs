@@ -14,6 +14,24 @@ use tokio::process::Command;
 const NO_SUITES: &str = "Unable to Get Channel Cipher Suites";
 /// The suite that such a controller has, as every one of IPMI 2.0.
 const SUITE: [&str; 2] = ["-C", "3"];
+/// The longest user name and password of IPMI 2.0, in bytes.
+const USER_BYTES_MAX: usize = 16;
+const PASSWORD_BYTES_MAX: usize = 20;
+
+/// Refuses credentials that IPMI cannot transmit, which would otherwise look like a wrong password or an unreachable BMC.
+fn check(account: &Account) -> Result<(), PowerError> {
+    for (what, text, limit) in [
+        ("user name", &account.user, USER_BYTES_MAX),
+        ("password", &account.password, PASSWORD_BYTES_MAX),
+    ] {
+        if text.len() > limit {
+            return Err(PowerError::Refused(format!(
+                "the BMC {what} is longer than {limit} bytes, the maximum in IPMI: set a shorter one, or use Redfish"
+            )));
+        }
+    }
+    Ok(())
+}
 
 /// Carries out an order, and returns whether the machine is on afterwards.
 pub(super) async fn carry_out(
@@ -125,6 +143,7 @@ struct Tool<'a> {
 impl Tool<'_> {
     /// Runs `ipmitool`, which has the password in its environment.
     async fn ask(&self, words: &[&str]) -> Result<String, PowerError> {
+        check(&self.controller.account)?;
         let Account { user, password } = &self.controller.account;
         let address = self.controller.address.to_string();
         let suite: &[&str] = if self.is_old.load(Relaxed) { &SUITE } else { &[] };
@@ -165,6 +184,25 @@ impl Tool<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn credentials_that_are_too_long_are_refused() {
+        let checked = |user: usize, password: usize| {
+            let (user, password) = ("u".repeat(user), "p".repeat(password));
+            check(&Account { user, password }).map_err(|error| error.to_string())
+        };
+        assert_eq!(checked(16, 20), Ok(()));
+        assert!(
+            checked(16, 21)
+                .unwrap_err()
+                .contains("password is longer than 20 bytes")
+        );
+        assert!(
+            checked(17, 20)
+                .unwrap_err()
+                .contains("user name is longer than 16 bytes")
+        );
+    }
 
     #[test]
     fn sensors_are_read_as_ipmitool_prints_them() {

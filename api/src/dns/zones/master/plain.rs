@@ -101,7 +101,7 @@ impl Plain {
         let [kind, data @ ..] = rest else {
             return Err("a record has a type and data".to_owned());
         };
-        check_standard(kind)?;
+        check_standard(kind, data)?;
         let mut data: Vec<String> = data.iter().map(|word| (*word).to_owned()).collect();
         if kind.eq_ignore_ascii_case("SOA") {
             for time in data.iter_mut().skip(3) {
@@ -151,11 +151,17 @@ impl Plain {
 }
 
 /// Refuses what looks like a type in the files of some servers and is a function of those servers.
-fn check_standard(kind: &str) -> Result<(), String> {
+fn check_standard(kind: &str, data: &[&str]) -> Result<(), String> {
+    // Exports of Route 53 have `AWS` in place of the class, followed by the type.
+    if let (true, Some(kind)) = (kind.eq_ignore_ascii_case("AWS"), data.first()) {
+        return Err(format!(
+            "AWS {kind} is a Route 53 feature, not a DNS record type: replace it with A and AAAA records, or a CNAME"
+        ));
+    }
     let why = match kind.to_ascii_uppercase().as_str() {
         "WINS" | "WINSR" => "has Windows ask its WINS server for names that the zone lacks: remove the line",
-        "ALIAS" | "ANAME" | "AWS" => {
-            "has a provider look up addresses, and is no record of DNS: write A and AAAA records, or a CNAME"
+        "ALIAS" | "ANAME" => {
+            "is a feature of DNS providers, not a DNS record type: replace it with A and AAAA records, or a CNAME"
         }
         "LUA" => "is a script of PowerDNS: write the records that it makes",
         _ => return Ok(()),

@@ -136,7 +136,7 @@ fn all_faults_of_a_file_are_named_at_once() {
         "line 4: `a.example.org. A`: ",
         "line 5: there is no type `AA`",
         "line 6: WINS has Windows",
-        "line 8: ALIAS has a provider",
+        "line 8: ALIAS is a feature",
         "line 9: `c.example.org. MX`: ",
         "line 10: `fine.example.org` is an alias (CNAME), which stands alone, and has the A record of line 7",
     ];
@@ -144,6 +144,11 @@ fn all_faults_of_a_file_are_named_at_once() {
     for (fault, wanted) in faults.iter().zip(wanted) {
         assert!(fault.starts_with(wanted), "{fault}");
     }
+    let route_53 = strict(
+        "example.org",
+        &format!("{HEAD}shop 60 AWS ALIAS A lb.example. Z35 true\n"),
+    );
+    assert!(route_53[0].starts_with("line 4: AWS ALIAS is"), "{route_53:?}");
     let rubbish = strict("example.org", &"a A x\n".repeat(100_000));
     assert_eq!(rubbish.last().unwrap(), "these are the first 50 faults");
 }
