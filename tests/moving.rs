@@ -82,6 +82,27 @@ fn machines_keep_their_addresses_and_names_and_exchange_them_on_request() {
             .ok(&words("dns query 10.20.9.16"))
             .contains("PTR hpc-08.node.")
     );
+
+    // Imports keep the fields that their files lack, and show the ones that change.
+    cluster.ok(&words("machine set hpc-08 --mac 02:00:00:00:00:01"));
+    let macs = cluster.file("macs.csv", "name,mac\nhpc-08,02-00-00-00-00-08\nhpc-09,\n");
+    let changes = cluster.ok(&["machine", "import", &macs, "--update", "--dry-run"]);
+    assert!(
+        changes.ends_with(
+            "\n~ machine S8 (hpc-08)\n    macs: [\"02:00:00:00:00:01\"] -> [\"02:00:00:00:00:08\"]\n"
+        ),
+        "{changes}"
+    );
+    cluster.ok(&["machine", "import", &macs, "--update"]);
+    let before = cluster.ok(&["export"]);
+    assert!(
+        before.contains("02:00:00:00:00:08") && before.contains("physics"),
+        "{before}"
+    );
+    cluster.ok(&["machine", "import", &devices, "--update"]);
+    cluster.ok(&["apply", "-f", &devices]);
+    assert_eq!(cluster.ok(&["export"]), before);
+
     let template = cluster.file("t.ipxe", "#!ipxe\necho {{ name }}\n");
     cluster.ok(&[
         "boot", "template", "set", "t", "--makes", "ipxe", "--file", &template,

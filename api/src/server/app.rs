@@ -11,6 +11,7 @@ use crate::server::request::{Call, Fresh};
 use crate::server::sessions::Tickets;
 use crate::server::turns::Turns;
 use crate::wire::inventory::{Inventory, InventoryFile};
+use crate::wire::latest::machines;
 use axum::extract::FromRequestParts;
 use http::request::Parts;
 use onward_access::{
@@ -87,8 +88,8 @@ pub struct Dependencies {
     pub try_boot_template: fn(&dyn View, &str) -> Result<Option<String>, Fault>,
     /// The document that a machine would get now, or why it would get none.
     pub boot_document: BootDocument,
-    /// The machines of an inventory, or what is wrong with it.
-    pub read_inventory: fn(&InventoryFile) -> Result<Inventory, String>,
+    /// The machines of an inventory, merged into the registered ones, or what is wrong with it.
+    pub read_inventory: fn(&InventoryFile, Vec<machines::Machine>) -> Result<Inventory, String>,
     /// The limits in force.
     pub limits: Limits,
     /// Ends the streams, which a graceful shutdown would otherwise wait for.
@@ -129,7 +130,7 @@ impl Dependencies {
             check_settings: |_| Ok(()),
             try_boot_template: |_, _| Ok(None),
             boot_document: |_, _, _| Ok(Ok(String::new())),
-            read_inventory: |_| Err("this node reads no inventories".to_owned()),
+            read_inventory: |_, _| Err("this node reads no inventories".to_owned()),
             limits: Limits::default(),
             shutdown: CancellationToken::new(),
         }

@@ -1,18 +1,20 @@
 //! `onward machine import`: registers machines from an inventory.
 
-use super::inventory::{self, PlaceBy, names_machine};
+use super::changes::Change;
+use super::inventory::{self, PlaceBy, Registered, names_machine};
 use super::{address_plan, shown};
 use crate::documents::{self, too_much};
 use crate::shell::{Failure, Result, Session, count, pair, text, unique};
 use clap::Args;
 use encoding_rs::Encoding;
-use onward_api::client::Error;
+use onward_api::client::{Client, Error, Paging};
 use onward_api::wire::latest::machines::{
     Arrange, Declare, Placement, Placements, Register, Rehearsal, Spec,
 };
 use onward_api::wire::{self, Stamped};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// The most machines that one command of the cluster registers.
 const REGISTER_MAX: usize = 4096;
@@ -42,12 +44,16 @@ What others know of machines is read, too:
   MAAS         what `maas PROFILE machines read` prints
   Ironic       the JSON file of `baremetal create`, or what `baremetal node list --long -f json` prints
 
+With --update, a registered machine is matched by serial or host name, and only the fields that the file has change. Any table
+with a serial or name column and one more column works, such as `name,mac`. An empty cell removes a label or a note, and leaves
+other fields unchanged. The columns `macs` and `labels` replace the whole list.
+
 Set the address plan before you import (`onward machine plan --help`). Where the addresses of a file do not fit it, or there is
 none, a plan that fits is proposed.
 
 Examples:
   onward machine import devices.csv --bmc-kind redfish --dry-run
-  onward machine import rack-3.csv --update
+  onward machine import rack-3.csv --update --dry-run
   onward machine import /etc/dhcp/dhcpd.conf --role worker -l zone=east
   sabactl machines get | onward machine import -";
 
@@ -56,16 +62,16 @@ Examples:
 pub struct Import {
     /// The inventory; `-` reads standard input
     file: PathBuf,
-    /// The role of machines that have none in the file
+    /// The role of new machines that have none in the file
     #[arg(long)]
     role: Option<String>,
     /// A label of machines that do not have it in the file; may be repeated
     #[arg(short, long, value_name = "KEY=VALUE", value_parser = pair)]
     label: Vec<(String, String)>,
-    /// The kind of the management controller of machines that have none in the file
+    /// The BMC kind of machines that have none yet and none in the file
     #[arg(long, value_name = "KIND")]
     bmc_kind: Option<String>,
-    /// The rack of machines that have none in the file
+    /// The rack of new machines that have none in the file
     #[arg(long, value_name = "NUMBER")]
     rack: Option<u32>,
     /// The encoding of a file that is neither UTF-8 nor UTF-16, as windows-1252
@@ -74,10 +80,10 @@ pub struct Import {
     /// What counts where the file has both the address and the rack of a machine
     #[arg(long, value_name = "WHAT", value_enum, default_value_t)]
     place_by: PlaceBy,
-    /// Also change and move the machines that are registered already
+    /// Also update registered machines; fields that the file lacks are kept
     #[arg(long)]
     update: bool,
-    /// Show what would be registered, and change nothing
+    /// Show the new machines and the old and new values of the others, and change nothing
     #[arg(long)]
     dry_run: bool,
 }
@@ -89,6 +95,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
         true => session.output.read_input()?,
         false => documents::read_bytes(&arguments.file)?,
     };
+    let registered = registered(session).await?;
     let defaults = inventory::Defaults {
         role: arguments.role,
         labels: unique("label", arguments.label)?,
@@ -97,6 +104,8 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
         plan: address_plan::current(session).await?,
         place_by: arguments.place_by,
         encoding: arguments.encoding,
+        registered: Arc::clone(&registered),
+        is_manifest: false,
     };
     let inventory = inventory::parse(&file, &bytes, &defaults)?;
     for warning in &inventory.warnings {
@@ -106,25 +115,29 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
     if machines.is_empty() {
         return Err(Failure::usage(format!("{file}: no machine in it")));
     }
-    let imported = count(machines.len() as u64, "machine");
     let lines: Vec<(String, u64)> = machines
         .iter()
         .map(|machine| (machine.spec.serial.clone(), machine.line))
         .collect();
     let specs: Vec<Spec> = machines.into_iter().map(|machine| machine.spec).collect();
-    let names: Vec<Option<String>> = specs.iter().map(|spec| spec.name.clone()).collect();
+    let name = |spec: &Spec| {
+        spec.name
+            .clone()
+            .or_else(|| registered.get(&spec.serial)?.name.clone())
+    };
+    let names: Vec<Option<String>> = specs.iter().map(name).collect();
     let placed = match (arguments.dry_run, arguments.update) {
         (true, update) => {
             session
                 .client
                 .machine_rehearse(&Rehearsal {
-                    machines: specs,
+                    machines: specs.clone(),
                     update,
                 })
                 .await
         }
-        (false, false) if specs.len() <= REGISTER_MAX => session.client.machine_register(specs).await,
-        (false, update) => place(session, commands(&specs, update)).await,
+        (false, false) if specs.len() <= REGISTER_MAX => session.client.machine_register(specs.clone()).await,
+        (false, update) => place(session, commands(&specs, update, &registered)).await,
     };
     let placed = placed.map_err(|error| {
         let Some(problem) = error.problem().cloned() else {
@@ -135,6 +148,12 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
             .find(|(serial, _)| names_machine(&problem.detail, serial));
         let at = line.map_or_else(|| file.clone(), |(_, line)| format!("{file} line {line}"));
         let remedy = match problem.code.as_str() {
+            "machine_serial_taken" if arguments.update => {
+                "; updating a machine requires permission to read it".to_owned()
+            }
+            "machine_revision_mismatch" => {
+                "; it changed during the import, so run the import again".to_owned()
+            }
             // Users often import the same table again after adding lines to it.
             "machine_serial_taken" => "; `--update` registers the new ones and changes the others".to_owned(),
             code => too_much(code).to_owned(),
@@ -148,37 +167,76 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
             other => other,
         }
     })?;
-    let table = shown::placed(&placed.value.placements, &names);
+    let placements = &placed.value.placements;
+    let table = shown::placed(placements, &names);
+    let changes: Vec<Change> = specs
+        .iter()
+        .zip(placements)
+        .filter_map(|(spec, placement)| Change::of(registered.get(&spec.serial)?, spec, placement))
+        .collect();
+    let color = session.output.color();
+    let changed_lines: String = changes.iter().map(|change| change.lines(color)).collect();
+    let new = specs
+        .iter()
+        .filter(|spec| registered.get(&spec.serial).is_none())
+        .count();
+    let changed = changes.len();
+    let unchanged = specs.len() - new - changed;
+    let new = count(new as u64, "machine");
+    let message = match (arguments.dry_run, arguments.update) {
+        (true, true) => format!(
+            "would register {new}, update {changed} and leave {unchanged} unchanged; nothing was changed"
+        ),
+        (true, false) => format!("would register {new}; nothing was changed"),
+        (false, true) => format!(
+            "registered {new}, updated {changed} and left {unchanged} unchanged at revision {}",
+            placed.revision
+        ),
+        (false, false) => format!("registered {new} at revision {}", placed.revision),
+    };
     if arguments.dry_run {
         let machines = placed.value.placements.into_iter().zip(names);
         let rehearsed = Rehearsed {
             placements: machines
                 .map(|(placement, name)| Named { placement, name })
                 .collect(),
+            changes,
             warnings: inventory.warnings,
         };
         session.output.show(&rehearsed, |_| table)?;
-        session
-            .output
-            .message(&format!("would register {imported}; nothing was changed"));
-        return Ok(());
-    }
-    session.output.show(&placed, |_| table)?;
-    let done = if arguments.update {
-        "declared"
     } else {
-        "registered"
-    };
-    session
-        .output
-        .message(&format!("{done} {imported} at revision {}", placed.revision));
+        session.output.show(&placed, |_| table)?;
+    }
+    if !session.output.structured() && !changed_lines.is_empty() {
+        session.output.bytes(format!("\n{changed_lines}").as_bytes())?;
+    }
+    session.output.message(&message);
     Ok(())
+}
+
+/// The registered machines that the caller may read.
+pub(crate) async fn registered(session: &Session<'_>) -> Result<Arc<Registered>> {
+    let page = async |client: &Client, page: Paging| match client.machine_list("", "", page).await {
+        // Registering machines does not require permission to read them.
+        Err(error) if error.problem().is_some_and(|problem| problem.status == 403) => Ok(Stamped {
+            value: wire::Page {
+                items: Vec::new(),
+                next: None,
+            },
+            revision: 0,
+            age_ms: None,
+        }),
+        response => response,
+    };
+    Ok(Arc::new(Registered::new(session.list(None, page).await?.items)))
 }
 
 /// What `--dry-run` prints for programs.
 #[derive(Serialize)]
 struct Rehearsed {
     placements: Vec<Named>,
+    /// The old and new values of the registered machines that would change.
+    changes: Vec<Change>,
     /// What is left out, and why.
     warnings: Vec<String>,
 }
@@ -191,10 +249,15 @@ struct Named {
 }
 
 /// The commands of one batch that register machines, however many there are.
-fn commands(specs: &[Spec], update: bool) -> Vec<wire::Command> {
+fn commands(specs: &[Spec], update: bool, registered: &Registered) -> Vec<wire::Command> {
     let declare = |machine: &Spec| Declare {
         machine: machine.clone(),
-        expect_revision: None,
+        // The declaration includes fields that were read earlier, and must not overwrite newer ones.
+        expect_revision: Some(
+            registered
+                .get(&machine.serial)
+                .map_or(0, |present| present.modified),
+        ),
     };
     let command = |some: &[Spec]| match update {
         true => wire::Command::MachineArrange(Arrange {

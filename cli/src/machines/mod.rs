@@ -3,10 +3,11 @@
 pub(crate) mod address_plan;
 pub(crate) mod asset;
 pub(crate) mod boot;
+mod changes;
 mod chosen;
 mod discovered;
 mod hardware;
-mod import;
+pub(crate) mod import;
 pub(crate) mod inventory;
 mod leases;
 mod power;
@@ -55,6 +56,7 @@ commands! {
         #[command(after_help = examples![
             "machine set S1001 --name hpc-08",
             "machine set hpc-08 --rack 4 --index 12",
+            "machine set hpc-08 --mac 52:54:00:00:00:08",
             "machine set hpc-08 --switch-port Gi1/0/7@switch-4",
         ])]
         Set(set::Set) => set::set,
@@ -101,8 +103,8 @@ commands! {
         /// List the machines that boot here and are not registered
         #[command(after_help = examples!["machine discovered", "machine discovered --forget 52:54:00:00:00:01"])]
         Discovered(discovered::ListDiscovered) => discovered::discovered,
-        /// List the addresses that DHCP gave to machines which are not registered
-        #[command(after_help = examples!["machine leases"])]
+        /// List the DHCP leases of unregistered machines, or free declined addresses
+        #[command(after_help = examples!["machine leases", "machine leases --free 10.72.9.100", "machine leases --free-declined"])]
         Leases(leases::Leases) => leases::leases,
         /// Show or set the address plan, from which machines get their addresses
         #[command(

@@ -24,6 +24,9 @@ pub struct Set {
     /// Its role
     #[arg(long, group = "change")]
     role: Option<String>,
+    /// The MAC address of a network interface; may be repeated. Replaces all current ones; '' removes them
+    #[arg(long, value_name = "ADDRESS", group = "change")]
+    mac: Vec<String>,
     /// The identifier that it sends to DHCP (option 61): text, or bytes as 01:52:54:00:00:00:01; '' removes it
     #[arg(long, value_name = "ID", group = "change")]
     client_id: Option<String>,
@@ -37,6 +40,9 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
     let mut machine = present.spec();
     machine.rack = arguments.rack.unwrap_or(machine.rack);
     machine.role = arguments.role.unwrap_or(machine.role);
+    if !arguments.mac.is_empty() {
+        machine.macs = arguments.mac.into_iter().filter(|mac| !mac.is_empty()).collect();
+    }
     // Without an index, the cluster keeps the present one where it can.
     machine.index = arguments.index;
     (machine.client_id, machine.switch_port) = (arguments.client_id, arguments.switch_port);

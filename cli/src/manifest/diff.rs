@@ -3,6 +3,7 @@
 use crate::shell::{Tone, printable};
 use onward_api::wire::manifest::{Action, Difference, Plan};
 use serde_json::Value;
+use std::collections::HashSet;
 
 /// The longest value that is shown whole, in characters.
 const VALUE_CHARS_MAX: usize = 72;
@@ -18,11 +19,7 @@ pub(crate) fn steps(plan: &Plan, color: bool) -> String {
         };
         let object = printable(&format!("{} {}", step.kind, step.name));
         text.push_str(&format!("{} {}\n", tone.paint(sign, color), object.trim_end()));
-        if step.action == Action::Update {
-            for difference in &step.fields {
-                text.push_str(&format!("    {}\n", line(difference, color)));
-            }
-        }
+        text.push_str(&fields(&step.kind, &step.fields, color));
     }
     for warning in &plan.warnings {
         text.push_str(&format!(
@@ -30,6 +27,32 @@ pub(crate) fn steps(plan: &Plan, color: bool) -> String {
             Tone::Bad.paint("!", color),
             printable(warning)
         ));
+    }
+    text
+}
+
+/// The indented lines for the changed fields of an object. For the text of a zone, these are its removed and added records.
+pub(crate) fn fields(kind: &str, differences: &[Difference], color: bool) -> String {
+    let mut text = String::new();
+    for difference in differences {
+        let ("zone", "text", Some(from), Some(to)) = (
+            kind,
+            difference.field.as_str(),
+            difference.from.as_str(),
+            difference.to.as_str(),
+        ) else {
+            text.push_str(&format!("    {}\n", line(difference, color)));
+            continue;
+        };
+        for (sign, tone, own, other) in [("-", Tone::Bad, from, to), ("+", Tone::Good, to, from)] {
+            let other: HashSet<&str> = other.lines().collect();
+            for record in own.lines().filter(|record| !other.contains(record)) {
+                text.push_str(&format!(
+                    "    {}\n",
+                    tone.paint(&format!("{sign} {}", printable(record)), color)
+                ));
+            }
+        }
     }
     text
 }
@@ -131,6 +154,12 @@ mod tests {
     fn variables_of_apps_are_not_shown() {
         let line = line(&field("spec.env.DOOR", Value::Null, json!("sesame")), false);
         assert_eq!(line, "spec.env.DOOR: (none) -> (hidden)");
+    }
+
+    #[test]
+    fn a_zone_shows_its_changed_records() {
+        let text = field("text", json!("a A 1\nb A 2\n"), json!("a A 1\nb A 3\n"));
+        assert_eq!(fields("zone", &[text], false), "    - b A 2\n    + b A 3\n");
     }
 
     #[test]

@@ -3,8 +3,8 @@
 
 use super::explain;
 use crate::documents::{self, Document, too_much};
-use crate::machines::address_plan;
 use crate::machines::inventory::{self, is_table, names_machine};
+use crate::machines::{address_plan, import};
 use crate::shell::{Failure, Result, Session, text};
 use onward_api::client::Error;
 use onward_api::wire::Problem;
@@ -57,15 +57,14 @@ pub(super) async fn read(session: &mut Session<'_>, files: &[PathBuf]) -> Result
     };
     let mut warnings = quoted_in_vain(&documents);
     let of_kind = |kind: &str| documents.iter().find(|document| document.value["kind"] == kind);
-    let plan = match of_kind("address_plan") {
-        _ if tables.is_empty() && of_kind("machine_inventory").is_none() => None,
-        Some(document) => Some(address_plan::read(document.clone())?),
-        None => address_plan::current(session).await?,
-    };
-    let defaults = inventory::Defaults {
-        plan,
-        ..inventory::Defaults::default()
-    };
+    let mut defaults = inventory::Defaults::default();
+    if !tables.is_empty() || of_kind("machine_inventory").is_some() {
+        defaults.plan = match of_kind("address_plan") {
+            Some(document) => Some(address_plan::read(document.clone())?),
+            None => address_plan::current(session).await?,
+        };
+        defaults.registered = import::registered(session).await?;
+    }
     let mut objects = Vec::new();
     for document in documents {
         warnings.extend(expand(document, &defaults, &mut objects)?);
@@ -161,6 +160,7 @@ fn expand(
         bmc_kind: inventory.bmc_kind,
         encoding: encoding.map_err(|error| Failure::usage(format!("{place}: machine_inventory: {error}")))?,
         place_by: inventory.place_by,
+        is_manifest: true,
         ..defaults.clone()
     };
     add_machines(&file, &defaults, objects)

@@ -139,6 +139,12 @@ fn a_file_that_is_wrong_is_told_by_line_and_field() {
 #[test]
 fn a_table_that_was_imported_before_is_to_be_updated() {
     let server = Server::start(|request| {
+        if request.target.starts_with("/v1/machines?") {
+            return Some(Answer::json(
+                200,
+                &json!({"items": [], "next": null, "revision": 1}),
+            ));
+        }
         if request.method == "GET" {
             let problem = json!({"type": "", "title": "", "status": 404, "code": "address_plan_not_found", "detail": ""});
             return Some(Answer::json(404, &problem));

@@ -4,12 +4,18 @@ pub mod wire;
 
 use crate::client::{self, Client};
 use crate::endpoint::endpoints;
+use crate::manifest::PAGE_ROWS;
+use crate::server::access::Kind;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::params::query;
 use crate::server::problem::{INVENTORY_INVALID, QUERY_INVALID};
 use crate::server::request::{Fresh, LargeBytes, Params};
+use crate::wire::latest::machines::Machine;
+use onward_access::AuthorizedView;
 use onward_statemachine::machines::ipam;
+use onward_statemachine::machines::registry::{self, Selector};
+use onward_statemachine::{Fault, every};
 use wire::{Inventory, InventoryFile};
 
 endpoints! {
@@ -48,11 +54,24 @@ async fn read(app: App, Params(defaults): Params<Defaults>, LargeBytes(bytes): L
         bmc_kind: defaults.bmc_kind,
         plan: plan.value.clone().map(|stored| stored.plan.into()),
     };
+    let registered = app.read(Fresh::default(), readable_machines).await?.value;
     let read_inventory = app.dependencies.read_inventory;
-    let inventory = tokio::task::spawn_blocking(move || read_inventory(&file)).await;
+    let inventory = tokio::task::spawn_blocking(move || read_inventory(&file, registered)).await;
     let inventory = inventory.unwrap_or_else(|error| Err(error.to_string()));
     let inventory = inventory.map_err(|why| INVENTORY_INVALID.because(why))?;
     plan.map(|_| inventory).answer()
+}
+
+fn readable_machines(view: &AuthorizedView<'_>) -> Result<Vec<Machine>, Fault> {
+    let all = Selector::default();
+    let mut machines = Vec::new();
+    for machine in every(|after| registry::list(view, &all, after, PAGE_ROWS)) {
+        let machine = machine?;
+        if view.may_read(Kind::Machine, machine.serial.0.as_bytes()) {
+            machines.push(Machine::read(view, machine)?);
+        }
+    }
+    Ok(machines)
 }
 
 impl Client {

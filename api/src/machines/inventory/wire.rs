@@ -27,7 +27,7 @@ pub struct InventoryFile {
 /// What a file says.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Inventory {
-    /// The machines, as they are declared.
+    /// The complete declarations. A registered machine has its current values in the fields that the file lacks.
     pub machines: Vec<Spec>,
     /// What is left out, and why.
     pub warnings: Vec<String>,

@@ -1,13 +1,15 @@
 //! The machines of a table that a spreadsheet or another tool wrote: one a line, columns by their titles.
 //!
 //! Columns that are not known become notes, named by their titles; so do those of a [`Hint`]. Lists in a cell are separated by
-//! `;` or spaces, and empty cells take the [`Defaults`].
+//! `;` or spaces. An empty cell removes a label or a note, and leaves any other field unchanged.
 
+use super::merge::Entry;
 use super::places::{Address, Whereabouts};
-use super::table::{Row, Table};
+use super::table::{Row, Table, Wrong};
 use super::{Defaults, Machine, Report, cells, netbox, racks};
-use onward_api::wire::latest::machines::{BmcSpec, Spec};
+use onward_api::wire::latest::machines::Spec;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 const COLUMNS: [&str; 10] = [
     "serial",
@@ -86,16 +88,7 @@ fn is_secret(title: &str) -> bool {
 
 /// Lists the machines of a table.
 pub(super) fn read(text: &str, defaults: &Defaults, report: &mut Report) -> Vec<Machine> {
-    const NEEDED: [&str; 2] = ["serial", "rack"];
-    // A name may stand for the serial, and an address for the rack.
-    let or_hint = |title: &str| match Hint::of(title) {
-        Some(Hint::Name) => Some("serial".to_owned()),
-        Some(Hint::Address) => Some("rack".to_owned()),
-        _ => column(title),
-    };
-    let table = Table::read(text, &NEEDED, column)
-        .or_else(|error| Table::read(text, &NEEDED, or_hint).map_err(|_| error));
-    let prepared = table
+    let prepared = find_table(text, defaults)
         .map_err(|error| (error.line, error.why))
         .and_then(|mut table| {
             let is_netbox = netbox::prepare(&mut table, report);
@@ -105,6 +98,7 @@ pub(super) fn read(text: &str, defaults: &Defaults, report: &mut Report) -> Vec<
                 .iter()
                 .position(|title| column(title).as_deref() == Some("rack"));
             if let Some(rack) = rack {
+                racks::check_sites(&table, rack, is_netbox, defaults, report);
                 racks::number(&mut table, rack, is_netbox).map_err(|why| (0, why))?;
             }
             let columns = Columns::of(&table.titles).map_err(|why| (table.titles.line, why))?;
@@ -126,6 +120,38 @@ pub(super) fn read(text: &str, defaults: &Defaults, report: &mut Report) -> Vec<
     }
     columns.warn(&table, &machines, report);
     machines
+}
+
+/// Finds the table by its titles, trying the most distinctive ones first.
+fn find_table(text: &str, defaults: &Defaults) -> Result<Table, Wrong> {
+    const NEEDED: [&str; 2] = ["serial", "rack"];
+    // A name may stand for the serial, and an address for the rack.
+    let or_hint = |title: &str| match Hint::of(title) {
+        Some(Hint::Name) => Some("serial".to_owned()),
+        Some(Hint::Address) => Some("rack".to_owned()),
+        _ => column(title),
+    };
+    let with_racks = Table::read(text, &NEEDED, column).or_else(|_| Table::read(text, &NEEDED, or_hint));
+    if defaults.registered.is_empty() && defaults.rack.is_none() {
+        return with_racks;
+    }
+    // Registered machines have racks, so a serial or a name and one other column are enough.
+    let with_field = |is_field: &dyn Fn(&str) -> bool| {
+        Table::read(text, &["serial", "field"], |title| match or_hint(title) {
+            Some(column) if column == "serial" => Some(column),
+            _ => is_field(title).then(|| "field".to_owned()),
+        })
+    };
+    let serial_and_name = |title: &str| match Hint::of(title) {
+        Some(Hint::Name) => Some("name".to_owned()),
+        _ => column(title),
+    };
+    with_racks.or_else(|error| {
+        with_field(&|title| column(title).is_some() || Hint::of(title).is_some())
+            .or_else(|_| Table::read(text, &["serial", "name"], serial_and_name))
+            .or_else(|_| with_field(&|title| !title.is_empty()))
+            .map_err(|_| error)
+    })
 }
 
 /// The column that a title means, whatever its letter case and what separates its words.
@@ -317,70 +343,77 @@ impl Columns {
                 .find_map(|cell| cells::number(cell.trim_matches(['U', 'u', ' '])).ok()),
             address: self.address(row)?,
         };
-        if said.rack.or(defaults.rack).is_none() && said.address.is_none() {
-            return Err(missing("rack"));
-        }
         let index = self
             .cell(row, "index")
             .map(|cell| number("index", cell))
             .transpose()?;
-        let role = self
-            .cell(row, "role")
-            .or(defaults.role.as_deref())
-            .ok_or_else(|| missing("role"))?;
-        // Spreadsheets begin words with a capital.
-        let boot = role.eq_ignore_ascii_case(ROLE_BOOT);
         let name = self.hinted(row, Hint::Name).next();
-        let serial = match self.places.contains_key("serial") {
-            true => self.cell(row, "serial"),
-            false => name,
-        };
-        let serial = serial.ok_or_else(|| missing("serial"))?;
+        let serial = self.cell(row, "serial");
+        let key = serial.or(name).ok_or_else(|| missing("serial"))?;
         let macs = self.cell(row, "macs").map(cells::macs).transpose();
-        let serial = cells::serial(serial).map_err(|why| format!("column serial: {why}"))?;
-        let mut spec = Spec::new(
-            serial,
-            said.rack.or(defaults.rack).unwrap_or_default(),
-            if boot { ROLE_BOOT } else { role }.to_owned(),
-        );
-        spec.index = index;
-        spec.labels = self.labels(row, defaults)?;
-        spec.macs = macs
-            .map_err(|why| format!("column macs: {why}"))?
-            .unwrap_or_default();
-        spec.bmc = self.bmc(row, defaults)?;
-        spec.notes = self.notes(row);
-        spec.name = name.map(str::to_owned);
-        spec.client_id = self.cell(row, "client_id").map(str::to_owned);
-        spec.switch_port = self.cell(row, "switch_port").map(str::to_owned);
-        Ok(Machine {
+        let bmc_address = self.bmc_address(row)?;
+        let hinted_bmc = self.hinted(row, Hint::Controller).find_map(Address::parse);
+        let mut entry = Entry {
             line: row.line,
-            spec,
+            serial: cells::serial(key).map_err(|why| format!("column serial: {why}"))?,
+            has_serial: serial.is_some(),
+            name: name.map(str::to_owned),
+            role: self.cell(row, "role").map(role),
+            index,
             said,
-        })
-    }
-
-    fn notes(&self, row: &Row) -> Option<BTreeMap<String, String>> {
-        let mut titled = self
-            .others
-            .iter()
-            .filter(|(title, _)| !title.is_empty())
-            .peekable();
-        titled.peek()?;
-        let note = |(title, place): &(String, usize)| {
-            let text = row.cells.get(*place).filter(|cell| !cell.is_empty())?;
-            Some((title.replace('\n', " "), text.clone()))
+            macs: macs
+                .map_err(|why| format!("column macs: {why}"))?
+                .unwrap_or_default(),
+            has_all_macs: true,
+            labels: self.labels(row)?,
+            has_all_labels: self.places.contains_key("labels"),
+            notes: self.notes(row),
+            bmc_kind: self.cell(row, "bmc_kind").map(str::to_owned),
+            bmc_address: bmc_address.or(hinted_bmc.map(|address| address.ip.into())),
+            client_id: self.cell(row, "client_id").map(str::to_owned),
+            switch_port: self.cell(row, "switch_port").map(str::to_owned),
         };
-        Some(titled.filter_map(note).collect())
+        if defaults.registered.find(&entry).is_none() {
+            if serial.is_none() && self.places.contains_key("serial") {
+                return Err(missing("serial"));
+            }
+            if said.rack.or(defaults.rack).is_none() && said.address.is_none() {
+                if self.places.contains_key("rack") {
+                    return Err(missing("rack"));
+                }
+                return Err(format!(
+                    "machine `{key}` is not registered, and a new machine requires a rack: correct the name, or add a column `rack`"
+                ));
+            }
+        } else if serial.is_none() {
+            // The name only identifies the machine.
+            entry.notes.retain(|title, _| Hint::of(title) != Some(Hint::Name));
+        }
+        let machine = entry.merge(defaults).ok_or_else(|| missing("role"))?;
+        if bmc_address.is_some() && machine.spec.bmc.is_none() {
+            return Err("column bmc_kind: empty, while there is a bmc_address: name it there, or with `--bmc-kind redfish` of `onward machine import`".to_owned());
+        }
+        Ok(machine)
     }
 
-    fn labels(&self, row: &Row, defaults: &Defaults) -> Result<BTreeMap<String, String>, String> {
+    /// The notes that the table has columns for; `None` for an empty cell.
+    fn notes(&self, row: &Row) -> BTreeMap<String, Option<String>> {
+        let titled = self.others.iter().filter(|(title, _)| !title.is_empty());
+        let note = |(title, place): &(String, usize)| {
+            let text = row.cells.get(*place).filter(|cell| !cell.is_empty());
+            (title.replace('\n', " "), text.cloned())
+        };
+        titled.map(note).collect()
+    }
+
+    /// The labels of a row; `None` for an empty cell in a `label.NAME` column.
+    fn labels(&self, row: &Row) -> Result<BTreeMap<String, Option<String>>, String> {
         let mut labels = BTreeMap::new();
         for pair in self.cell(row, "labels").map(cells::list).unwrap_or_default() {
             let (key, value) = pair
                 .split_once('=')
                 .ok_or_else(|| format!("column labels: `{pair}` is not KEY=VALUE"))?;
-            if labels.insert(key.to_owned(), value.to_owned()).is_some() {
+            if labels.insert(key.to_owned(), Some(value.to_owned())).is_some() {
                 return Err(format!("column labels: `{key}` is there twice"));
             }
         }
@@ -389,40 +422,35 @@ impl Columns {
                 continue;
             };
             let Some(value) = row.cells.get(*place).filter(|cell| !cell.is_empty()) else {
+                labels.entry(key.to_owned()).or_insert(None);
                 continue;
             };
             let value = cells::label(key, value).map_err(|why| format!("column {column}: {why}"))?;
-            if labels.insert(key.to_owned(), value).is_some() {
+            if labels.insert(key.to_owned(), Some(value)).is_some() {
                 return Err(format!("column {column}: column labels has it too"));
             }
-        }
-        for (key, value) in &defaults.labels {
-            labels.entry(key.clone()).or_insert_with(|| value.clone());
         }
         Ok(labels)
     }
 
-    fn bmc(&self, row: &Row, defaults: &Defaults) -> Result<Option<BmcSpec>, String> {
-        let address = self.cell(row, "bmc_address");
-        let address = address
-            .map(|cell| {
-                // NetBox appends the prefix length.
-                let address = cell.split_once('/').map_or(cell, |(address, _)| address);
-                address
-                    .parse()
-                    .map_err(|_| format!("column bmc_address: `{cell}` is not an IP address"))
-            })
-            .transpose()?;
-        match self.cell(row, "bmc_kind").or(defaults.bmc_kind.as_deref()) {
-            Some(kind) => Ok(Some(BmcSpec {
-                kind: kind.to_owned(),
-                address: address.or_else(|| self.hinted(row, Hint::Controller).find_map(Address::parse).map(|address| address.ip.into())),
-            })),
-            None if address.is_some() => {
-                Err("column bmc_kind: empty, while there is a bmc_address: name it there, or with `--bmc-kind redfish` of `onward machine import`".to_owned())
-            }
-            None => Ok(None),
-        }
+    fn bmc_address(&self, row: &Row) -> Result<Option<IpAddr>, String> {
+        let parse = |cell: &str| {
+            // NetBox appends the prefix length.
+            let address = cell.split_once('/').map_or(cell, |(address, _)| address);
+            address
+                .parse()
+                .map_err(|_| format!("column bmc_address: `{cell}` is not an IP address"))
+        };
+        self.cell(row, "bmc_address").map(parse).transpose()
+    }
+}
+
+/// The role in a cell. Spreadsheets capitalize words, and roles cannot contain spaces.
+fn role(cell: &str) -> String {
+    if cell.eq_ignore_ascii_case(ROLE_BOOT) || cell.contains(' ') {
+        netbox::slug(cell)
+    } else {
+        cell.to_owned()
     }
 }
 

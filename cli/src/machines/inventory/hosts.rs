@@ -1,9 +1,10 @@
 //! Hosts as DHCP servers and provisioning tools know them: by name and hardware address, mostly without serial or rack.
 
 use super::cells::canonical;
+use super::merge::Entry;
 use super::places::{Address, Whereabouts};
 use super::{Defaults, Machine, Report};
-use onward_api::wire::latest::machines::{BmcSpec, Spec};
+use onward_api::wire::latest::machines::BmcSpec;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 
@@ -33,17 +34,14 @@ pub(super) struct Host {
 
 /// A machine for each host. Without a serial, its name is one, or else its hardware address.
 pub(super) fn machines(hosts: Vec<Host>, defaults: &Defaults, report: &mut Report) -> Vec<Machine> {
-    let Some(role) = &defaults.role else {
-        report.refuse(0, "it knows no roles: name one with `--role`");
-        return Vec::new();
-    };
-    let mut machines: Vec<Machine> = Vec::new();
+    let mut entries: Vec<Entry> = Vec::new();
     let mut by_address = HashMap::new();
     for host in hosts {
         let is_serial =
             |serial: &String| !serial.is_empty() && !NO_SERIALS.contains(&serial.to_lowercase().as_str());
         let serial = host.serial.filter(is_serial);
-        let is_known = serial.is_some()
+        let has_serial = serial.is_some();
+        let is_known = has_serial
             || host.bmc.is_some()
             || !host.macs.is_empty()
             || host.client_id.is_some()
@@ -63,8 +61,8 @@ pub(super) fn machines(hosts: Vec<Host>, defaults: &Defaults, report: &mut Repor
         };
         // A DHCP server has an entry for each interface of a host.
         if let Some(address) = host.address {
-            let nth = *by_address.entry(address.ip).or_insert(machines.len());
-            if let Some(first) = machines.get_mut(nth) {
+            let nth = *by_address.entry(address.ip).or_insert(entries.len());
+            if let Some(first) = entries.get_mut(nth) {
                 report.warn(
                     host.line,
                     format!(
@@ -72,27 +70,50 @@ pub(super) fn machines(hosts: Vec<Host>, defaults: &Defaults, report: &mut Repor
                         first.line
                     ),
                 );
-                first.spec.macs.extend(host.macs);
+                first.macs.extend(host.macs);
                 continue;
             }
         }
-        let mut spec = Spec::new(serial, defaults.rack.unwrap_or_default(), role.clone());
-        (spec.name, spec.macs) = (host.name, host.macs);
-        (spec.client_id, spec.switch_port) = (host.client_id, host.switch_port);
-        spec.labels = host.labels.into_iter().chain(defaults.labels.clone()).collect();
-        spec.bmc = host.bmc.or(defaults
-            .bmc_kind
-            .clone()
-            .map(|kind| BmcSpec { kind, address: None }));
-        let said = Whereabouts {
-            address: host.address,
-            ..Whereabouts::default()
-        };
-        machines.push(Machine {
+        entries.push(Entry {
             line: host.line,
-            spec,
-            said,
+            serial,
+            has_serial,
+            name: host.name,
+            said: Whereabouts {
+                address: host.address,
+                ..Whereabouts::default()
+            },
+            macs: host.macs,
+            labels: host
+                .labels
+                .into_iter()
+                .map(|(key, value)| (key, Some(value)))
+                .collect(),
+            bmc_address: host.bmc.as_ref().and_then(|bmc| bmc.address),
+            bmc_kind: host.bmc.map(|bmc| bmc.kind),
+            client_id: host.client_id,
+            switch_port: host.switch_port,
+            ..Entry::default()
         });
+    }
+    let mut machines = Vec::new();
+    let mut lines = HashMap::new();
+    for entry in entries {
+        let (line, serial) = (entry.line, entry.serial.clone());
+        let Some(machine) = entry.merge(defaults) else {
+            report.refuse(
+                line,
+                format!("machine `{serial}` is new, and the file has no roles: specify one with `--role`"),
+            );
+            return Vec::new();
+        };
+        if let Some(before) = lines.insert(machine.spec.serial.clone(), line) {
+            report.refuse(
+                line,
+                format!("machine `{}` is on line {before} already", machine.spec.serial),
+            );
+        }
+        machines.push(machine);
     }
     machines
 }

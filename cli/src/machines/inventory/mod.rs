@@ -1,7 +1,7 @@
 //! Machines out of an inventory: a table ([`columns`]), or what another tool knows of them ([`hosts`]).
 //!
-//! A reader lists the machines with what the file says of them. [`places`] then puts each where it keeps its address, and
-//! [`names`] keeps the host names that can be kept.
+//! A reader lists what the file specifies about each machine, and [`merge`] adds the other fields of registered machines.
+//! [`places`] then puts each machine where it keeps its address, and [`names`] drops invalid and duplicate host names.
 
 mod cells;
 mod columns;
@@ -11,6 +11,7 @@ mod ironic;
 mod isc;
 mod kea;
 mod maas;
+mod merge;
 mod names;
 mod netbox;
 mod places;
@@ -23,15 +24,17 @@ mod tests;
 
 use crate::shell::{Failure, Result, text};
 use encoding_rs::Encoding;
+pub(crate) use merge::Registered;
 pub(crate) use names::is_name;
 use onward_api::wire::inventory as wire;
 use onward_api::wire::ipam::AddressPlan;
-use onward_api::wire::latest::machines::Spec;
+use onward_api::wire::latest::machines::{self, Spec};
 pub(crate) use places::PlaceBy;
 use places::Whereabouts;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 
 /// The most errors that one message lists.
 const ERRORS_SHOWN_MAX: usize = 10;
@@ -48,6 +51,10 @@ pub(crate) struct Defaults {
     pub(crate) place_by: PlaceBy,
     /// How the file is encoded, unless it says so itself.
     pub(crate) encoding: Option<&'static Encoding>,
+    /// The machines that the file may update.
+    pub(crate) registered: Arc<Registered>,
+    /// Whether a manifest declares `role` and `bmc_kind`, which then apply to registered machines too.
+    pub(crate) is_manifest: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -63,6 +70,16 @@ pub(crate) struct Machine {
     pub(crate) line: u64,
     pub(crate) spec: Spec,
     said: Whereabouts,
+    is_registered: bool,
+    /// The serial in the file, if the machine is registered under its host name instead.
+    ignored_serial: Option<String>,
+}
+
+impl Machine {
+    /// Whether the machine's rack is known without its address.
+    fn has_rack(&self, defaults: &Defaults) -> bool {
+        self.is_registered || self.said.rack.or(defaults.rack).is_some()
+    }
 }
 
 /// What the author of a file is to be told. Each text follows the name of the file: ` line 3: why`, or `: why`.
@@ -118,6 +135,14 @@ pub(crate) fn parse(name: &str, bytes: &[u8], defaults: &Defaults) -> Result<Inv
     let mut machines = read(&text, defaults, &mut report);
     places::settle(&mut machines, defaults, &mut report);
     names::settle(&mut machines, &mut report);
+    let ignored = machines.iter().filter_map(|machine| {
+        let (serial, kept) = (machine.ignored_serial.as_ref()?, &machine.spec.serial);
+        let why = format!(
+            "machine `{kept}` is updated but does not get the serial `{serial}`: serials cannot change"
+        );
+        Some((machine.line, why))
+    });
+    report.warn_once(ignored.collect::<Vec<_>>().into_iter());
     let named = |text: &String| format!("{name}{text}");
     if report.errors.is_empty() {
         let warnings = report.warnings.iter().map(named).collect();
@@ -131,17 +156,21 @@ pub(crate) fn parse(name: &str, bytes: &[u8], defaults: &Defaults) -> Result<Inv
     Err(Failure::usage(errors.join("\n")))
 }
 
-/// Reads an inventory for a client of the API, which has only the file.
+/// Reads an inventory for a client of the API, which has only the file, and merges it into the `registered` machines.
 ///
 /// # Errors
 /// The faults of the file, by line.
-pub fn read_inventory(file: &wire::InventoryFile) -> std::result::Result<wire::Inventory, String> {
+pub fn read_inventory(
+    file: &wire::InventoryFile,
+    registered: Vec<machines::Machine>,
+) -> std::result::Result<wire::Inventory, String> {
     let defaults = Defaults {
         role: file.role.clone(),
         bmc_kind: file.bmc_kind.clone(),
         rack: file.rack,
         plan: file.plan.clone(),
         encoding: file.encoding.as_deref().map(text::encoding).transpose()?,
+        registered: Arc::new(Registered::new(registered)),
         ..Defaults::default()
     };
     let Inventory { machines, warnings } =
@@ -165,7 +194,7 @@ fn read(text: &str, defaults: &Defaults, report: &mut Report) -> Vec<Machine> {
                 return Vec::new();
             }
             Ok(_) => {
-                let machines = sabakan::read(&json).map_err(|error| {
+                let machines = sabakan::read(&json, defaults).map_err(|error| {
                     let tools = "Kea, MAAS, Ironic or sabakan (`sabactl machines get`)";
                     report.refuse(
                         0,

@@ -23,15 +23,22 @@ pub(super) fn prepare(table: &mut Table, report: &mut Report) -> bool {
         titles.position(|title| names.iter().any(|name| title.eq_ignore_ascii_case(name)))
     };
     let (serial, rack) = (place(&["serial number", "serial"]), place(&["rack"]));
-    let (Some(serial), Some(rack), true) = (serial, rack, is_export(&table.titles)) else {
+    let (role, name) = (place(&["role", "device role", "device_role"]), place(&["name"]));
+    let (Some(key), Some(rack), true) = (serial.or(name), rack, is_export(&table.titles)) else {
         return false;
     };
-    let (role, name) = (place(&["role", "device role", "device_role"]), place(&["name"]));
+    if serial.is_none() {
+        report.warn(
+            0,
+            "this NetBox export has no serial numbers, so every racked device is imported, and new ones get their names as \
+             serials; to include serial numbers, export `All Data` instead of `Current View`",
+        );
+    }
     let cell = |row: &Row, place: usize| row.cells.get(place).cloned().unwrap_or_default();
     // Skip devices without a serial or a rack: patch panels, switches, spares on a shelf.
     let (machines, others): (Vec<Row>, Vec<Row>) = std::mem::take(&mut table.rows)
         .into_iter()
-        .partition(|row| !cell(row, serial).is_empty() && !cell(row, rack).is_empty());
+        .partition(|row| !cell(row, key).is_empty() && !cell(row, rack).is_empty());
     table.rows = machines;
     for (other, column) in [(role, "role"), (place(&["oob ip", "oob_ip"]), "bmc_address")] {
         if let Some(title) = other.and_then(|other| table.titles.cells.get_mut(other)) {
@@ -67,7 +74,7 @@ pub(super) fn prepare(table: &mut Table, report: &mut Report) -> bool {
 }
 
 /// `Compute node` as `compute-node`.
-fn slug(role: &str) -> String {
+pub(super) fn slug(role: &str) -> String {
     let words = role.split(|c: char| !c.is_alphanumeric() && c != '_' && c != '.');
     let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
     words.join("-").to_lowercase()

@@ -74,10 +74,7 @@ pub(super) fn settle(machines: &mut [Machine], defaults: &Defaults, report: &mut
         (None, true) => without_plan(machines, defaults, report),
         (plan, false) => by_position(machines, plan.as_ref(), report),
     }
-    for machine in machines
-        .iter()
-        .filter(|machine| machine.said.rack.or(defaults.rack).is_none())
-    {
+    for machine in machines.iter().filter(|machine| !machine.has_rack(defaults)) {
         if !is_by_address || machine.said.address.is_none() {
             let serial = &machine.spec.serial;
             report.refuse(
@@ -101,7 +98,7 @@ pub(super) fn settle(machines: &mut [Machine], defaults: &Defaults, report: &mut
 fn by_address(machines: &mut [Machine], plan: &AddressPlan, defaults: &Defaults, report: &mut Report) {
     let remedy = proposal::remedy(machines);
     let (mut renumbered, mut readdressed, mut taken) = (Vec::new(), Vec::new(), BTreeMap::new());
-    for Machine { line, spec, said } in machines {
+    for Machine { line, spec, said, .. } in machines {
         let Some(Address { ip, .. }) = said.address else {
             continue;
         };
@@ -126,7 +123,10 @@ fn by_address(machines: &mut [Machine], plan: &AddressPlan, defaults: &Defaults,
             None => format!("{has}, which the address plan gives to no place"),
         };
         match defaults.rack.filter(|_| said.rack.is_none()) {
-            Some(rack) => readdressed.push((*line, format!("{why}: it gets another address in rack {rack}"))),
+            Some(_) => readdressed.push((
+                *line,
+                format!("{why}: it gets another address in rack {}", spec.rack),
+            )),
             None => {
                 report.refuse(*line, why);
                 report.remedy = Some(remedy.clone());
@@ -140,8 +140,7 @@ fn by_address(machines: &mut [Machine], plan: &AddressPlan, defaults: &Defaults,
 /// Machines get no addresses yet. They are put where the proposed plan will give them theirs.
 fn without_plan(machines: &mut [Machine], defaults: &Defaults, report: &mut Report) {
     let remedy = proposal::remedy(machines);
-    let is_lost =
-        |machine: &&Machine| machine.said.address.is_some() && machine.said.rack.or(defaults.rack).is_none();
+    let is_lost = |machine: &&Machine| machine.said.address.is_some() && !machine.has_rack(defaults);
     if let Some(lost) = machines.iter().find(is_lost) {
         report.refuse(
             lost.line,
@@ -166,7 +165,7 @@ fn without_plan(machines: &mut [Machine], defaults: &Defaults, report: &mut Repo
 /// The unit of a machine is its index, where all units can be.
 fn by_position(machines: &mut [Machine], plan: Option<&AddressPlan>, report: &mut Report) {
     let mut taken = BTreeSet::new();
-    for Machine { line, spec, said } in machines.iter() {
+    for Machine { line, spec, said, .. } in machines.iter() {
         let Some(index) = spec.index.or(said.position) else {
             continue;
         };

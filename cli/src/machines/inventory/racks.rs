@@ -1,11 +1,55 @@
 //! Racks that have names, as `Rack 9`: a rack is known here by the number in its name.
 
-use super::cells;
 use super::table::Table;
+use super::{Defaults, PlaceBy, Report, cells};
 use std::collections::BTreeMap;
 
 /// The note that a rack's name becomes.
 const RACK_NAME: &str = "Rack name";
+
+/// Reports racks of different sites that have the same name, and would become one rack.
+pub(super) fn check_sites(
+    table: &Table,
+    column: usize,
+    is_netbox: bool,
+    defaults: &Defaults,
+    report: &mut Report,
+) {
+    // In NetBox, a rack's name is unique only within its location.
+    let is_site = |title: &str| {
+        title.eq_ignore_ascii_case("site") || is_netbox && title.eq_ignore_ascii_case("location")
+    };
+    let mut sites = BTreeMap::new();
+    for row in &table.rows {
+        let Some(rack) = row.cells.get(column).filter(|rack| !rack.is_empty()) else {
+            continue;
+        };
+        let cells = table.titles.cells.iter().zip(&row.cells);
+        let parts = cells.filter(|(title, cell)| is_site(title) && !cell.is_empty());
+        let site = parts
+            .map(|(_, cell)| cell.as_str())
+            .collect::<Vec<_>>()
+            .join(" / ");
+        if site.is_empty() {
+            continue;
+        }
+        let first = sites.entry(rack).or_insert_with(|| site.clone());
+        if *first == site {
+            continue;
+        }
+        let both = format!("`{first}` and `{site}` both have a rack `{rack}`");
+        let is_by_address = defaults.plan.is_some() && defaults.place_by == PlaceBy::Address;
+        if is_netbox && !is_by_address {
+            report.refuse(
+                row.line,
+                format!("{both}: give each rack its own number in the rack column"),
+            );
+        } else {
+            report.warn(row.line, format!("{both}: their machines share one rack unless their addresses place them in different racks"));
+        }
+        return;
+    }
+}
 
 /// Replaces the names in a column by numbers. Unless all its cells are names, one that begins with a digit is a wrong number.
 pub(super) fn number(table: &mut Table, column: usize, are_names: bool) -> Result<(), String> {

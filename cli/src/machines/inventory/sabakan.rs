@@ -1,10 +1,10 @@
 //! Machines as `sabactl machines get` prints them: the JSON of sabakan's `GET /api/v1/machines`.
 
-use super::Machine;
+use super::merge::Entry;
 use super::places::{Address, Whereabouts};
+use super::{Defaults, Machine};
 use chrono::Datelike;
 use onward_api::wire::Time;
-use onward_api::wire::latest::machines::{self, BmcSpec};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -34,7 +34,7 @@ struct Controller {
 }
 
 /// Reads the machines, keeping their rack positions and controller addresses.
-pub(super) fn read(text: &str) -> Result<Vec<Machine>, String> {
+pub(super) fn read(text: &str, defaults: &Defaults) -> Result<Vec<Machine>, String> {
     let found: Vec<Dumped> = serde_json::from_str(text).map_err(|error| error.to_string())?;
     // The line of each machine, for messages.
     let lines = text.lines().zip(1..);
@@ -44,35 +44,36 @@ pub(super) fn read(text: &str) -> Result<Vec<Machine>, String> {
             let wrong = |_| format!("the BMC of machine `{}` has no address `{text}`", spec.serial);
             text.parse().map_err(wrong)
         };
-        let bmc = match spec.bmc {
-            None => None,
-            Some(bmc) => Some(BmcSpec {
-                kind: bmc.r#type,
-                address: bmc
-                    .ipv4
-                    .filter(|text| !text.is_empty())
-                    .map(address)
-                    .transpose()?,
-            }),
-        };
+        let bmc_address = spec.bmc.as_ref().and_then(|bmc| bmc.ipv4.clone());
+        let bmc_address = bmc_address
+            .filter(|text| !text.is_empty())
+            .map(address)
+            .transpose()?;
         // Go writes the year 1 for a date that was never set.
-        let retires = spec
-            .retire_date
-            .filter(|date| date.0.year() > 1)
-            .map(|date| ("retire-date".to_owned(), date.0.to_rfc3339()));
-        let mut declared = machines::Spec::new(spec.serial, spec.rack, spec.role);
-        (declared.index, declared.labels, declared.bmc) =
-            (spec.index_in_rack, spec.labels.unwrap_or_default(), bmc);
-        declared.notes = Some(retires.into_iter().collect());
-        Ok(Machine {
+        let retires = spec.retire_date.filter(|date| date.0.year() > 1);
+        let entry = Entry {
             line: lines.next().unwrap_or(1),
-            spec: declared,
+            serial: spec.serial,
+            has_serial: true,
+            role: Some(spec.role),
+            index: spec.index_in_rack,
             said: Whereabouts {
                 rack: Some(spec.rack),
                 position: None,
                 address: spec.ipv4.iter().flatten().find_map(|text| Address::parse(text)),
             },
-        })
+            labels: spec
+                .labels
+                .into_iter()
+                .flatten()
+                .map(|(key, value)| (key, Some(value)))
+                .collect(),
+            notes: [("retire-date".to_owned(), retires.map(|date| date.0.to_rfc3339()))].into(),
+            bmc_kind: spec.bmc.map(|bmc| bmc.r#type),
+            bmc_address,
+            ..Entry::default()
+        };
+        Ok(entry.merge(defaults).expect("the entry has a role"))
     };
     found.into_iter().map(machine).collect()
 }
@@ -100,7 +101,7 @@ mod tests {
     "info": {}
   }
 ]"#;
-        let [machine] = read(dump).unwrap().try_into().unwrap();
+        let [machine] = read(dump, &Defaults::default()).unwrap().try_into().unwrap();
         assert_eq!(
             (machine.line, machine.spec.rack, machine.spec.index),
             (4, 1, Some(4))
@@ -115,7 +116,7 @@ mod tests {
         let bare = dump
             .replace(r#"{"product": "R630", "datacenter": "ty3"}"#, "null")
             .replace("2023-11-19T09:08:53Z", "0001-01-01T00:00:00Z");
-        let [Machine { spec, .. }] = read(&bare).unwrap().try_into().unwrap();
+        let [Machine { spec, .. }] = read(&bare, &Defaults::default()).unwrap().try_into().unwrap();
         assert!(spec.labels.is_empty() && spec.notes.unwrap().is_empty());
     }
 }

@@ -85,6 +85,20 @@ impl Spec {
         }
     }
 
+    /// This declaration with its MAC addresses and aliases spelled as the cluster stores them.
+    #[must_use]
+    pub fn normalized(mut self) -> Self {
+        for mac in &mut self.macs {
+            if let Ok(parsed) = mac.parse::<registry::MacAddress>() {
+                *mac = parsed.to_string();
+            }
+        }
+        self.name = self.name.map(|text| Alias::Name.spelled(&text));
+        self.client_id = self.client_id.map(|text| Alias::ClientId.spelled(&text));
+        self.switch_port = self.switch_port.map(|text| Alias::SwitchPort.spelled(&text));
+        self
+    }
+
     /// The declaration in the types of the log, on condition that the machine was last modified at `expect`.
     pub(crate) fn declaration(mut self, expect: Option<Revision>) -> Result<Declaration, Invalid> {
         let notes = self.notes.take();

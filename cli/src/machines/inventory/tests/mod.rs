@@ -1,5 +1,6 @@
 //! Inventories as they should be, and as spreadsheets and other tools write them.
 
+mod merging;
 mod moving;
 
 use super::*;
