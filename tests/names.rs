@@ -129,6 +129,14 @@ fn signed_zones_are_believed_by_those_who_check() {
     let cluster = Secure::start(3);
     let key = zone(&cluster);
     cluster.ok(&["dns", "zone", "sign", "example.org"], "");
+    // A zone that is removed and reverted has the same key again.
+    let signed_with = digests(&cluster);
+    let marked: Value =
+        serde_json::from_str(&cluster.ok(&["kv", "put", "mark", "x", "-o", "json"], "")).expect("JSON");
+    cluster.ok(&["dns", "zone", "remove", "example.org", "--yes"], "");
+    let plan = cluster.ok(&["revert", &marked["revision"].to_string(), "--yes"], "");
+    assert!(plan.contains("signing: (none) -> \"DNSSEC"), "{plan}");
+    assert_eq!(digests(&cluster), signed_with);
     judge(&cluster, &key, true);
     let [at] = free_ports();
     let _unbound = validating(&cluster, at.port());

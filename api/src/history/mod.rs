@@ -4,6 +4,7 @@ pub(crate) mod client;
 mod revert;
 
 use crate::areas::{Subject, affected_objects};
+use crate::dns::zones;
 use crate::endpoint::endpoints;
 use crate::journal::Areas;
 use crate::journal::stream::{Lens, compacted};
@@ -157,7 +158,7 @@ query! {
 }
 query! {
     BuildId {
-        /// the object: `kv/KEY`, `machine/SERIAL`, `service/NAME`, `app/NAME`, `object/OID`, ...
+        /// the object: `kv/KEY`, `machine/SERIAL`, `machine/HOSTNAME`, `service/NAME`, `app/NAME`, `object/OID`, ...
         object: Option<Vec<u8>>,
         /// only events before this revision
         before: Option<Revision>,
@@ -309,8 +310,8 @@ fn page_of(
     Ok((items, None))
 }
 
-fn change(subject: &Subject, before: &dyn View, now: &dyn View) -> Result<Option<Change>, Fault> {
-    let (before, after) = (subject.value(before)?, subject.value(now)?);
+fn change(subject: &Subject, then: &dyn View, now: &dyn View) -> Result<Option<Change>, Fault> {
+    let (before, after) = (subject.value(then)?, subject.value(now)?);
     let mut fields = Vec::new();
     let became = match (&before, &after) {
         (None, None) => return Ok(None),
@@ -319,6 +320,9 @@ fn change(subject: &Subject, before: &dyn View, now: &dyn View) -> Result<Option
         (Some(before), Some(after)) if before == after => return Ok(None),
         (Some(before), Some(after)) => {
             compare(String::new(), Some(before), Some(after), &mut fields);
+            if let Subject::Zone(zone) = subject {
+                fields.extend(zones::history::changed_records(&zone.0, then, now)?);
+            }
             Became::Changed
         }
     };
@@ -351,11 +355,11 @@ async fn why(app: App, Params(query): Params<BuildId>) -> Answer {
     }
     let (limit, all) = (query.page.limit, query.all.unwrap_or(false));
     let seen = app.read(query.fresh.0, |view| {
-        let story = Story(subject.stored(view)?);
-        let subject = &story.0;
-        if !may_read(view, subject) {
+        let story = Story(subject.clone().stored(view)?);
+        if !may_read(view, &story.0) {
             return Ok(Err(forbidden(&app.session, subject.access_key())));
         }
+        let subject = &story.0;
         let life = subject.lifetime(view)?;
         let floor = system::gate(view)?.journal_floor;
         let head = system::clock(view)?.revision;

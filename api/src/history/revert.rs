@@ -5,17 +5,19 @@
 
 use super::{changed, may_read, subject};
 use crate::areas::{KINDS, Subject, export};
+use crate::dns::zones::history::{Earlier, Resigning, seed_for};
 use crate::endpoint::endpoints;
 use crate::journal::Areas;
-use crate::manifest::{Manifest, draft, json, shown, tried};
+use crate::manifest::{EXPORT_BYTES_MAX, Manifest, TooMuch, draft, json, shown, tried};
+use crate::server::access::forbidden;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::params::Many;
-use crate::server::problem::{self, FIELD_INVALID, PLAN_STALE, Problem};
+use crate::server::problem::{self, EXPORT_TOO_LARGE, FIELD_INVALID, NOT_FOUND, PLAN_STALE, Problem};
 use crate::server::request::{Call, Fresh, Json};
 use crate::wire::history::{Reversal, Revert};
 use crate::wire::manifest::{Action, Declaration, Pair};
-use onward_access::AuthorizedView;
+use onward_access::{AuthorizedView, DnsSeed};
 use onward_statemachine::dns::zones;
 use onward_statemachine::machines::netboot;
 use onward_statemachine::services::{catalog, kv};
@@ -100,13 +102,25 @@ async fn prepare(app: &App, revert: &Revert) -> Result<ReadResult<Return>, Probl
         at_least: None,
         at: Some(to),
     };
+    let named = resolve(app, named, at, &subjects).await?;
     let earlier = app.read(at, |view| {
-        let named = named.into_iter().map(|subject| subject.stored(view));
-        let named = named.collect::<Result<BTreeSet<_>, _>>()?;
         subjects.retain(|subject| may_read(view, subject) && (named.is_empty() || named.contains(subject)));
-        declarations(view, &subjects)
+        let mut zones = Vec::new();
+        for subject in &subjects {
+            if let Subject::Zone(zone) = subject {
+                zones.extend(Earlier::read(view, &zone.0)?);
+            }
+        }
+        Ok((declarations(view, &subjects)?, zones))
     });
-    let earlier = earlier.await?.value;
+    let (earlier, zones) = earlier.await?.value;
+    let earlier = earlier.map_err(|TooMuch| {
+        EXPORT_TOO_LARGE.because(format!(
+            "cannot revert zones: at revision {to} they had more than {EXPORT_BYTES_MAX} bytes of records; choose other objects \
+             with `objects` or `areas`"
+        ))
+    })?;
+    let seed = seed_for(app, &zones).await?;
     if subjects.iter().filter_map(kind).count() > OBJECTS_MAX {
         return Err(FIELD_INVALID.because(format!(
             "more than {OBJECTS_MAX} objects changed since revision {to}: choose some with `objects` or `areas`"
@@ -131,11 +145,59 @@ async fn prepare(app: &App, revert: &Revert) -> Result<ReadResult<Return>, Probl
         if let Some(Command::Batch(commands)) = draft.command() {
             found.commands.extend(commands);
         }
-        draft.plan.steps.retain(|step| step.action != Action::Unchanged);
         found.reversal.plan = draft.plan;
+        for zone in &zones {
+            found.restore_zone(view, zone, seed.as_ref())?;
+        }
+        found
+            .reversal
+            .plan
+            .steps
+            .retain(|step| step.action != Action::Unchanged);
         Ok(Ok(found))
     });
     shown(app, found.await?)
+}
+
+/// The objects that a request names, as they are stored now or else at the revision `at`. Each must have existed at some time
+/// since then.
+async fn resolve(
+    app: &App,
+    named: Vec<Subject>,
+    at: Fresh,
+    changed: &BTreeSet<Subject>,
+) -> Result<BTreeSet<Subject>, Problem> {
+    let mut resolved = BTreeSet::new();
+    let mut unknown = named;
+    for fresh in [Fresh::default(), at] {
+        if unknown.is_empty() {
+            break;
+        }
+        let left = app.read(fresh, |view| {
+            let mut left = Vec::new();
+            for subject in &unknown {
+                let stored = subject.clone().stored(view)?;
+                if !may_read(view, &stored) {
+                    return Ok(Err(forbidden(&app.session, subject.access_key())));
+                }
+                if stored.value(view)?.is_some() {
+                    resolved.insert(stored);
+                } else {
+                    left.push(stored);
+                }
+            }
+            Ok(Ok(left))
+        });
+        unknown = left.await?.value?;
+    }
+    if let Some(subject) = unknown.iter().find(|subject| !changed.contains(subject)) {
+        return Err(NOT_FOUND.because(format!(
+            "cannot revert `{subject}`: it does not exist now, and did not exist at that revision; `onward diff` lists the \
+             objects that changed"
+        )));
+    }
+    resolved.extend(unknown);
+    Ok(resolved)
 }
 
 /// The kind by which manifests declare an object.
@@ -153,7 +215,7 @@ fn kind(subject: &Subject) -> Option<&'static str> {
 fn declarations(
     view: &AuthorizedView<'_>,
     subjects: &BTreeSet<Subject>,
-) -> Result<BTreeMap<String, Value>, Fault> {
+) -> Result<Result<BTreeMap<String, Value>, TooMuch>, Fault> {
     let mut found = BTreeMap::new();
     let mut kinds = BTreeSet::new();
     for subject in subjects {
@@ -170,7 +232,10 @@ fn declarations(
         }
     }
     let names: BTreeSet<String> = subjects.iter().map(Subject::to_string).collect();
-    for object in export(view, &kinds, b"")?.unwrap_or_default() {
+    let Ok(objects) = export(view, &kinds, b"")? else {
+        return Ok(Err(TooMuch));
+    };
+    for mut object in objects {
         let id = serde_json::from_value::<Declaration>(object.clone())
             .ok()
             .and_then(|object| object.id().ok());
@@ -181,13 +246,64 @@ fn declarations(
             None => continue,
         };
         if names.contains(&name) {
+            if name.starts_with("machine/") {
+                clear_missing_fields(&mut object);
+            }
             found.insert(name, object);
         }
     }
-    Ok(found)
+    Ok(Ok(found))
+}
+
+/// A machine keeps the notes and aliases that its declaration omits, but a revert must remove those that were added since.
+fn clear_missing_fields(machine: &mut Value) {
+    if machine["notes"].is_null() {
+        machine["notes"] = Value::Object(serde_json::Map::new());
+    }
+    for alias in ["name", "client_id", "switch_port"] {
+        if machine[alias].is_null() {
+            machine[alias] = "".into();
+        }
+    }
 }
 
 impl Return {
+    /// Restores the signing of a zone, after the commands that restore its records.
+    fn restore_zone(
+        &mut self,
+        view: &dyn View,
+        earlier: &Earlier,
+        seed: Option<&DnsSeed>,
+    ) -> Result<(), Fault> {
+        let Reversal { plan, stays, .. } = &mut self.reversal;
+        let name = earlier.zone.to_string();
+        let Some(step) = plan
+            .steps
+            .iter_mut()
+            .find(|step| step.kind == "zone" && step.name == name)
+        else {
+            return Ok(());
+        };
+        stays.extend(earlier.lost_primaries(view)?);
+        match earlier.resigning(view, seed)? {
+            Resigning::Unchanged => {}
+            Resigning::Stays(why) => stays.push(why),
+            Resigning::Restore(mut command, difference) => {
+                if step.action == Action::Unchanged {
+                    step.action = Action::Update;
+                    plan.unchanged -= 1;
+                    plan.update += 1;
+                } else if let zones::Command::Sign { expect, .. } = &mut command {
+                    // The command that replaces the records checks the revision, and changes it.
+                    *expect = None;
+                }
+                step.fields.push(difference);
+                self.commands.push(Command::Zones(command));
+            }
+        }
+        Ok(())
+    }
+
     /// Deals with an object that had no declaration then.
     fn remove(&mut self, view: &dyn View, subject: &Subject) -> Result<(), Fault> {
         let stays = |why: &str| format!("{subject} {why}");

@@ -125,3 +125,18 @@ async fn a_caller_brings_back_no_more_than_they_may_write() {
         .await
         .ok();
 }
+
+#[tokio::test]
+async fn a_diff_lists_the_changed_records_of_a_zone() {
+    let site = Site::new();
+    let apply = async |address| {
+        let objects = json!({"objects": [zone("example.org", address)]});
+        site.json("POST", "/v1/apply", &objects).await.ok()
+    };
+    let from = apply("10.0.0.1").await["revision"].clone();
+    apply("10.0.0.2").await;
+    let diff = site.get(&format!("/v1/diff?from={from}")).await.ok();
+    let fields = diff["items"][0]["fields"].as_array().expect("fields");
+    let records = json!({"field": "text", "from": "www.example.org. 60 IN A 10.0.0.1\n", "to": "www.example.org. 60 IN A 10.0.0.2\n"});
+    assert!(fields.contains(&records), "{diff}");
+}

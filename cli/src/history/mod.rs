@@ -73,11 +73,14 @@ fn lines(change: &Change, color: bool) -> String {
         Became::Changed => ("~", Tone::Fair),
         Became::Removed => ("-", Tone::Bad),
     };
-    let mut text = format!("{} {}\n", tone.paint(sign, color), printable(&change.object));
-    for difference in &change.fields {
-        text.push_str(&format!("    {}\n", diff::line(difference, color)));
-    }
-    text
+    let kind = change.object.split('/').next().unwrap_or_default();
+    let value = change.after.as_ref().or(change.before.as_ref());
+    let object = match value.and_then(|value| value["name"].as_str()) {
+        Some(name) if kind == "machine" => format!("{} ({name})", change.object),
+        _ => change.object.clone(),
+    };
+    let fields = diff::fields(kind, &change.fields, color);
+    format!("{} {}\n{fields}", tone.paint(sign, color), printable(&object))
 }
 
 /// Arguments of `why`.
@@ -89,8 +92,8 @@ fn lines(change: &Change, color: bool) -> String {
     "why service/web/web-1 --all",
 ])]
 pub struct Why {
-    /// The object: kv/KEY, machine/SERIAL, service/NAME, service/NAME/INSTANCE, app/NAME, object/OID, boot_template/NAME,
-    /// address_plan or settings
+    /// The object: kv/KEY, machine/SERIAL, machine/HOSTNAME, service/NAME, service/NAME/INSTANCE, app/NAME, zone/NAME,
+    /// object/OID, boot_template/NAME, address_plan or settings
     object: String,
     /// List this many of the latest revisions
     #[arg(short = 'n', long, value_name = "COUNT")]

@@ -11,7 +11,7 @@ use onward_api::wire::history::{self as wire, Reversal};
 pub struct Revert {
     /// The earlier revision
     revision: u64,
-    /// Only these objects, as `onward diff` names them; by default all that changed since
+    /// Only these objects, as `onward diff` names them, or machine/HOSTNAME; by default all that changed since
     objects: Vec<String>,
     /// Only objects that events of this area changed; may be repeated
     #[arg(long, value_parser = Event::AREAS)]

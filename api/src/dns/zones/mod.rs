@@ -1,6 +1,7 @@
 //! Zones of DNS: `/v1/zones`.
 
 mod client;
+pub(crate) mod history;
 mod import;
 mod keys;
 mod keys_wire;
