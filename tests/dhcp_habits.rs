@@ -18,6 +18,8 @@ type Opt<'a> = (u8, &'a [u8]);
 struct Site {
     cluster: Cluster,
     socket: UdpSocket,
+    /// The relay's address in the subnet of its clients.
+    link: [u8; 4],
 }
 
 struct Reply {
@@ -64,7 +66,11 @@ impl Site {
         ]
         .concat());
         let socket = socket();
-        Site { cluster, socket }
+        Site {
+            cluster,
+            socket,
+            link: [10, 72, 9, 254],
+        }
     }
 
     /// Relays a request, with further sub-options of option 82.
@@ -72,7 +78,7 @@ impl Site {
         let mut bytes = vec![0; 236];
         bytes[..8].copy_from_slice(&[1, 1, 6, 1, 0, 0, 0, client]);
         bytes[24..34].copy_from_slice(&[127, 0, 0, 1, 0x52, 0x54, 0, 0, 0, client]);
-        let relay = encoded(&[&[(5, &[10, 72, 9, 254][..]), (19, &[0, 0])], of_relay].concat());
+        let relay = encoded(&[&[(5, &self.link[..]), (19, &[0, 0])], of_relay].concat());
         bytes.extend(
             [
                 &[99, 130, 83, 99][..],
@@ -244,6 +250,35 @@ fn clients_get_nothing_that_is_not_theirs_and_no_more_than_one_address() {
             ACK
         );
     }
+    // An administrator frees the declined address, but not a leased one.
+    let request = [REQUEST, (50, &[10, 72, 9, 253])];
+    assert_eq!(site.ask(6, &request, &[]).option(53), NAK);
+    let leased = site.cluster.refusal(&words("machine leases --free 10.72.9.250"));
+    assert!(leased.contains("not a declined address"), "{leased}");
+    site.cluster.ok(&words("machine leases --free-declined"));
+    assert_eq!(site.ask(6, &request, &[]).option(53), ACK);
+}
+
+#[test]
+fn only_a_server_gets_the_address_of_a_server() {
+    let cluster = Cluster::start(1);
+    let plan = "{index_offset: 1, machines_per_rack_max: 28, addresses_per_machine: 1,
+        machines: {cidr: 127.0.0.0/16, range_bits: 8, mask_bits: 24, gateway_offset: 254}}";
+    cluster.ok(&["machine", "plan", "set", "-f", &cluster.file("plan.yaml", plan)]);
+    cluster.ok(&words(
+        "machine register S1 --rack 0 --role boot --name ctl -l onward-server=true --mac 52:54:00:00:00:01",
+    ));
+    let site = Site {
+        cluster,
+        socket: socket(),
+        link: [127, 0, 0, 254],
+    };
+    let request = [REQUEST, (50, &[127, 0, 0, 1])];
+    assert_eq!(site.ask(1, &request, &[]).option(53), ACK);
+    site.cluster.ok(&words("machine label ctl onward-server-"));
+    assert_eq!(site.ask(1, &request, &[]).option(53), NAK);
+    let status = String::from_utf8(site.cluster.cli(&["status"]).stdout).expect("UTF-8");
+    assert!(status.contains("machine `S1` (ctl) has 127.0.0.1"), "{status}");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::server::app::{App, Dependencies};
 use crate::server::metrics::Metrics;
 use crate::server::problem::{METHOD_NOT_ALLOWED, Problem, ROUTE_NOT_FOUND};
 use crate::server::routes::Routes;
-use crate::{areas, deployments, settings};
+use crate::{areas, deployments, machines, settings};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
@@ -34,6 +34,7 @@ pub fn router(dependencies: Dependencies) -> Router {
 fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
     settings::check(app, commands)?;
     deployments::apps::server_names::check(app, commands)?;
+    machines::server_addresses::check(app, commands)?;
     deployments::addresses::check_names(app, commands)
 }
 

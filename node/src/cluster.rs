@@ -1,5 +1,6 @@
 use crate::{BoxFuture, Change, ChangeError, Changed, Metric, UnderWay};
 use onward_statemachine::{Millis, NodeId, Revision};
+use std::net::IpAddr;
 
 /// The Raft role of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +35,21 @@ pub struct Member {
     pub disk: Option<Disk>,
     /// The highest feature level that the member's release knows, as it last reported it.
     pub feature_level_max: Option<u32>,
+}
+
+impl Member {
+    /// The IP addresses at which peers and clients reach the member. Host names are not resolved.
+    pub fn addresses(&self) -> Vec<IpAddr> {
+        let http = self.http_url.split('/').nth(2).unwrap_or_default();
+        let address = |authority: &str| {
+            let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
+            host.trim_matches(['[', ']']).parse::<IpAddr>().ok()
+        };
+        let mut addresses =
+            Vec::from_iter([self.peer_address.as_str(), http].into_iter().filter_map(address));
+        addresses.dedup();
+        addresses
+    }
 }
 
 /// The disk that a member keeps its data on.

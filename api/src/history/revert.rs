@@ -128,7 +128,7 @@ async fn prepare(app: &App, revert: &Revert) -> Result<ReadResult<Return>, Probl
     }
     let manifest = Manifest::read(earlier.values().cloned().collect())?;
     let found = app.read(Fresh::default(), |view| {
-        let mut draft = match draft(view, &manifest)? {
+        let draft = match draft(view, &manifest)? {
             Ok(draft) => draft,
             Err(hidden) => return Ok(Err(hidden)),
         };

@@ -5,11 +5,13 @@ pub(crate) mod boots;
 pub(crate) mod inventory;
 pub(crate) mod ipam;
 pub(crate) mod leases;
+pub(crate) mod names;
 pub(crate) mod netboot;
 pub(crate) mod power;
 pub(crate) mod progress;
 pub(crate) mod reboots;
 pub(crate) mod registry;
+pub(crate) mod server_addresses;
 
 use crate::wire::Invalid;
 

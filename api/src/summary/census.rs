@@ -2,6 +2,7 @@
 
 use super::wire::{Alarm, Pool, Space, Summary, Tally};
 use crate::deployments::{apps::condition, data, jobs};
+use crate::machines::names::describe;
 use onward_node::settings::pool_range;
 use onward_statemachine::deployments::{apps, instances};
 use onward_statemachine::dns::zones::{self, SIGNED_FOR, Zone};
@@ -110,7 +111,9 @@ fn count_machines(view: &dyn View, now: Millis, summary: &mut Summary) -> Result
             .find(|(state, ..)| *state == machine.status.state)
         {
             *count += 1;
-            first.get_or_insert(machine.serial);
+            if first.is_none() {
+                *first = Some((describe(view, &machine.serial)?, machine.serial));
+            }
         }
     }
     summary.machines = states
@@ -122,9 +125,9 @@ fn count_machines(view: &dyn View, now: Millis, summary: &mut Summary) -> Result
         .rev()
         .filter(|(state, ..)| matches!(state, State::Unhealthy | State::Unreachable));
     let texts = failing.filter_map(|(state, count, first)| {
-        let (state, first) = (state.name(), first?);
+        let (state, (machine, serial)) = (state.name(), first?);
         Some(match count {
-            1 => format!("machine `{first}` is {state}: see `onward machine get {first}`"),
+            1 => format!("machine {machine} is {state}: see `onward machine get {serial}`"),
             _ => format!("{count} machines are {state}: see `onward machine list --field state={state}`"),
         })
     });
@@ -166,8 +169,9 @@ fn still_on(view: &dyn View, machine: &registry::Machine, now: Millis) -> Result
         }
         _ => None,
     };
+    let described = describe(view, serial)?;
     Ok(fault.map(|fault| {
-        format!("machine `{serial}` is {state} and may still be on, since {fault}: see `onward machine power status {serial}`")
+        format!("machine {described} is {state} and may still be on, since {fault}: see `onward machine power status {serial}`")
     }))
 }
 

@@ -9,13 +9,14 @@ use crate::access::endings;
 use crate::client::{self, Client};
 use crate::cluster::status::is_reachable;
 use crate::endpoint::endpoints;
+use crate::machines::server_addresses;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::params::{Nothing, Read};
 use crate::server::request::Params;
-pub(crate) use census::census;
 pub(crate) use metrics::metrics;
-use onward_statemachine::system;
+use onward_node::Member;
+use onward_statemachine::{Fault, Millis, View, system};
 use wire::{OfNode, Step, Summary};
 
 endpoints! {
@@ -31,20 +32,26 @@ endpoints! {
         Only(Read, Cluster), answer<OfNode>;
 }
 
+/// The counts and alarms of the log at `now`, including machines that have the address of one of `members`.
+pub(crate) fn census(view: &dyn View, now: Millis, members: &[Member]) -> Result<Summary, Fault> {
+    let mut summary = census::census(view, now)?;
+    summary.raise("machines", server_addresses::alarms(view, members)?);
+    summary.rank();
+    Ok(summary)
+}
+
 async fn summary(app: App, Params(Read { mut fresh }): Params<Read>) -> Answer {
     // A site without a majority is when this is needed most.
-    let is_cut_off = fresh.at.is_none() && !app.dependencies.cluster.status().healthy;
+    let cluster = app.dependencies.cluster.status();
+    let is_cut_off = fresh.at.is_none() && !cluster.healthy;
     fresh.local |= is_cut_off;
     let now = app.dependencies.proposer.now();
     let count = app.read(fresh, |view| {
-        census(
-            view,
-            if fresh.at.is_some() {
-                system::clock(view)?.now
-            } else {
-                now
-            },
-        )
+        if fresh.at.is_some() {
+            census(view, system::clock(view)?.now, &[])
+        } else {
+            census(view, now, &cluster.members)
+        }
     });
     if fresh.at.is_some() {
         let mut past = count.await?;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 111] = [
+const RESERVED: [(&str, &str); 112] = [
     ("Apps.Preview", "the leader, for a branch"),
     (
         "Certificates.Put",
@@ -155,6 +155,7 @@ const RESERVED: [(&str, &str); 111] = [
         "Leases.Release",
         "the node that a client gives its address back to",
     ),
+    ("Leases.Free", "an operator, on a route of its own"),
     ("Leases.Decline", "the node that a client tells of a conflict"),
 ];
 

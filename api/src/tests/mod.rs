@@ -14,6 +14,7 @@ mod files;
 mod history;
 mod lists;
 mod logs;
+mod machines;
 mod manifests;
 mod revert;
 mod reviews;

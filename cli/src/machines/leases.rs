@@ -4,6 +4,7 @@ use crate::shell::{Cell, Result, Session, Table, Tone, exact};
 use clap::Args;
 use onward_api::wire::Time;
 use onward_api::wire::leases::Lease;
+use std::net::IpAddr;
 
 /// Arguments of `machine leases`.
 #[derive(Debug, Args)]
@@ -11,14 +12,42 @@ pub struct Leases {
     /// The most items to list
     #[arg(long, value_name = "COUNT")]
     limit: Option<usize>,
+    /// Return this declined address to its pool; may be repeated
+    #[arg(long, value_name = "ADDRESS", conflicts_with = "limit")]
+    free: Vec<IpAddr>,
+    /// Return all declined addresses to their pools
+    #[arg(long, conflicts_with_all = ["limit", "free"])]
+    free_declined: bool,
 }
 
-pub(super) async fn leases(session: &mut Session<'_>, Leases { limit }: Leases) -> Result {
+pub(super) async fn leases(session: &mut Session<'_>, arguments: Leases) -> Result {
+    if !arguments.free.is_empty() {
+        return free(session, arguments.free).await;
+    }
     let now = session.now;
     let leases = session
-        .list(limit, async |client, page| client.lease_list(page).await)
+        .list(arguments.limit, async |client, page| {
+            client.lease_list(page).await
+        })
         .await?;
+    if arguments.free_declined {
+        let declined = leases.items.iter().filter(|lease| lease.mac.is_none());
+        return free(session, declined.map(|lease| lease.address).collect()).await;
+    }
     session.output.show(&leases, |leases| table(&leases.items, now))
+}
+
+async fn free(session: &mut Session<'_>, addresses: Vec<IpAddr>) -> Result {
+    if addresses.is_empty() {
+        session.output.message("no address is declined");
+    }
+    for address in addresses {
+        let done = session.client.lease_free(address).await?;
+        session.output.done(&done, |done| {
+            format!("{address} freed at revision {}", done.revision)
+        })?;
+    }
+    Ok(())
 }
 
 fn table(leases: &[Lease], now: Time) -> Table {
@@ -33,7 +62,7 @@ fn table(leases: &[Lease], now: Time) -> Table {
             lease
                 .mac
                 .as_ref()
-                .map_or_else(|| Cell::toned("somebody without a lease", Tone::Bad), Cell::from),
+                .map_or_else(|| Cell::toned("declined", Tone::Bad), Cell::from),
             Cell::maybe(lease.host.as_ref()),
             until,
             Cell::from(exact(lease.since)),

@@ -43,6 +43,8 @@ pub(crate) struct Terms<'a> {
     pub(crate) pools: &'a [Pool],
     /// The addresses of servers and relays, which no client may get.
     pub(crate) reserved: &'a dyn Fn() -> Vec<Ipv4Addr>,
+    /// Whether a server of this cluster has an address.
+    pub(crate) is_of_server: &'a dyn Fn(Ipv4Addr) -> bool,
     /// Whether an address is not to be offered to a client: it was just offered to another, or this one declined it.
     pub(crate) withheld: &'a dyn Fn(Ipv4Addr, MacAddress) -> bool,
     pub(crate) now: Millis,
@@ -93,8 +95,12 @@ pub(crate) fn answer(
         _ => return Ok(Answer::Silence("that is no request of a client")),
     }
     if let Some(given) = machine.and_then(|machine| planned(machine, link)) {
+        const CONFLICT: &str = "the address plan gives the machine the address of a server";
+        let is_conflict = !machine.is_some_and(Machine::is_server) && (terms.is_of_server)(given.address);
         return Ok(match request.kind {
             MessageType::Inform => Answer::Inform(Some(given.subnet)),
+            MessageType::Request if is_conflict && !request.is_bootp => Answer::Refuse(CONFLICT),
+            _ if is_conflict => Answer::Nothing(CONFLICT),
             MessageType::Discover => Answer::Offer(given),
             _ if request.is_bootp || wanted == Some(given.address) => Answer::Acknowledge(given),
             _ => Answer::Refuse("the machine has another address by the plan"),

@@ -8,8 +8,9 @@ use std::net::Ipv4Addr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// How long a declined address is withheld.
-const WITHHELD: Duration = Duration::from_secs(24 * 3600);
+/// How long a declined address is withheld. Under proxy ARP every client declines, so a long time would empty the pool. Afterwards
+/// the address is offered only if no unused one is left.
+const WITHHELD: Duration = Duration::from_secs(10 * 60);
 /// The most addresses that are remembered of one client, and the most clients.
 const ADDRESSES_MAX: usize = 16;
 const CLIENTS_MAX: usize = 10_000;

@@ -32,7 +32,7 @@ use declines::Declines;
 use dhcproto::v4::MessageType;
 use link::{Interfaces, Link};
 use offers::Offers;
-use onward_node::{Listener, NodeContext, Proposal, Task};
+use onward_node::{Listener, Member, NodeContext, Proposal, Task};
 use onward_servers_boot::allowance::{Allowance, Bucket};
 use onward_servers_boot::progress::{Observation, note};
 use onward_servers_boot::uuids::Uuids;
@@ -47,7 +47,7 @@ use request::{Request, code};
 use socket::PacketInfo;
 pub use socket::Socket;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -188,16 +188,26 @@ impl Server {
         }
     }
 
+    /// The IPv4 addresses of the cluster's members.
+    fn members(&self) -> Vec<Ipv4Addr> {
+        let members = self.context.cluster.status().members;
+        let ipv4 = |address| match address {
+            IpAddr::V4(address) => Some(address),
+            IpAddr::V6(_) => None,
+        };
+        members
+            .iter()
+            .flat_map(Member::addresses)
+            .filter_map(ipv4)
+            .collect()
+    }
+
     /// The addresses that are in use without a lease, as far as this server knows.
     fn reserved(&self, request: &Request, link: &Link) -> Vec<Ipv4Addr> {
         let interfaces = self.interfaces.all();
         let own = interfaces.values().flat_map(|interface| &interface.addresses);
-        let members = self.context.cluster.status().members;
-        let members = members
-            .iter()
-            .filter_map(|member| member.peer_address.parse::<SocketAddrV4>().ok());
         own.map(|(address, _)| *address)
-            .chain(members.map(|member| *member.ip()))
+            .chain(self.members())
             .chain([request.message.giaddr(), link.identifier])
             .chain(self.config.dns.iter().chain(&self.config.ntp).copied())
             .collect()
@@ -208,6 +218,7 @@ impl Server {
         let terms = Terms {
             pools: &self.pools,
             reserved: &|| self.reserved(request, link),
+            is_of_server: &|address| address == link.server || self.members().contains(&address),
             withheld: &|address, client| {
                 self.offers.has_other(address, client) || self.declines.has(address, client)
             },
@@ -374,7 +385,7 @@ impl Server {
 
     /// Proposes a command; the inner error is its refusal. A command that would change nothing is not proposed.
     async fn propose(&self, command: leases::Command) -> Result<Result<(), String>, String> {
-        let (address, _) = command.lease();
+        let address = command.address();
         let command = onward_statemachine::Command::Leases(command);
         let now = self.context.proposer.now();
         let outcome = self

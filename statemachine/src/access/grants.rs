@@ -8,10 +8,11 @@ use crate::areas::Command;
 use crate::core::{Context, Fault, Stop, View};
 use crate::deployments::apps::Name;
 use crate::deployments::releases;
-use crate::machines::registry::Serial;
+use crate::log::system;
+use crate::machines::registry::{self, Serial};
 use crate::secrets;
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The permissions that a command needs: each verb with its objects.
 pub(crate) trait Needs {
@@ -55,6 +56,8 @@ pub enum Grants {
         rules: Vec<Rule>,
         /// The secrets that servers work with, for rules that leave these out.
         of_servers: BTreeSet<String>,
+        /// The host names that the rules may match, by the folded serial of their machine.
+        host_names: BTreeMap<Vec<u8>, String>,
     },
 }
 
@@ -64,6 +67,7 @@ impl Grants {
         Grants::Rules {
             rules,
             of_servers: BTreeSet::new(),
+            host_names: BTreeMap::new(),
         }
     }
 
@@ -74,12 +78,29 @@ impl Grants {
             true => secrets::used_by_servers(view)?,
             false => BTreeSet::new(),
         };
-        Ok(Grants::Rules { rules, of_servers })
+        let host_names = host_names(view, &rules)?;
+        Ok(Grants::Rules {
+            rules,
+            of_servers,
+            host_names,
+        })
     }
 
     /// Whether `verb` is allowed on these objects.
     pub fn allow(&self, verb: Verb, kind: Kind, objects: Objects<'_>) -> bool {
         self.has_rule(verb, self.narrowed(kind, objects), objects)
+            || self
+                .host_name(kind, objects)
+                .is_some_and(|name| self.has_rule(verb, kind, Objects::named(name)))
+    }
+
+    /// The host name of `objects`, if that is one machine and a rule may match its name.
+    fn host_name(&self, kind: Kind, objects: Objects<'_>) -> Option<&str> {
+        let (Grants::Rules { host_names, .. }, Kind::Machine, Objects::One(serial)) = (self, kind, objects)
+        else {
+            return None;
+        };
+        host_names.get(&*folded(kind, serial)).map(String::as_str)
     }
 
     fn has_rule(&self, verb: Verb, kind: Kind, objects: Objects<'_>) -> bool {
@@ -177,6 +198,24 @@ impl Grants {
     }
 }
 
+/// The host names that rules such as `machine/hpc-*` may match, by the folded serial of their machine.
+fn host_names(view: &dyn View, rules: &[Rule]) -> Result<BTreeMap<Vec<u8>, String>, Fault> {
+    let mut names = BTreeMap::new();
+    for rule in rules {
+        let prefix = Serial::new(rule.name.strip_suffix('*').unwrap_or(&rule.name)).folded();
+        if rule.kind != Some(Kind::Machine)
+            || prefix.is_empty()
+            || system::gate(view)?.feature_level < registry::NAME_RULES_FEATURE_LEVEL
+        {
+            continue;
+        }
+        for (name, serial) in registry::named_with_prefix(view, &prefix)? {
+            names.insert(serial.folded().into_bytes(), name);
+        }
+    }
+    Ok(names)
+}
+
 /// Normalizes serials as machine lookup does: padding and letter case are ignored.
 fn folded(kind: Kind, name: &[u8]) -> Cow<'_, [u8]> {
     match kind {
@@ -252,7 +291,10 @@ pub(crate) fn authorize(view: &dyn View, ctx: &Context, command: &Command) -> Re
     // Most commands have nothing to do with secrets, which would have to be looked up.
     let mut is_about_secrets = false;
     command.needs(&mut |_, kind, _| is_about_secrets |= matches!(kind, Kind::Secret | Kind::App));
-    let grants = match is_about_secrets {
+    // The same goes for host names.
+    let mut is_about_machines = false;
+    command.needs(&mut |_, kind, _| is_about_machines |= kind == Kind::Machine);
+    let grants = match is_about_secrets || is_about_machines {
         true => Grants::of(view, rules)?,
         false => Grants::rules(rules),
     };

@@ -108,7 +108,9 @@ async fn census(app: &App) -> Summary {
         Arc::clone(&app.dependencies.reader),
         app.dependencies.proposer.now(),
     );
-    let counted = tokio::task::spawn_blocking(move || reader.read(|view| summary::census(view, now)));
+    let members = app.dependencies.cluster.status().members;
+    let counted =
+        tokio::task::spawn_blocking(move || reader.read(|view| summary::census(view, now, &members)));
     counted
         .await
         .expect("reading neither panics nor is cancelled: a fault stops the node")

@@ -2,6 +2,7 @@
 
 pub mod wire;
 
+use super::names;
 use crate::areas::Subject;
 use crate::client::{Client, Done};
 use crate::endpoint::endpoints;
@@ -60,7 +61,7 @@ async fn set_once(
     Json(Once { body }): Json<Once>,
 ) -> Answer {
     let once = OnceOf {
-        serial,
+        serial: names::serial(&app, &serial).await?.0,
         document,
         body: Some(body),
     };
@@ -71,7 +72,7 @@ async fn set_once(
 
 async fn clear_once(app: App, Path((serial, document)): Path<(String, String)>, call: Call) -> Answer {
     let once = OnceOf {
-        serial,
+        serial: names::serial(&app, &serial).await?.0,
         document,
         body: None,
     };
@@ -81,6 +82,7 @@ async fn clear_once(app: App, Path((serial, document)): Path<(String, String)>, 
 }
 
 async fn announce(app: App, Path(serial): Path<String>, call: Call) -> Answer {
+    let serial = names::serial(&app, &serial).await?.0;
     let command = wire::Announce { serial }.into();
     app.propose(call, Command::Boots(command)).await?.answer()
 }

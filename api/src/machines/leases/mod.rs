@@ -3,7 +3,7 @@
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::client::{Client, List as Listed, Paging};
+use crate::client::{Client, Done, List as Listed, Paging};
 use crate::endpoint::endpoints;
 use crate::history::AffectedObjects;
 use crate::server::answer::{Answer, page};
@@ -11,9 +11,12 @@ use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
 use crate::server::params::List;
 use crate::server::problem::codes;
-use crate::server::request::Params;
+use crate::server::request::{Call, Params, Path};
+use crate::wire::Invalid;
+use onward_statemachine::Command;
 use onward_statemachine::machines::leases;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 pub(crate) use wire::Event;
 use wire::Lease;
 
@@ -24,6 +27,7 @@ codes!(leases::Refusal {
     Planned => 409 "lease_planned",
     Duration => 400 "lease_duration",
     Full => 409 "lease_full",
+    NotDeclined => 409 "lease_not_declined",
 });
 
 impl AffectedObjects for leases::Event {
@@ -36,6 +40,10 @@ endpoints! {
     /// Lists the addresses that DHCP gave to machines which are not registered
     LEASE_LIST = GET "/v1/leases" => list,
         All(Read, Machine), query<List>, list<Lease>;
+
+    /// Returns an address that a client declined to its pool
+    LEASE_FREE = DELETE "/v1/leases/{address}" => free,
+        All(Write, Machine), writes, done;
 }
 
 async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
@@ -54,10 +62,23 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
         .answer()
 }
 
+async fn free(app: App, Path(address): Path<String>, call: Call) -> Answer {
+    let invalid = |_| Invalid::new("address", format!("`{address}` is not an IP address"));
+    let command = leases::Command::Free {
+        address: address.parse().map_err(invalid)?,
+    };
+    app.propose(call, Command::Leases(command)).await?.answer()
+}
+
 /// Leases.
 impl Client {
     /// Lists the addresses that DHCP gave to machines which are not registered.
     pub async fn lease_list(&self, page: Paging) -> Listed<Lease> {
         self.read(LEASE_LIST.call().page(page)).await
+    }
+
+    /// Returns an address that a client declined to its pool.
+    pub async fn lease_free(&self, address: IpAddr) -> Done {
+        self.call(LEASE_FREE.with(&[&address.to_string()])?).await
     }
 }

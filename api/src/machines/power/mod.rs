@@ -2,6 +2,7 @@
 
 pub mod wire;
 
+use super::names;
 use crate::areas::Subject;
 use crate::client::{Answer as Answered, Client, Done};
 use crate::endpoint::endpoints;
@@ -13,7 +14,6 @@ use crate::server::problem::{CONTROLLER_SILENT, NOT_FOUND, NOT_READY, codes};
 use crate::server::request::{Call, Fresh, Json, Params, Path};
 use onward_statemachine::Command;
 use onward_statemachine::machines::power;
-use onward_statemachine::machines::registry::{self, Serial};
 use std::collections::BTreeSet;
 pub(crate) use wire::Event;
 use wire::{Hardware, Order, OrderOf, Power};
@@ -48,9 +48,8 @@ endpoints! {
 }
 
 async fn hardware(app: App, Path(serial): Path<String>) -> Answer {
-    let wanted = Serial::unpadded(&serial);
     let found = app
-        .read(Fresh::default(), |view| registry::by_serial(view, &wanted))
+        .read(Fresh::default(), |view| names::find(view, &serial))
         .await?;
     let found = found.or_else(|| NOT_FOUND.because(format!("there is no machine `{serial}`")))?;
     let controllers = app.dependencies.controllers.clone();
@@ -71,10 +70,9 @@ query! {
 }
 
 async fn get(app: App, Path(serial): Path<String>, Params(read): Params<PowerQuery>) -> Answer {
-    let wanted = Serial::unpadded(&serial);
     let found = app
         .read(read.fresh, |view| {
-            let Some(machine) = registry::by_serial(view, &wanted)? else {
+            let Some(machine) = names::find(view, &serial)? else {
                 return Ok(None);
             };
             let power = power::get(view, &machine.serial)?;
@@ -94,7 +92,7 @@ async fn get(app: App, Path(serial): Path<String>, Params(read): Params<PowerQue
 async fn order(app: App, Path(serial): Path<String>, call: Call, Json(order): Json<Order>) -> Answer {
     let Order { action, boot, reason } = order;
     let order = OrderOf {
-        serial,
+        serial: names::serial(&app, &serial).await?.0,
         action,
         boot,
         reason,

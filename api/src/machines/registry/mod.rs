@@ -7,10 +7,11 @@ mod routes;
 pub mod wire;
 
 use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life, named, shown, whole};
+use crate::history::{AffectedObjects, HistoryObject, Life, named, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use onward_statemachine::machines::registry::{self, Serial};
+use onward_statemachine::machines::{power, reboots};
 use onward_statemachine::{Event as Logged, Fault, View};
 pub(crate) use routes::routes;
 use serde_json::{Value, json};
@@ -79,14 +80,26 @@ impl HistoryObject for Serial {
         (Kind::Machine, self.0.as_bytes().into())
     }
     fn stored(self, view: &dyn View) -> Result<Self, Fault> {
-        let there = registry::by_serial(view, &self)?;
+        let there = registry::by_serial_or_name(view, &self)?;
         Ok(there.map_or(self, |machine| machine.serial))
     }
     fn is_affected_by(&self, event: &Logged) -> bool {
-        matches!(event, Logged::Registry(event) if event.serial() == self)
+        match event {
+            Logged::Registry(event) => event.serial() == self,
+            Logged::Power(event) => event.serial() == self,
+            Logged::Reboots(event) => event.serial() == Some(self),
+            _ => false,
+        }
     }
     fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
-        Ok(registry::get(view, self)?.map(|machine| whole(machine.created, machine.modified)))
+        let Some(machine) = registry::get(view, self)? else {
+            return Ok(None);
+        };
+        // Power orders and reboots do not modify the machine's own row.
+        let power = power::get(view, self)?.map(|power| power.modified);
+        let rounds = reboots::list(view, None, reboots::ROUNDS_KEPT_MAX as usize)?.items;
+        let changes = rounds.into_iter().map(|(_, round)| round.modified).chain(power);
+        Ok(Some((machine.created, changes.chain([machine.modified]).max())))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
         let machine = registry::get(view, self)?.map(|row| Machine::read(view, row));

@@ -5,7 +5,7 @@ use super::wire::{
     Labels, Machine, Placement, Placements, Reason, Register, Rehearsal, Spec, StateChange, declarations,
 };
 use crate::endpoint::endpoints;
-use crate::machines::same_name;
+use crate::machines::{names, same_name};
 use crate::manifest::tried;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
@@ -166,9 +166,7 @@ async fn get(app: App, Path(serial): Path<String>, Params(read): Params<Read>) -
     let serial = Serial::unpadded(&serial);
     let found = app
         .read(read.fresh, |view| {
-            let named = registry::by_alias(view, Alias::Name, &serial.folded())?;
-            let machine = registry::by_serial(view, &serial)?.or(named.filter(|named| may_read(view, named)));
-            machine
+            names::find(view, &serial.0)?
                 .map(|machine| Machine::with_progress(view, machine))
                 .transpose()
         })
@@ -197,6 +195,7 @@ async fn rehearse(app: App, Params(read): Params<Read>, LargeJson(asked): LargeJ
             .collect(),
     };
     let batch = AnyCommand::Batch(commands.into_iter().map(AnyCommand::Registry).collect());
+    app.check(&batch)?;
     let seen = app.read(read.fresh, |view| Ok(tried(view, batch)?.1)).await?;
     let replies = match &seen.value {
         Outcome::Refused { refusal, .. } => return Err(problem::refused(seen.revision, refusal)),
@@ -231,7 +230,7 @@ async fn declare(
 }
 
 async fn delete(app: App, Path(serial): Path<String>, Conditional { call, expect }: Conditional) -> Answer {
-    let serial = Serial::unpadded(&serial);
+    let serial = names::serial(&app, &serial).await?;
     app.propose(call, AnyCommand::Registry(Command::Delete { serial, expect }))
         .await?
         .answer()
@@ -244,7 +243,7 @@ async fn set_labels(
     Json(Labels { set, remove }): Json<Labels>,
 ) -> Answer {
     let command = Command::SetLabels {
-        serial: Serial::unpadded(&serial),
+        serial: names::serial(&app, &serial).await?,
         set,
         remove,
         expect,
@@ -260,7 +259,7 @@ async fn set_state(
 ) -> Answer {
     let state = state.parse();
     let command = Command::SetState {
-        serial: Serial::unpadded(&serial),
+        serial: names::serial(&app, &serial).await?,
         state: state.map_err(|error: registry::StateError| Invalid::new("state", error.to_string()))?,
         reason,
         expect,
@@ -275,7 +274,7 @@ async fn retire(
     MaybeJson(Reason { reason }): MaybeJson<Reason>,
 ) -> Answer {
     let command = Command::Retire {
-        serial: Serial::unpadded(&serial),
+        serial: names::serial(&app, &serial).await?,
         reason,
         expect,
     };

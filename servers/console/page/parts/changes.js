@@ -63,11 +63,9 @@ function valueChange(from, to) {
 function fieldChange({ field, from, to, diff }) {
   const item = (content) => h("li", h("span.field", field), content);
   if (diff) return item(diffView(splitLines(diff)));
-  // A text that is added or removed whole, or the removed and added records of a zone.
-  const texts = [from ?? "", to ?? ""];
-  if (texts.every((one) => typeof one === "string") && texts.some((one) => one.includes("\n"))) {
-    const signed = (sign, text) => (text ? splitLines(text).map((line) => sign + line) : []);
-    return item([diffView(signed("-", from)), diffView(signed("+", to))]);
+  const only = from == null ? to : to == null && from;
+  if (typeof only === "string" && only.includes("\n")) {
+    return item(diffView(splitLines(only).map((line) => (from == null ? "+" : "-") + line)));
   }
   return item(valueChange(from, to));
 }

@@ -23,7 +23,7 @@ export async function readTime() {
   const at = past();
   const [{ spans }, last] = await Promise.all([
     readPresent("journal/counts", { spans: SPANS }),
-    isRevision(at) ? readPresent("timeline", { before: Number(at) + 1, limit: 1 }) : null,
+    isRevision(at) && readPresent("timeline", { before: Number(at) + 1, limit: 1 }),
   ]);
   if (bar.dragged == null) Object.assign(bar, { spans, shown: { at, time: last?.items[0]?.at } });
 }
@@ -62,13 +62,7 @@ export function timeBar(redraw) {
   let label = at ? `as of ${time ? `${moment(time)}, ` : ""}revision ${number(at)}` : "now";
   if (at && !isRevision(at)) label = "invalid revision";
   if (dragged != null) label = spans[dragged] ? `as of ${moment(spans[dragged].until)}` : "now";
-  // The label gets shorter during a drag, and the track must not grow under the pointer.
-  function beginDrag({ target }) {
-    const beside = target.closest(".time").querySelector(".moment");
-    beside.style.minWidth = `${beside.getBoundingClientRect().width}px`;
-  }
-  function endDrag({ target }) {
-    target.closest(".time").querySelector(".moment").style.minWidth = "";
+  function endDrag() {
     bar.dragged = null;
     redraw();
   }
@@ -89,7 +83,6 @@ export function timeBar(redraw) {
       go(here({ at: spans[target.valueAsNumber]?.last, before: null }));
       redraw();
     },
-    onpointerdown: beginDrag,
     // A drag that ends where it began fires no `change`.
     onpointerup: endDrag,
     onpointercancel: endDrag,

@@ -35,16 +35,19 @@ pub enum Command {
         /// The subnet.
         cidr: IpNet,
     },
+    /// Return a declined address to its pool. From feature level 11 on.
+    Free { address: IpAddr },
 }
 
 impl Command {
-    /// The address and the client that the command is about.
-    pub fn lease(&self) -> (IpAddr, MacAddress) {
-        let (Command::Take { address, client, .. }
-        | Command::Exchange { address, client, .. }
-        | Command::Release { address, client }
-        | Command::Decline { address, client, .. }) = self;
-        (*address, *client)
+    /// The address that the command is about.
+    pub fn address(&self) -> IpAddr {
+        let (Command::Take { address, .. }
+        | Command::Exchange { address, .. }
+        | Command::Release { address, .. }
+        | Command::Decline { address, .. }
+        | Command::Free { address }) = self;
+        *address
     }
 }
 
@@ -53,12 +56,13 @@ impl Properties for Command {
         match self {
             Command::Take { .. } | Command::Exchange { .. } => DiskEffect::Grows,
             Command::Decline { .. } => DiskEffect::Keeps,
-            Command::Release { .. } => DiskEffect::Frees,
+            Command::Release { .. } | Command::Free { .. } => DiskEffect::Frees,
         }
     }
 
     fn feature_level(&self) -> u32 {
         match self {
+            Command::Free { .. } => FREE_FEATURE_LEVEL,
             Command::Exchange { .. } => HOSTS_FEATURE_LEVEL,
             Command::Take { .. } | Command::Release { .. } | Command::Decline { .. } => FEATURE_LEVEL,
         }
@@ -67,7 +71,10 @@ impl Properties for Command {
 
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
-        need(Verb::Write, Kind::Cluster, Objects::ONLY);
+        match self {
+            Command::Free { .. } => need(Verb::Write, Kind::Machine, Objects::Prefix(b"")),
+            _ => need(Verb::Write, Kind::Cluster, Objects::ONLY),
+        }
     }
 }
 
@@ -85,6 +92,9 @@ pub enum Refusal {
     /// Too many DHCP leases.
     #[error("there are {LEASES_MAX} leases, which is the most")]
     Full,
+    /// The address is free, or leased to a client.
+    #[error("cannot free {address}: it is not a declined address; see `onward machine leases`")]
+    NotDeclined { address: IpAddr },
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -92,20 +102,33 @@ fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
 }
 
 pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
-    let (address, client) = command.lease();
+    let address = command.address();
     let lease = query::get(view, address)?;
-    let is_own = lease.as_ref().is_some_and(|lease| lease.client == Some(client));
-    let duration_ms = match command {
-        Command::Release { .. } => {
-            return Ok(match is_own {
+    let holder = lease.as_ref().and_then(|lease| lease.client);
+    let (client, duration_ms) = match command {
+        Command::Free { .. } => {
+            if lease.is_none() || holder.is_some() {
+                return refuse(Refusal::NotDeclined { address });
+            }
+            return Ok(Accepted::event(Event::Released { address }));
+        }
+        Command::Release { client, .. } => {
+            return Ok(match holder == Some(*client) {
                 true => Accepted::event(Event::Released { address }),
                 false => Accepted::unchanged(),
             });
         }
-        Command::Take { duration_ms, .. }
-        | Command::Exchange { duration_ms, .. }
-        | Command::Decline { duration_ms, .. } => *duration_ms,
+        Command::Take {
+            client, duration_ms, ..
+        }
+        | Command::Exchange {
+            client, duration_ms, ..
+        }
+        | Command::Decline {
+            client, duration_ms, ..
+        } => (*client, *duration_ms),
     };
+    let is_own = holder == Some(client);
     if !(1..=DURATION_MS_MAX).contains(&duration_ms) {
         return refuse(Refusal::Duration { duration_ms });
     }

@@ -8,6 +8,8 @@ use std::net::IpAddr;
 pub const FEATURE_LEVEL: u32 = 5;
 /// The feature level from which on a client has one address in a subnet, and leases are found by host name.
 pub const HOSTS_FEATURE_LEVEL: u32 = 8;
+/// The feature level from which an administrator can free a declined address.
+pub const FREE_FEATURE_LEVEL: u32 = 11;
 /// The most leases, those that have run out among them.
 pub const LEASES_MAX: u64 = 1 << 20;
 /// The longest lease, in ms: 30 days.

@@ -1,11 +1,12 @@
 //! Aliases: what people and the network know a machine by, besides its serial and hardware addresses.
 
 use super::types::*;
-use crate::core::{Fault, NameError, Table, Txn, View, check_label, check_length};
+use crate::core::{Fault, NameError, Order, Range, Table, Txn, View, check_label, check_length};
 use crate::keys;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::ControlFlow;
 
 /// The longest client identifier or switch port, in bytes of text.
 pub const ALIAS_BYTES_MAX: usize = 255;
@@ -102,6 +103,21 @@ pub fn aliases(view: &dyn View, serial: &Serial) -> Result<Aliases, Fault> {
 /// The host name of a machine, if it has one.
 pub fn host_name(view: &dyn View, serial: &Serial) -> Result<Option<String>, Fault> {
     Ok(aliases(view, serial)?.remove(&Alias::Name))
+}
+
+/// The host names that start with `prefix`, each with its machine.
+pub(crate) fn named_with_prefix(view: &dyn View, prefix: &str) -> Result<Vec<(String, Serial)>, Fault> {
+    let kind = Alias::Name as u8;
+    let range = Range::all().at_least(&(kind, prefix.to_owned()));
+    let mut found = Vec::new();
+    OWNERS.scan(view, &range, Order::Ascending, |(alias, name), serial| {
+        if alias != kind || !name.starts_with(prefix) {
+            return Ok(ControlFlow::Break(()));
+        }
+        found.push((name, serial));
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok(found)
 }
 
 pub(super) fn owner(view: &dyn View, alias: Alias, text: &str) -> Result<Option<Serial>, Fault> {

@@ -27,6 +27,7 @@ mod selector;
 mod tests;
 mod types;
 
+pub(crate) use aliases::named_with_prefix;
 pub use aliases::{ALIAS_BYTES_MAX, Alias, Aliases, aliases, hexadecimal, host_name, identifier};
 pub use arrange::Declaration;
 pub(crate) use check::check;
@@ -35,7 +36,7 @@ pub use event::Event;
 pub(crate) use event::evolve;
 pub use notes::{NOTE_TITLE_BYTES_MAX, NOTES_BYTES_MAX, Notes, SpecWithNotes, check_notes, notes};
 pub(crate) use query::exists_any;
-pub use query::{by_address, by_alias, by_mac, by_name, by_serial, get, list};
+pub use query::{by_address, by_alias, by_mac, by_name, by_serial, by_serial_or_name, get, list};
 pub use readdress::moves;
 pub(crate) use readdress::{check_plan, readdress};
 pub use selector::{FIELDS, Operator, Requirement, Selector, SelectorError};

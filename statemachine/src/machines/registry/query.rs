@@ -42,6 +42,14 @@ pub fn by_name(view: &dyn View, name: &str) -> Result<Option<Machine>, Fault> {
     }
 }
 
+/// The machine with this serial, or else with this host name, in any letter case.
+pub fn by_serial_or_name(view: &dyn View, word: &Serial) -> Result<Option<Machine>, Fault> {
+    match by_serial(view, word)? {
+        Some(machine) => Ok(Some(machine)),
+        None => by_alias(view, Alias::Name, &word.folded()),
+    }
+}
+
 /// The machine that has this alias, in its [stored spelling](Alias::spelled).
 pub fn by_alias(view: &dyn View, alias: Alias, text: &str) -> Result<Option<Machine>, Fault> {
     follow(view, aliases::owner(view, alias, text)?)

@@ -14,6 +14,8 @@ use std::str::FromStr;
 pub const FEATURE_LEVEL: u32 = 4;
 /// The feature level from which on machines have aliases and can move, and any of them may ask for the first slot of a rack.
 pub const ARRANGE_FEATURE_LEVEL: u32 = 8;
+/// The feature level from which the rules of roles also match host names.
+pub const NAME_RULES_FEATURE_LEVEL: u32 = 11;
 /// The longest serial, in bytes.
 pub const SERIAL_BYTES_MAX: usize = 64;
 /// The most labels of a machine.
@@ -30,6 +32,8 @@ pub const BMC_KIND_BYTES_MAX: usize = 63;
 pub const INDEX_MAX: u32 = 4095;
 /// The role that has the first slot of a rack.
 pub const ROLE_BOOT: &str = "boot";
+/// The label that is `true` on machines which are servers of this cluster, and may therefore have a server's address.
+pub const LABEL_SERVER: &str = "onward-server";
 
 /// An SMBIOS serial: printable ASCII, 1 to [`SERIAL_BYTES_MAX`] bytes, no space at either end.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -349,6 +353,11 @@ impl Machine {
                 address: bmc.address.filter(|_| !bmc.planned),
             }),
         }
+    }
+
+    /// Whether the machine is labelled as a server of this cluster.
+    pub fn is_server(&self) -> bool {
+        self.labels.get(LABEL_SERVER).is_some_and(|value| value == "true")
     }
 
     /// Every address that is this machine's alone: its own and its BMC's.

@@ -1,0 +1,39 @@
+//! Host names in place of serials.
+
+use crate::server::access::Kind;
+use crate::server::app::App;
+use crate::server::problem::Problem;
+use crate::server::request::Fresh;
+use onward_access::AuthorizedView;
+use onward_statemachine::machines::registry::{self, Machine, Serial};
+use onward_statemachine::{Fault, View};
+
+/// The machine with this serial or host name, if the caller may read it.
+pub(super) fn find(view: &AuthorizedView<'_>, word: &str) -> Result<Option<Machine>, Fault> {
+    let machine = registry::by_serial_or_name(view, &Serial::unpadded(word))?;
+    Ok(machine.filter(|machine| view.may_read(Kind::Machine, machine.serial.0.as_bytes())))
+}
+
+/// The serial of the machine with this host name. Any other word is taken as a serial.
+pub(super) async fn serial(app: &App, word: &str) -> Result<Serial, Problem> {
+    let serial = Serial::unpadded(word);
+    if app
+        .dependencies
+        .reader
+        .read(|view| registry::by_serial(view, &serial))
+        .is_some()
+    {
+        return Ok(serial);
+    }
+    // Names move between machines, so this replica must be up to date.
+    let found = app.read(Fresh::default(), |view| find(view, word)).await?;
+    Ok(found.value.map_or(serial, |machine| machine.serial))
+}
+
+/// A machine as messages name it: its serial in backticks, followed by its host name if it has one.
+pub(crate) fn describe(view: &dyn View, serial: &Serial) -> Result<String, Fault> {
+    Ok(match registry::host_name(view, serial)? {
+        Some(name) if name != serial.folded() => format!("`{serial}` ({name})"),
+        _ => format!("`{serial}`"),
+    })
+}

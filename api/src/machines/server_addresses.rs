@@ -1,0 +1,108 @@
+//! Keeps the address plan from giving the address of a server to a machine.
+//!
+//! The state machine does not know the members, so the API checks commands before it proposes them. A conflict that arises
+//! anyway, as when a server joins at a machine's address, is an alarm, and DHCP withholds the address.
+
+use super::names::describe;
+use crate::manifest::tried;
+use crate::server::app::App;
+use crate::server::problem::{Code, Problem};
+use onward_node::Member;
+use onward_statemachine::machines::ipam;
+use onward_statemachine::machines::registry::{self, LABEL_SERVER, Serial};
+use onward_statemachine::{Command, Fault, NodeId, View};
+use std::net::IpAddr;
+
+/// The code of any address that is in use.
+const ADDRESS_TAKEN: Code = Code::new(409, "machine_address_taken");
+
+/// A machine that has the address of a server.
+#[derive(PartialEq, Eq)]
+struct Conflict {
+    serial: Serial,
+    address: IpAddr,
+    node: NodeId,
+}
+
+fn conflicts(view: &dyn View, members: &[Member]) -> Result<Vec<Conflict>, Fault> {
+    let mut found = Vec::new();
+    for member in members {
+        for address in member.addresses() {
+            let Some(machine) = registry::by_address(view, address)? else {
+                continue;
+            };
+            // A declared BMC address may be that of a simulator or a proxy on a server.
+            let is_declared = machine
+                .bmc
+                .as_ref()
+                .is_some_and(|bmc| !bmc.planned && bmc.address == Some(address));
+            if !is_declared && !machine.is_server() {
+                found.push(Conflict {
+                    serial: machine.serial,
+                    address,
+                    node: member.id,
+                });
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn assigns_addresses(command: &Command) -> bool {
+    use registry::Command::{Arrange, Declare, DeclareWithNotes, Register, RegisterWithNotes};
+    matches!(
+        command,
+        Command::Ipam(ipam::Command::SetPlan { .. })
+            | Command::Registry(
+                Register { .. }
+                    | RegisterWithNotes { .. }
+                    | Declare { .. }
+                    | DeclareWithNotes { .. }
+                    | Arrange { .. }
+            )
+    )
+}
+
+/// Refuses commands that would cause a new conflict.
+pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
+    if !commands.iter().any(assigns_addresses) {
+        return Ok(());
+    }
+    let members = app.dependencies.cluster.status().members;
+    let is_about_machines = |command: &&Command| matches!(command, Command::Ipam(_) | Command::Registry(_));
+    let batch = Command::Batch(commands.iter().filter(is_about_machines).cloned().collect());
+    let new = app.dependencies.reader.read(|view| {
+        let before = conflicts(view, &members)?;
+        let after = conflicts(&tried(view, batch)?.0, &members)?;
+        Ok(after.into_iter().find(|conflict| !before.contains(conflict)))
+    });
+    let Some(Conflict {
+        serial,
+        address,
+        node,
+    }) = new
+    else {
+        return Ok(());
+    };
+    Err(ADDRESS_TAKEN.because(format!(
+        "machine `{serial}` would have {address}, the address of server {node}: choose another index or address plan, or, if \
+         the machine is that server, give it the label `{LABEL_SERVER}=true`"
+    )))
+}
+
+/// An alarm for each machine that has the address of a server.
+pub(crate) fn alarms(view: &dyn View, members: &[Member]) -> Result<Vec<String>, Fault> {
+    let alarm = |Conflict {
+                     serial,
+                     address,
+                     node,
+                 }| {
+        Ok(format!(
+            "machine {} has {address}, the address of server {node}, so DHCP does not offer it: move the machine with \
+             `onward machine set {serial} --index NUMBER`, or, if it is that server, run `onward machine label {serial} \
+             {LABEL_SERVER}=true`",
+            describe(view, &serial)?
+        ))
+    };
+    conflicts(view, members)?.into_iter().map(alarm).collect()
+}
