@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 112] = [
+const RESERVED: [(&str, &str); 114] = [
     ("Apps.Preview", "the leader, for a branch"),
     (
         "Certificates.Put",
@@ -23,6 +23,8 @@ const RESERVED: [(&str, &str); 112] = [
     ("Certificates.Fail", "the leader, for an order"),
     ("Certificates.SetAccount", "the leader, before its first order"),
     ("Certificates.SetAuthority", "the first node that needs one"),
+    ("Certificates.SetOrder", "the leader, for an order"),
+    ("Certificates.ScheduleRenewal", "the leader, as the CA suggests"),
     ("Pushes.Hint", "the node that takes a hook"),
     ("Pushes.Note", "the leader"),
     ("Pushes.Forget", "the leader"),
