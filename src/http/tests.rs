@@ -112,12 +112,17 @@ async fn silent_strangers_take_no_place_from_those_who_ask() {
 }
 
 #[tokio::test]
-async fn an_oversized_request_head_is_refused() {
-    let address = listen(Limits::default(), None).await;
+async fn an_oversized_request_head_ends_the_connection() {
+    let limits = Limits {
+        connections: 8,
+        first: LONG,
+        silent: LONG,
+    };
+    let address = listen(limits, None).await;
     let mut head = "GET /v1/whoami HTTP/1.1\r\nHost: localhost\r\nPadding: ".to_owned();
     head.push_str(&"x".repeat(super::HEAD_BYTES_MAX - head.len()));
-    let response = ask(&mut connect(address).await, &head).await;
-    assert!(response.starts_with("HTTP/1.1 431"), "{response}");
+    // With `pipeline_flush`, hyper does not send its 431 while unparsed input remains.
+    assert_eq!(try_ask(&mut connect(address).await, &head).await, None);
 }
 
 #[tokio::test]
