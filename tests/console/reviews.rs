@@ -71,6 +71,7 @@ fn records(cluster: &Cluster, browser: &Browser) {
         .expect("a revision");
     browser.go(&format!("difference?from={}&to={revision}", revision - 1));
     browser.shows("10.0.0.3");
+    browser.shows("set web A; removed www A");
     browser.until(
         "the author and the time are shown",
         "return document.querySelector('.entries time') != null && document.querySelector('.entries .who').innerText > ''",

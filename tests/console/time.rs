@@ -128,8 +128,8 @@ fn use_the_time_bar(browser: &Browser) {
         .expect("it was dropped");
     assert!((0.17..0.23).contains(&dropped), "{dropped}");
     assert_eq!(browser.run("return document.activeElement === slider", &[]), true);
-    browser.drag(HANDLE, &[0.2, 0.6, 0.9, 1.0]);
-    assert_eq!(revision(), None);
+    browser.drag(HANDLE, &[0.2, 0.6, 0.9, 1.15]);
+    browser.until("the present is shown", "return location.hash === '#/keys'");
     browser.assert_clean();
 
     browser.go("keys?at=yesterday");

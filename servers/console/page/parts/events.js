@@ -38,7 +38,8 @@ const pairs = (map) =>
       .map(([key, value]) => `${key}=${JSON.stringify(value).replace(/^"|"$/g, "")}`)
       .join(" "),
   );
-const sets = (records, zone) => records.map(({ name, type }) => `${name.slice(0, -zone.length - 2) || "@"} ${type}`).join(", ");
+const sets = (records, zone) =>
+  records.map(({ name, type }) => `${name.replace(/\.$/, "").slice(0, -zone.length - 1) || "@"} ${type}`).join(", ");
 
 /** By area, or by area and event. */
 const SENTENCES = {

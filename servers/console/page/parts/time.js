@@ -25,7 +25,8 @@ export async function readTime() {
     readPresent("journal/counts", { spans: SPANS }),
     isRevision(at) && readPresent("timeline", { before: Number(at) + 1, limit: 1 }),
   ]);
-  if (bar.dragged == null) Object.assign(bar, { spans, shown: { at, time: last?.items[0]?.at } });
+  // A response for a moment that is no longer shown can arrive last.
+  if (bar.dragged == null && at === past()) Object.assign(bar, { spans, shown: { at, time: last?.items[0]?.at } });
 }
 
 /** Columns for amounts, on a scale of logarithms: one change by a person stays visible beside a load of thousands. */
