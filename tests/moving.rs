@@ -94,14 +94,23 @@ fn machines_keep_their_addresses_and_names_and_exchange_them_on_request() {
         "{changes}"
     );
     cluster.ok(&["machine", "import", &macs, "--update"]);
-    let before = cluster.ok(&["export"]);
+    // The first line of an export has its revision.
+    let exported = || {
+        cluster
+            .ok(&["export"])
+            .lines()
+            .skip(1)
+            .collect::<Vec<_>>()
+            .join("\n")
+    };
+    let before = exported();
     assert!(
         before.contains("02:00:00:00:00:08") && before.contains("physics"),
         "{before}"
     );
     cluster.ok(&["machine", "import", &devices, "--update"]);
     cluster.ok(&["apply", "-f", &devices]);
-    assert_eq!(cluster.ok(&["export"]), before);
+    assert_eq!(exported(), before);
 
     let template = cluster.file("t.ipxe", "#!ipxe\necho {{ name }}\n");
     cluster.ok(&[

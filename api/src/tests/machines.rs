@@ -2,6 +2,8 @@
 
 use super::Site;
 use super::access::SECRET;
+use super::settings::site as upgraded;
+use onward_statemachine::system::FEATURE_LEVEL_MAX;
 use serde_json::{Value, json};
 
 fn machine(serial: &str, name: &str, index: u32) -> Value {
@@ -21,7 +23,7 @@ async fn apply(site: &Site, objects: &[Value]) -> super::Answered {
 
 #[tokio::test]
 async fn history_knows_host_names_power_orders_and_reboots() {
-    let site = Site::new();
+    let site = upgraded().await;
     let to = apply(&site, &[machine("S1", "hpc-08", 5)]).await.ok()["revision"].clone();
     let mut changed = machine("S1", "web-1", 5);
     changed["notes"] = json!({"owner": "physics"});
@@ -78,10 +80,19 @@ async fn roles_match_host_names() {
     site.role("hpc", &["read,write machine/hpc-*", "read machine/web-1"])
         .await;
     site.token("hpc", "onward_hpc", "hpc").await;
-    let listed = site
-        .as_token("onward_hpc", "GET", "/v1/machines?show=serial", &Value::Null)
-        .await
-        .ok();
+    let list = async || {
+        site.as_token("onward_hpc", "GET", "/v1/machines?show=serial", &Value::Null)
+            .await
+            .ok()
+    };
+    assert_eq!(
+        list().await["items"],
+        json!([]),
+        "members of earlier releases match only serials"
+    );
+    site.propose(json!({"System": {"RaiseFeatureLevel": {"level": FEATURE_LEVEL_MAX}}}))
+        .await;
+    let listed = list().await;
     assert_eq!(listed["items"], json!([{"serial": "S1"}, {"serial": "S2"}]));
     let label = async |machine: &str| {
         let path = format!("/v1/machines/{machine}/labels");
@@ -100,11 +111,11 @@ async fn a_machine_does_not_get_the_address_of_a_server() {
     let refused = |response: super::Answered| {
         response.problem(409, "machine_address_taken", &["`S1`", "127.0.0.1", "server 1"])
     };
-    let site = Site::new();
+    let site = upgraded().await;
     apply(&site, &[machine("S1", "a", 1)]).await.ok();
     refused(apply(&site, &[loopback_plan()]).await);
 
-    let site = Site::new();
+    let site = upgraded().await;
     apply(&site, &[loopback_plan()]).await.ok();
     let machines = json!({"machines": [{"serial": "S1", "rack": 0, "index": 1, "role": "worker"}]});
     for path in ["/v1/machines", "/v1/placements"] {
