@@ -1,6 +1,6 @@
 //! Failures name their process and their cause, and each app sees only its own output.
 
-use super::{RUN, Source, ask, both, declare, home, json, told};
+use super::{RUN, Source, ask, declare, home, json, told};
 use crate::support::command::words;
 use crate::support::{Cluster, eventually};
 
@@ -90,7 +90,7 @@ fn apps_share_no_build(cluster: &Cluster) {
     told(cluster, "promote red blue");
     assert_eq!(ask(cluster, "blue"), "red -");
     for (app, build) in [("red", 1), ("blue", 1), ("blue", 2)] {
-        let log = both(&cluster.cli(&words(&format!("logs {app} --build {build}"))));
+        let log = cluster.ok(&words(&format!("logs {app} --build {build}")));
         assert_eq!(log, format!("migrating {app}\n"));
     }
 }
