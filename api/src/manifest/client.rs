@@ -36,9 +36,12 @@ impl Client {
     }
 
     async fn export_once(&self, kinds: &[&str], prefix: &str) -> Answer<Exported> {
-        let mut call = EXPORT.call().query("prefix", prefix);
+        let mut call = EXPORT.call();
         for kind in kinds {
             call = call.query("kind", *kind);
+        }
+        if !prefix.is_empty() {
+            call = call.query("prefix", prefix);
         }
         self.read(call).await
     }
