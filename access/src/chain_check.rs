@@ -346,7 +346,7 @@ mod tests {
         assert!(warnings(&[&leaf]).contains("issuer `Intermediate` is neither"));
         // `openssl req -x509` marks its certificates as CAs.
         let own = issue("a.test", None, |it| {
-            it.is_ca = IsCa::Ca(BasicConstraints::Unconstrained)
+            it.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         });
         assert_eq!(warnings(&[&own]), "");
 

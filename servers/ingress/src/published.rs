@@ -282,7 +282,7 @@ fn add_private(declared: &[Declared], networks: &[Ipv4Net], wanted: &mut BTreeMa
                 match wanted.get_mut(&wildcard.unwrap_or(address)) {
                     Some(published) if published.app == *app => {}
                     Some(published) if wildcard.is_some() => {
-                        drop(published.private.insert(address.ip(), target))
+                        drop(published.private.insert(address.ip(), target));
                     }
                     _ => drop(wanted.insert(address, target)),
                 }

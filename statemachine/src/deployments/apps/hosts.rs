@@ -114,7 +114,7 @@ fn setting<T: DeserializeOwned>(view: &dyn View, name: &str) -> Result<Vec<T>, F
         .collect())
 }
 
-fn normalized(names: Vec<String>) -> Vec<String> {
+fn normalized(names: &[String]) -> Vec<String> {
     let names = names
         .iter()
         .map(|name| name.trim_matches('.').to_ascii_lowercase());
@@ -151,10 +151,10 @@ impl<'a> Hosts<'a> {
             }
             app_domains.extend(zones.iter().map(|zone| format!("apps.{zone}")));
         }
-        let list = |name| Ok::<_, Fault>(normalized(setting::<Vec<String>>(view, name)?.concat()));
+        let list = |name| Ok::<_, Fault>(normalized(&setting::<Vec<String>>(view, name)?.concat()));
         Ok(Hosts {
             view,
-            app_domains: normalized(app_domains),
+            app_domains: normalized(&app_domains),
             route_domains: list("ingress.route_domains")?,
             api_names: list("acme.api_names")?,
             served: OnceCell::new(),
