@@ -17,6 +17,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use tokio::io::AsyncWriteExt;
+use tokio::sync::oneshot;
 
 /// The label of a container that is made only to read its image.
 const OPENED: &str = "onward.opened";
@@ -130,19 +131,14 @@ pub(super) async fn export(
     path: &Path,
     (archive, mut bytes_max): (&Path, u64),
 ) -> Result<(), EngineError> {
-    let body = ContainerCreateBody {
-        image: Some(image.to_owned()),
-        // The container never runs, but needs a command, which an image may lack.
-        cmd: Some(vec!["none".to_owned()]),
-        labels: Some(HashMap::from([(OPENED.to_owned(), image.to_owned())])),
-        ..ContainerCreateBody::default()
-    };
-    let made = engine.ask("opening an image", async |docker| {
-        docker
-            .create_container(None::<CreateContainerOptions>, body)
-            .await
-    });
-    let container = made.await?.id;
+    let (created, container) = oneshot::channel();
+    let (in_use, released) = oneshot::channel::<()>();
+    // A task of its own, so that the container is removed even if the caller is cancelled.
+    let owner = tokio::spawn(hold_open(engine.clone(), image.to_owned(), created, released));
+    let container = container.await.map_err(|_| EngineError::Silent {
+        host: engine.host().unwrap_or_default(),
+        reason: "the node is shutting down".to_owned(),
+    })??;
     let options = DownloadFromContainerOptionsBuilder::default()
         .path(&path.to_string_lossy())
         .build();
@@ -159,8 +155,36 @@ pub(super) async fn export(
         Ok(file.sync_all().await?)
     });
     let written = written.await;
-    close(engine, &container).await;
+    drop(in_use);
+    let _ = owner.await;
     written
+}
+
+/// Creates a container of `image`, sends its id to `created`, and removes it when the sender of `released` is dropped.
+async fn hold_open(
+    engine: Engine,
+    image: String,
+    created: oneshot::Sender<Result<String, EngineError>>,
+    released: oneshot::Receiver<()>,
+) {
+    let body = ContainerCreateBody {
+        image: Some(image.clone()),
+        // The container never runs, but needs a command, which an image may lack.
+        cmd: Some(vec!["none".to_owned()]),
+        labels: Some(HashMap::from([(OPENED.to_owned(), image)])),
+        ..ContainerCreateBody::default()
+    };
+    let made = engine.ask("opening an image", async |docker| {
+        docker
+            .create_container(None::<CreateContainerOptions>, body)
+            .await
+    });
+    let container = made.await.map(|container| container.id);
+    let _ = created.send(container.clone());
+    if let Ok(container) = container {
+        let _ = released.await;
+        close(&engine, &container).await;
+    }
 }
 
 async fn close(engine: &Engine, container: &str) {
