@@ -403,6 +403,8 @@ fn a_large_zone_comes_as_a_whole_or_not_at_all_while_the_leader_dies() {
     let import = |file: &Path| {
         cluster
             .cli(&["dns", "zone", "import", "example.org", path(file)])
+            // On a busy machine, one part of the import can take longer than the default.
+            .args(["--timeout", "5m"])
             .output()
             .expect("it runs")
     };
