@@ -38,7 +38,8 @@ def until(year):
 def sign(number, host, request):
     with open("extensions", "w") as file:
         file.write(f"subjectAltName=DNS:{host}\nauthorityKeyIdentifier=keyid\n")
-    command = "openssl x509 -req -inform der -CA root.pem -CAkey root.key -days 90 -extfile extensions".split()
+    command = ["openssl", "x509", "-req", "-inform", "der", "-CA", "root.pem", "-CAkey", "root.key"]
+    command += ["-days", "90", "-extfile", "extensions"]
     command += ["-set_serial", str(number + 1), "-subj", f"/CN={host}"]
     return subprocess.run(command, input=request, capture_output=True, check=True).stdout
 
