@@ -27,6 +27,9 @@ use std::time::Duration;
 /// How much is written to a log before its size is looked at.
 const LOOK_BYTES: u64 = 1 << 20;
 
+/// How long the command before a release may run. Until it exits, the app cannot be deployed.
+const BEFORE_TIME: Duration = Duration::from_secs(3600);
+
 /// A job with a schedule, as the leader tracks it.
 #[derive(Debug)]
 pub(crate) struct Scheduled {
@@ -185,7 +188,16 @@ impl Worker {
         let Some(text) = spec.before() else { return Ok(()) };
         let newest = self.reader.read(|view| releases::newest(view, app));
         let number = newest.map_or(releases::Number(0), |(number, _)| number).next();
-        let ran = self.run_once(app, number, spec, program, text, output).await;
+        let running = self.run_once(app, number, spec, program, text, output);
+        let ran = tokio::time::timeout(BEFORE_TIME, running)
+            .await
+            .unwrap_or_else(|_| {
+                let how = format!("it ran longer than {} minutes", BEFORE_TIME.as_secs() / 60);
+                Err(Failure {
+                    reason: with_output(&how, output),
+                    permanent: true,
+                })
+            });
         ran.map_err(|failure| Failure {
             reason: format!("the command before the release failed: {}", failure.reason),
             ..failure

@@ -3,7 +3,7 @@
 use super::engine::{Engine, EngineError};
 use super::output::{begin, note};
 use super::volumes::{close_forgotten, export};
-use crate::build::BuildError;
+use crate::build::{BUILD_TIME, BuildError};
 use crate::git::{Login, Logins};
 use bollard::auth::DockerCredentials;
 use bollard::models::ImageInspect;
@@ -203,7 +203,11 @@ impl Images {
                 }
                 Ok(())
             });
-        fetched.await.map_err(|error| match error {
+        let Ok(fetched) = tokio::time::timeout(BUILD_TIME, fetched).await else {
+            let reason = format!("the pull took more than {} minutes", BUILD_TIME.as_secs() / 60);
+            return Err(not_had(image.to_owned(), reason));
+        };
+        fetched.map_err(|error| match error {
             EngineError::Refused { reason, .. } => not_had(image.to_owned(), reason),
             other => other.into(),
         })
