@@ -30,6 +30,15 @@ pub(super) async fn serial(app: &App, word: &str) -> Result<Serial, Problem> {
     Ok(found.value.map_or(serial, |machine| machine.serial))
 }
 
+/// These words, with each host name replaced by its machine's serial.
+pub(super) async fn serials(app: &App, words: Vec<String>) -> Result<Vec<String>, Problem> {
+    let resolved = app.read(Fresh::default(), |view| {
+        let serial = |word: String| Ok(find(view, &word)?.map_or(word, |machine| machine.serial.0));
+        words.into_iter().map(serial).collect()
+    });
+    Ok(resolved.await?.value)
+}
+
 /// A machine as messages name it: its serial in backticks, followed by its host name if it has one.
 pub(crate) fn describe(view: &dyn View, serial: &Serial) -> Result<String, Fault> {
     Ok(match registry::host_name(view, serial)? {

@@ -39,7 +39,7 @@ async fn history_knows_host_names_power_orders_and_reboots() {
     site.json("POST", "/v1/machines/web-1/power", &json!({"action": "on"}))
         .await
         .ok();
-    site.json("POST", "/v1/reboots", &json!({"serials": ["S1"]}))
+    site.json("POST", "/v1/reboots", &json!({"serials": ["web-1"]}))
         .await
         .ok();
     site.propose(json!({"Reboots": {"Begin": {"round": 1, "serial": "S1"}}}))

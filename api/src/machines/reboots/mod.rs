@@ -2,6 +2,7 @@
 
 pub mod wire;
 
+use super::names;
 use crate::areas::Subject;
 use crate::client::{Answer as Answered, Client, Done, Error, List as Listed, Paging};
 use crate::endpoint::endpoints;
@@ -97,7 +98,8 @@ async fn get(app: App, Path(round): Path<u64>, Params(read): Params<Read>) -> An
     found.or_else(|| NOT_FOUND.because(what()))?.answer()
 }
 
-async fn start(app: App, call: Call, LargeJson(start): LargeJson<Start>) -> Answer {
+async fn start(app: App, call: Call, LargeJson(mut start): LargeJson<Start>) -> Answer {
+    start.serials = names::serials(&app, start.serials).await?;
     let done = app.propose(call, AnyCommand::Reboots(start.try_into()?)).await?;
     match &done.reply {
         Reply::Reboots(told) => done.answer_with(&reply(told)),

@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 #[serde(deny_unknown_fields)]
 #[schema(as = StartReboots)]
 pub struct Start {
-    /// The serials of the machines, 1 to 10000.
+    /// The serials or host names of the machines, 1 to 10000.
     pub serials: Vec<String>,
     /// The number of machines that reboot at once.
     #[serde(default = "one")]
