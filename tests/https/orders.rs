@@ -133,6 +133,7 @@ fn slow_orders_survive_a_restart_and_renewals_follow_the_ca() {
 #[test]
 fn failing_names_block_no_others_and_the_ca_is_left_alone_when_it_asks() {
     let cluster = Cluster::start(1);
+    cluster.nodes[0].cap_memory(512 << 20);
     let broken = Vec::from_iter((1..=7).map(|number| format!("broken{number}.shop.test")));
     let mut hosts = Vec::from_iter(broken.iter().map(String::as_str));
     hosts.extend(["huge.shop.test", "working.shop.test"]);

@@ -1,4 +1,4 @@
-//! Hooks and pushes that would take unbounded memory or disk space, against a real server whose peak memory is measured.
+//! Hooks and pushes that would take unbounded memory or disk space, against a real server whose memory is capped and measured.
 
 use super::Clone;
 use crate::running::told;
@@ -20,6 +20,7 @@ fn peak_memory_mib(cluster: &Cluster) -> u64 {
 fn stalled_hooks_and_huge_trees_take_little_memory_and_block_nothing() {
     let cluster = Cluster::start(1);
     let address = cluster.nodes[0].http.trim_start_matches("http://");
+    cluster.nodes[0].cap_memory(512 << 20);
     let before = peak_memory_mib(&cluster);
 
     // Together these are more than the memory for all bodies. Each is one byte short.

@@ -10,22 +10,10 @@ fn one_app_cannot_exhaust_its_node() {
     let cluster = Cluster::start(1);
     let settings = "settings set files.quota_mib=8 apps.pids_max=16";
     told(&cluster, settings);
-    cap_memory(cluster.nodes[0].pid, 512 << 20);
+    cluster.nodes[0].cap_memory(512 << 20);
     site_rules_are_bounded(&cluster);
     archives_are_bounded(&cluster);
     backups_and_processes_are_bounded(&cluster);
-}
-
-/// Lets a process allocate only this much more memory.
-fn cap_memory(pid: u32, more_bytes: u64) {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("the node runs");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmData:"));
-    let kib: u64 = words(line.expect("VmData").trim())[0].parse().expect("a number");
-    let limit = format!("--data={}:", (kib << 10) + more_bytes);
-    let capped = Command::new("prlimit")
-        .args([format!("--pid={pid}"), limit])
-        .status();
-    assert!(capped.expect("prlimit runs").success());
 }
 
 fn site_rules_are_bounded(cluster: &Cluster) {

@@ -45,6 +45,22 @@ pub struct Node {
     pub ingress_tls: String,
 }
 
+impl Node {
+    /// Lets the node allocate only this much more memory.
+    pub fn cap_memory(&self, more_bytes: u64) {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid)).expect("the node runs");
+        let kib = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmData:")?.split_whitespace().next());
+        let kib: u64 = kib.expect("VmData").parse().expect("a number");
+        let limit = format!("--data={}:", (kib << 10) + more_bytes);
+        let capped = Command::new("prlimit")
+            .args([format!("--pid={}", self.pid), limit])
+            .status();
+        assert!(capped.expect("prlimit runs").success());
+    }
+}
+
 /// The builder for every HTTP client of a test.
 pub fn http_builder() -> reqwest::blocking::ClientBuilder {
     onward_access::use_ring();
