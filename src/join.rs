@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use uuid::Uuid;
 
 /// Arguments of `onward join`.
@@ -53,6 +54,8 @@ struct JoinOutput {
 
 /// The file with the id under which a server uses its invitation: the same server may ask again until it has started.
 const ID_FILE: &str = "invited";
+/// How long a server that has joined before waits for the id of the inviting cluster.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 /// The file of an [`Admission`].
 const ADMISSION_FILE: &str = "keys/admission.json";
 
@@ -111,18 +114,46 @@ pub async fn run(global: &Global, mut arguments: Arguments) -> anyhow::Result<()
         place.data_dir.clone_from(&config.data_dir);
     }
     let data_dir = std::path::absolute(&place.data_dir)?;
-    match (
-        onward_raft::node_of(&data_dir)?.is_some(),
-        Keys::are_required(&data_dir)?,
-    ) {
-        (true, false) => return take_keys(global, &arguments, &data_dir).await,
-        (true, true) => {}
-        (false, _) => {
-            let made = join(global, &arguments, existing, data_dir).await?;
-            onward_cli::show(global, &made, |made| text(made, arguments.place.serve))?;
-        }
+    let Some(cluster) = onward_raft::cluster_of(&data_dir)? else {
+        let made = join(global, &arguments, existing, data_dir).await?;
+        onward_cli::show(global, &made, |made| text(made, arguments.place.serve))?;
+        return arguments.place.run().await;
+    };
+    // A restored cluster has the name and the CA of the original, so only the id tells them apart.
+    let invited = invited_cluster(&arguments).await;
+    if let Some(invited) = invited.filter(|invited| *invited != cluster) {
+        bail!(
+            "cannot join cluster {invited}: {} has the data of another cluster ({cluster}). Stop the server, move that directory \
+             away, and run this command again",
+            data_dir.display()
+        );
     }
+    if !Keys::are_required(&data_dir)? {
+        return take_keys(global, &arguments, &data_dir).await;
+    }
+    let output = json!({ "data_dir": data_dir, "cluster_id": cluster, "confirmed": invited.is_some() });
+    onward_cli::show(global, &output, |_| {
+        let mut text = format!("This server has already joined cluster {cluster}. Nothing was changed.\n");
+        if invited.is_none() {
+            text += &format!(
+                "Onward could not confirm that {} belongs to the same cluster.\n",
+                arguments.member
+            );
+        }
+        text
+    })?;
     arguments.place.run().await
+}
+
+/// The id of the cluster that the invitation names. `None` if its member does not report one: a server that runs this command at
+/// every start must also start while that member is down.
+async fn invited_cluster(arguments: &Arguments) -> Option<Uuid> {
+    let request = async {
+        let ca = client::authority(&arguments.member, &arguments.authority).await?;
+        let client = Client::trusting(vec![arguments.member.clone()], Trust::Authority(ca))?;
+        client.cluster_id().await
+    };
+    tokio::time::timeout(CONFIRM_TIMEOUT, request).await.ok()?.ok()?
 }
 
 /// Gives the keys to a server that belongs to the cluster already, while it is moved to access.

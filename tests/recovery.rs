@@ -142,6 +142,10 @@ fn the_manual_recovers_a_cluster_that_lost_its_majority() {
     let mut steps = manual_steps();
     let mut next = || steps.pop_front().expect("another step");
     survivor.follow(&next(), "");
+    let stale = Host::new(dir.path(), 4);
+    fs::create_dir_all(stale.machine.path("data")).expect("writable");
+    let identity = [&survivor, &stale].map(|host| host.machine.path("data/identity"));
+    fs::copy(&identity[0], &identity[1]).expect("an identity");
     survivor.follow(&next(), "");
     assert!(survivor.service.is_none());
 
@@ -151,6 +155,10 @@ fn the_manual_recovers_a_cluster_that_lost_its_majority() {
     let restored = new.follow(&restore, recovery_key);
     assert!(restored.contains("cluster north "), "{restored}");
     let invitation = new.follow(&next(), "");
+    // A server whose old data directory was not moved away cannot join.
+    let line = invitation.lines().find(|line| line.contains("onward join"));
+    let joined = run(&mut stale.shell(line.expect("a line to paste")), "");
+    refused(&joined, "has the data of another cluster");
     survivor.service = Some(paste(&survivor.machine, &invitation));
     until_members_are(&new.machine, &[3, 4]);
     new.follow(&next(), "");

@@ -50,7 +50,7 @@ pub use backup::take::SealCa;
 pub use backup::verify::{Finding, Looked, Verdict, VerifyError, verify};
 pub use membership::Removal;
 pub use node::config::{Config, InitialMember, Join, Limits, SnapshotPolicy, Timings};
-pub use node::identity::node_of;
+pub use node::identity::{cluster_of, node_of};
 pub use node::{Node, StartError};
 pub use peer::{Serve, Stream, Streams};
 pub use platform::fault::DIVERGED_EXIT_CODE;

@@ -72,6 +72,14 @@ pub fn node_of(dir: &Path) -> Result<Option<NodeId>, StartError> {
     Ok(read(&Disk, dir)?.map(|identity| identity.node))
 }
 
+/// The id of the cluster that the data directory `dir` belongs to, if it has an identity.
+///
+/// # Errors
+/// As [`node_of`].
+pub fn cluster_of(dir: &Path) -> Result<Option<Uuid>, StartError> {
+    Ok(read(&Disk, dir)?.map(|identity| identity.cluster_id))
+}
+
 /// Writes the identity of `dir`, durably and whole.
 pub(crate) fn write(files: &dyn Files, dir: &Path, identity: &Identity) -> Result<(), StartError> {
     let text = format!(

@@ -6,12 +6,15 @@ use crate::client::{Answer, Client, Error};
 use crate::wire::Time;
 use chrono::Utc;
 use serde::Deserialize;
+use uuid::Uuid;
 
 /// The readiness answer of a server.
 #[derive(Deserialize)]
 struct Ready {
     /// Earlier releases do not send it.
     time: Option<Time>,
+    /// Earlier releases do not send it.
+    cluster_id: Option<Uuid>,
 }
 
 /// The status of the cluster.
@@ -42,6 +45,12 @@ impl Client {
     pub async fn time(&self) -> Result<Time, Error> {
         let ready: Ready = self.call(READYZ.call()).await?;
         Ok(ready.time.unwrap_or(Time(Utc::now())))
+    }
+
+    /// The id of the cluster, which requires no token. `None` if the server's release does not report it.
+    pub async fn cluster_id(&self) -> Result<Option<Uuid>, Error> {
+        let ready: Ready = self.call(READYZ.call()).await?;
+        Ok(ready.cluster_id)
     }
 
     /// The hash of the whole state of the server that is asked.

@@ -183,7 +183,7 @@ async fn ready(app: App) -> Answer {
     }
     let body = json!({
         "status": "ready", "leader": leader.0, "applied": stamp.applied.0, "age_ms": stamp.age_ms,
-        "time": time(app.dependencies.proposer.now()),
+        "time": time(app.dependencies.proposer.now()), "cluster_id": status.cluster_id,
     });
     Ok(document(
         StatusCode::OK,
