@@ -5,7 +5,7 @@ use crate::manager::InheritedSockets;
 use crate::serve;
 use anyhow::{Context, ensure};
 use clap::Args;
-use onward_access::Keys;
+use onward_access::{FirstKey, Keys};
 use onward_cli::Global;
 use serde::Serialize;
 use std::net::{IpAddr, SocketAddr};
@@ -67,6 +67,8 @@ struct InitOutput {
     authority: String,
     /// The key that decrypts the secrets in a backup.
     recovery_key: String,
+    /// Whether an earlier run created a recovery key, which is now invalid.
+    replaces_recovery_key: bool,
 }
 
 /// Makes the server, and runs it if that is asked for.
@@ -88,6 +90,7 @@ pub async fn run(global: &Global, arguments: Arguments) -> anyhow::Result<()> {
         Some(keys) => keys,
         None => Keys::create(&data_dir)?,
     };
+    let replaces_recovery_key = FirstKey::load(&data_dir)?.is_some();
     let (sealing_key, recovery_key) = keys.vault().first_key();
     sealing_key.save(&data_dir)?;
     settings.push(("cluster", cluster));
@@ -98,6 +101,7 @@ pub async fn run(global: &Global, arguments: Arguments) -> anyhow::Result<()> {
         server: config.http_advertise(),
         authority: keys.fingerprint(),
         recovery_key,
+        replaces_recovery_key,
         config: place.config.clone(),
         data_dir,
     };
@@ -171,7 +175,13 @@ fn text(made: &InitOutput, serves: bool) -> String {
         server,
         authority,
         recovery_key,
+        replaces_recovery_key,
     } = made;
+    let warning = if *replaces_recovery_key {
+        "Warning: the recovery key from the earlier `onward init` is no longer valid. Replace it with this one.\n"
+    } else {
+        ""
+    };
     let (config, data_dir) = (config.display(), data_dir.display());
     let start = match serves {
         true => "This server starts now.".to_owned(),
@@ -180,7 +190,7 @@ fn text(made: &InitOutput, serves: bool) -> String {
     format!(
         "The cluster `{cluster}` begins here, with its configuration in {config} and its keys in {data_dir}/keys.\n\n\
          Store this recovery key away from the servers; it is not shown again. It decrypts the secrets and the CA in a backup:\n  \
-         {recovery_key}\n\n\
+         {recovery_key}\n{warning}\n\
          {start}\n\n\
          Make a token for its administrator, on this machine, and sign in with it, on any:\n  \
          onward --server unix:{data_dir}/onward.sock token create admin --role admin\n  \

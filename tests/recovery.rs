@@ -187,7 +187,8 @@ fn the_manual_recovers_a_cluster_that_lost_its_majority() {
 fn each_init_gets_another_cluster_id() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut host = Host::new(dir.path(), 1);
-    host.json(INIT);
+    assert_eq!(host.json(INIT)["replaces_recovery_key"], false);
+    assert_eq!(host.json(INIT)["replaces_recovery_key"], true);
     host.start();
     let first = host.cluster_id();
     host.service = None;
