@@ -13,8 +13,8 @@ use crate::server::routes::Routes;
 use crate::services::{catalog, kv};
 use crate::wire::Expect;
 use crate::{
-    access, batch, cluster, compat, deployments, files, history, journal, manifest, objects, search, secrets,
-    settings, summary, system,
+    access, batch, certificates, cluster, compat, deployments, files, history, journal, manifest, objects,
+    search, secrets, settings, summary, system,
 };
 use onward_statemachine as log;
 use serde_json::Value;
@@ -244,6 +244,7 @@ subjects! {
     File(files::File);
     Asset(assets::Name);
     Zone(zones::Zone);
+    Certificate(certificates::Name);
 }
 
 // In the order in which they are applied: dependencies come first.

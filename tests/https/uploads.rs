@@ -66,7 +66,10 @@ fn uploads_are_checked_and_presented_only_while_valid() {
     assert!(put("shop", &leaf).contains("warning: the issuer `Intermediate` is neither in the file"));
     let joined = [intermediate.pem.trim_end(), leaf.trim_end(), root.pem.trim_end()].join("\u{feff}");
     let output = put("shop", &joined.replace('\n', "\r\n"));
-    assert!(!output.contains("warning"), "{output}");
+    assert!(
+        !output.contains("warning") && output.contains("covers *.shop.test"),
+        "{output}"
+    );
     serves(node, &root.pem, "a.shop.test");
     let namesake = Ca::new("Intermediate", Some(&root));
     assert!(refusal("shop", &(leaf + &namesake.pem)).contains("signature"));
@@ -87,4 +90,10 @@ fn uploads_are_checked_and_presented_only_while_valid() {
         ask(&node.ingress_tls, &authority, "mail.elsewhere.test").is_err()
     });
     serves(node, &authority, "own.test");
+
+    let before = cluster.status(node).expect("a status")["applied"].clone();
+    told(&cluster, "https remove next-year --yes");
+    assert!(told(&cluster, &format!("diff --from {before}")).contains("certificate/next-year"));
+    let refusal = cluster.refusal(&["revert", &before.to_string(), "certificate/next-year", "--yes"]);
+    assert!(refusal.contains("nothing was reverted"), "{refusal}");
 }

@@ -5,7 +5,8 @@ pub mod wire;
 use crate::areas::Subject;
 use crate::client::{self, Client, Done, Paging};
 use crate::endpoint::endpoints;
-use crate::history::AffectedObjects;
+use crate::history::{AffectedObjects, HistoryObject, named, shown};
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
@@ -15,8 +16,11 @@ use crate::server::request::{Call, Fresh, Json, Params, Path};
 use crate::wire::time;
 use onward_access::{NotACertificate, SealedCertificate, SiteCertificates};
 use onward_statemachine::certificates::{self, Command};
-use onward_statemachine::{Command as AnyCommand, Span};
+use onward_statemachine::{Command as AnyCommand, Event as AnyEvent, Fault, Span, View};
+use serde_json::Value;
+use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::fmt;
 pub(crate) use wire::Event;
 use wire::{Authority, Certificate, GivenCertificate, Upload};
 
@@ -29,8 +33,43 @@ codes!(certificates::Refusal {
     Hosts => 400 "certificate_hosts",
 });
 
+/// The certificate that an event stores or removes.
+fn changed(event: &certificates::Event) -> Option<&String> {
+    match event {
+        certificates::Event::Put { name, .. } | certificates::Event::Removed { name } => Some(name),
+        _ => None,
+    }
+}
+
 impl AffectedObjects for certificates::Event {
-    fn affected_objects(&self, _: &mut BTreeSet<Subject>) {}
+    fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
+        found.extend(changed(self).map(|name| Subject::Certificate(Name(name.clone()))));
+    }
+}
+
+/// The name of a certificate.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Name(String);
+
+impl HistoryObject for Name {
+    const FORM: &'static str = "certificate/NAME";
+
+    fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
+        Ok(named(text, "certificate").map(Name))
+    }
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "certificate/{}", self.0)
+    }
+    fn access_key(&self) -> (Kind, Cow<'_, [u8]>) {
+        (Kind::Settings, Cow::Borrowed(b""))
+    }
+    fn is_affected_by(&self, event: &AnyEvent) -> bool {
+        matches!(event, AnyEvent::Certificates(event) if changed(event) == Some(&self.0))
+    }
+    fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
+        let row = certificates::get(view, &self.0)?.filter(|row| row.issued.is_some());
+        Ok(row.map(|row| shown(&Certificate::from((self.0.clone(), row)))))
+    }
 }
 
 endpoints! {
@@ -118,6 +157,7 @@ async fn put(app: App, Path(name): Path<String>, call: Call, Json(given): Json<G
         }
     }
     let upload = Upload {
+        hosts: issued.hosts.clone(),
         valid_from: is_premature.then(|| time(issued.begins)),
         warnings,
     };

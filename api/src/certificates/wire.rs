@@ -70,6 +70,8 @@ pub struct GivenCertificate {
 #[non_exhaustive]
 #[schema(as = CertificateUpload)]
 pub struct Upload {
+    /// The hosts that the certificate covers.
+    pub hosts: Vec<String>,
     /// If the certificate is not valid yet: the time from which it is presented.
     pub valid_from: Option<Time>,
     /// Problems with the chain that may affect some clients.

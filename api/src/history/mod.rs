@@ -8,6 +8,7 @@ use crate::dns::zones;
 use crate::endpoint::endpoints;
 use crate::journal::Areas;
 use crate::journal::stream::{Lens, compacted};
+use crate::machines::names;
 use crate::manifest::compare;
 use crate::server::access::{Kind, forbidden};
 use crate::server::answer::{Answer, ReadResult};
@@ -113,7 +114,7 @@ pub(crate) fn subject(text: &[u8]) -> Result<Subject, Problem> {
         let forms = Subject::FORMS.iter().filter(|form| !form.is_empty());
         let forms: Vec<_> = forms.map(|form| format!("`{form}`")).collect();
         QUERY_INVALID.because(format!(
-            "query parameter `object` is `{}`; it takes {}",
+            "invalid object name `{}`; use one of {}",
             text.escape_ascii(),
             forms.join(", ")
         ))
@@ -355,7 +356,12 @@ async fn why(app: App, Params(query): Params<BuildId>) -> Answer {
     }
     let (limit, all) = (query.page.limit, query.all.unwrap_or(false));
     let seen = app.read(query.fresh.0, |view| {
-        let story = Story(subject.clone().stored(view)?);
+        let mut story = Story(subject.clone().stored(view)?);
+        if let Subject::Machine(word) = &mut story.0
+            && let Some(serial) = names::former_owner(view, word, WHY_SCAN_MAX)?
+        {
+            *word = serial;
+        }
         if !may_read(view, &story.0) {
             return Ok(Err(forbidden(&app.session, subject.access_key())));
         }

@@ -91,7 +91,9 @@ async fn prepare(app: &App, revert: &Revert) -> Result<ReadResult<Return>, Probl
     let to = Revision(revert.to);
     let head = app.read(Fresh::default(), |_| Ok(())).await?.revision;
     if to > head {
-        return Err(FIELD_INVALID.because(format!("field `to` is {to}, and the last revision is {head}")));
+        return Err(FIELD_INVALID.because(format!(
+            "cannot revert to revision {to}: the latest revision is {head}"
+        )));
     }
     let areas = Areas::of(Many(revert.areas.clone()))?;
     let mut subjects = changed(app, &areas, to, head).await?;
@@ -314,8 +316,11 @@ impl Return {
             | Subject::Token(_)
             | Subject::Secret(_)
             | Subject::File(_)
-            | Subject::Asset(_) => {
-                self.reversal.stays.push(stays("is not declared by manifests"));
+            | Subject::Asset(_)
+            | Subject::Certificate(_) => {
+                self.reversal
+                    .stays
+                    .push(stays("is not reverted: manifests do not declare it"));
                 return Ok(());
             }
             _ if life.is_none() => return Ok(()),

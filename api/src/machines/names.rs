@@ -5,8 +5,9 @@ use crate::server::app::App;
 use crate::server::problem::Problem;
 use crate::server::request::Fresh;
 use onward_access::AuthorizedView;
-use onward_statemachine::machines::registry::{self, Machine, Serial};
-use onward_statemachine::{Fault, View};
+use onward_statemachine::journal::{self, Record};
+use onward_statemachine::machines::registry::{self, Alias, Machine, Serial};
+use onward_statemachine::{Event, Fault, Revision, View};
 
 /// The machine with this serial or host name, if the caller may read it.
 pub(super) fn find(view: &AuthorizedView<'_>, word: &str) -> Result<Option<Machine>, Fault> {
@@ -37,6 +38,28 @@ pub(super) async fn serials(app: &App, words: Vec<String>) -> Result<Vec<String>
         words.into_iter().map(serial).collect()
     });
     Ok(resolved.await?.value)
+}
+
+/// The machine that last had this host name, if no machine has it now. Searches the newest `scan_max` revisions.
+pub(crate) fn former_owner(view: &dyn View, word: &Serial, scan_max: usize) -> Result<Option<Serial>, Fault> {
+    if registry::by_serial_or_name(view, word)?.is_some() {
+        return Ok(None);
+    }
+    let name = word.folded();
+    let owner = |record: &Record| {
+        record.events.iter().find_map(|event| match event {
+            Event::Registry(registry::Event::Aliased { serial, aliases })
+                if aliases.get(&Alias::Name) == Some(&name) =>
+            {
+                Some(serial.clone())
+            }
+            _ => None,
+        })
+    };
+    let page = journal::read_back(view, Revision(u64::MAX), Revision(0), 1, scan_max, |record| {
+        owner(record).is_some()
+    })?;
+    Ok(page.records.first().and_then(|(_, record)| owner(record)))
 }
 
 /// A machine as messages name it: its serial in backticks, followed by its host name if it has one.

@@ -46,6 +46,8 @@ async fn history_knows_host_names_power_orders_and_reboots() {
         .await;
     for path in [
         "/v1/why?object=machine/WEB-1",
+        // No machine has this name any more.
+        "/v1/why?object=machine/hpc-08",
         "/v1/timeline?object=machine/web-1",
     ] {
         let events = site.get(path).await.ok().to_string();

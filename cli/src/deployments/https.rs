@@ -125,6 +125,10 @@ async fn put(
             .output
             .message(&format!("warning: {}", printable(warning)));
     }
+    if !done.value.hosts.is_empty() {
+        let hosts = printable(&done.value.hosts.join(", ")).to_string();
+        session.output.message(&format!("the certificate covers {hosts}"));
+    }
     session.output.done(&done, |done| match done.value.valid_from {
         Some(begins) => format!(
             "certificate `{name}` is stored but not valid yet; it will be presented from {}",

@@ -42,7 +42,19 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Revert) -> Result 
             problem.detail
         )));
     }
-    if arguments.dry_run || (reversal.plan.steps.is_empty() && reversal.remove.is_empty()) {
+    let is_empty = reversal.plan.steps.is_empty() && reversal.remove.is_empty();
+    let is_selective = !(revert.objects.is_empty() && revert.areas.is_empty());
+    if is_empty
+        && is_selective
+        && !arguments.dry_run
+        && let Some(why) = reversal.stays.first()
+    {
+        return Err(Failure::Refused(format!(
+            "nothing was reverted: {}",
+            printable(why)
+        )));
+    }
+    if arguments.dry_run || is_empty {
         return session.output.show(&planned, |_| {
             format!("{}; nothing was changed\n", summary(reversal))
         });

@@ -98,6 +98,22 @@ fn lines(summary: &Summary, now: Time, wide: bool) -> Vec<Line> {
         .servers
         .as_ref()
         .map_or_else(Vec::new, |servers| of_servers(servers, now));
+    // Without certificate files in the settings, such an alarm concerns the certificates of apps.
+    let has_files = summary
+        .servers
+        .iter()
+        .any(|servers| !servers.certificates.is_empty());
+    let alarms = summary
+        .alarms
+        .iter()
+        .filter(|alarm| alarm.topic == "certificates")
+        .count();
+    if alarms > 0
+        && !has_files
+        && let Some(shown) = lines.iter_mut().find(|line| line.topic == "certificates")
+    {
+        *shown = line("certificates", count(alarms as u64, "alarm"), "onward https list");
+    }
     lines.push(line("machines", machines(summary), "onward machine list"));
     lines.extend(pools(&summary.pools, if wide { usize::MAX } else { POOLS_MAX }));
     lines.extend([
