@@ -316,7 +316,9 @@ async fn dispatch(
     match command {
         Command::Online(command) => {
             let result = run_online(&mut Session::open(global, environment, output)?, *command).await;
-            result.map_err(|failure| environment.suggest_socket(global, failure))
+            result
+                .map_err(|failure| environment.suggest_socket(global, failure))
+                .map_err(|failure| environment.explain_unused_login(global, failure))
         }
         Command::Login(arguments) => login::login(global, environment, output, arguments).await,
         Command::Logout => login::logout(environment, output),

@@ -54,6 +54,8 @@ pub(super) enum AttemptResult<T> {
 struct Failures {
     /// The last reason of each server.
     reasons: BTreeMap<usize, String>,
+    /// Why each server last declined the request.
+    declined: BTreeMap<usize, String>,
     /// The errors of servers that are not worth retrying.
     hopeless: BTreeMap<usize, Error>,
     /// The servers that refuse connections.
@@ -71,6 +73,7 @@ impl Failures {
         let reason = match failed {
             AttemptResult::NotDone { reason, retry_after } => {
                 self.retry_after = self.retry_after.max(retry_after);
+                self.declined.insert(index, reason.clone());
                 reason
             }
             AttemptResult::Closed { reason } => {
@@ -79,7 +82,11 @@ impl Failures {
             }
             AttemptResult::Lost { reason } => {
                 self.lost = true;
-                reason
+                // The deadline often cuts the last attempt short, which would hide the cause.
+                match self.declined.get(&index) {
+                    Some(declined) => format!("{declined}; then {reason}"),
+                    None => reason,
+                }
             }
             AttemptResult::Foreign { reason } => {
                 let error = Error::Unreadable {

@@ -8,6 +8,7 @@ mod files;
 use crate::shell::{Cell, Details, Failure, Result, Session, Tone, age, count, may_write, size};
 use clap::Args;
 use onward_api::backup::Summary;
+use onward_api::client::Consistency;
 use onward_api::client::{Consistency, Download, Error};
 use onward_api::wire::Time;
 use onward_api::wire::backup::{KnownTo, Schedule};
@@ -59,11 +60,25 @@ struct Done {
 /// How often the progress is drawn.
 const DRAW_INTERVAL: Duration = Duration::from_millis(100);
 
+async fn begin(session: &Session<'_>) -> Result<Download> {
+    let needs_majority = session.client.consistency() == Consistency::Linearizable;
+    session
+        .client
+        .backup()
+        .await
+        .map_err(|error| match Failure::from(error) {
+            failure @ Failure::Unreachable(_) if needs_majority => {
+                failure.and("; if the cluster has lost its majority, add `--consistency local`")
+            }
+            failure => failure,
+        })
+}
+
 /// Writes a backup.
 pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result {
     let begun = Instant::now();
     if arguments.file.as_os_str() == "-" {
-        let mut download = session.client.backup().await?;
+        let mut download = begin(session).await?;
         session.output.warn_of_readers();
         while let Some(piece) = download.next().await? {
             session.output.bytes(&piece)?;
@@ -84,7 +99,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
         return Ok(());
     }
     let mut target = Target::open(&arguments.file, arguments.force)?;
-    let mut download = session.client.backup().await?;
+    let mut download = begin(session).await?;
     let mut drawn = None;
     while let Some(piece) = download.next().await? {
         target.write(&piece)?;

@@ -69,6 +69,22 @@ impl Environment {
         }
     }
 
+    /// Explains why the saved login was not used, if it covers only some of the named servers.
+    pub(crate) fn explain_unused_login(&self, global: &Global, failure: Failure) -> Failure {
+        let (None, Ok(Some(login)), Ok(named)) = (&self.token, self.login(), urls(&global.server)) else {
+            return failure;
+        };
+        let own = urls(&login.servers).unwrap_or_default();
+        let (covered, others): (Vec<Url>, Vec<Url>) =
+            named.into_iter().partition(|server| own.contains(server));
+        match others.first() {
+            Some(other) if !covered.is_empty() => failure.and(&format!(
+                ". The saved login was not used, because it does not cover {other}: run `onward login` again with all servers"
+            )),
+            _ => failure,
+        }
+    }
+
     /// The file of the login.
     fn file(&self) -> Option<PathBuf> {
         Some(self.settings.as_ref()?.join("onward/login.json"))

@@ -142,6 +142,11 @@ fn actor() -> String {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let message = error.to_string();
+        // Users do not see the batches that commands send.
+        let message = match message.split_once(" of the batch: ") {
+            Some((prefix, cause)) if prefix.starts_with("command ") => cause.to_owned(),
+            _ => message,
+        };
         match error {
             Error::Refused(problem) if MISUSE.contains(&problem.code.as_str()) => Failure::Usage(message),
             Error::Refused(problem) => Failure::Refused(message + remedy(&problem)),

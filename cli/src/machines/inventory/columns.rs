@@ -468,7 +468,12 @@ impl UniqueValues {
         let Spec { serial, rack, .. } = spec;
         // Firmware and people write the same serial in different letter case.
         if let Some(before) = self.serials.insert(serial.to_ascii_lowercase(), *line) {
-            return Err(format!("column serial: `{serial}` is on line {before} already"));
+            // The file may have no serials, and name its machines only by host name.
+            let name = spec.name.as_ref().map(|name| format!(" (machine `{name}`)"));
+            return Err(format!(
+                "column serial: `{serial}` is on line {before} already{}",
+                name.unwrap_or_default()
+            ));
         }
         if let Some(index) = spec.index
             && let Some(before) = self.slots.insert((*rack, index), *line)
