@@ -62,6 +62,14 @@ fn a_failed_dump_is_a_failed_backup(cluster: &Cluster) {
         refusal.contains("status 1") && refusal.contains("a warning"),
         "{refusal}"
     );
+    // The failed run has left a file behind.
+    declare(
+        cluster,
+        "db",
+        &[RUN, "backup:", "  run: echo to the wrong place", "  keep: 1"],
+    );
+    let refusal = cluster.refusal(&words("app backup db"));
+    assert!(refusal.contains("wrote nothing"), "{refusal}");
     assert_eq!(json(cluster, "app backups db")["backups"][0]["backup"], 1);
 }
 

@@ -4,6 +4,7 @@ use super::act::{ActError, Failure, Worker};
 use super::backup_quota::BackupQuota;
 use crate::driver::usage::{Machine, Usage};
 use crate::driver::{ExecTarget, InstanceId};
+use crate::limits::check_depth;
 use crate::{logs, snapshot, vitals};
 use nix::sys::signal::Signal;
 use onward_node::Freshness;
@@ -13,6 +14,7 @@ use onward_statemachine::deployments::instances::{self, Process};
 use onward_statemachine::{Command, Revision, files};
 use std::collections::BTreeSet;
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -96,14 +98,21 @@ fn report(app: &Name, command: BackupCommand) -> Command {
     })
 }
 
-/// Whether a directory has anything but empty files, which a redirection leaves behind if the dump wrote nothing.
-fn has_content(directory: &Path) -> bool {
-    let mut entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    entries.any(|entry| {
-        entry
-            .metadata()
-            .is_ok_and(|metadata| !metadata.is_file() || metadata.len() > 0)
-    })
+/// The time of the latest change to a file below `directory`. Empty files do not count: a redirection leaves one behind if the dump
+/// wrote nothing.
+fn latest_change(directory: &Path, depth: usize) -> io::Result<Option<(i64, i64)>> {
+    check_depth(depth)?;
+    let mut latest = None;
+    for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
+        let Ok(metadata) = entry.metadata() else { continue };
+        if metadata.is_dir() {
+            latest = latest.max(latest_change(&entry.path(), depth + 1)?);
+        } else if metadata.len() > 0 {
+            // Unlike the modification time, `cp -p` and `mv` cannot preserve this one.
+            latest = latest.max(Some((metadata.ctime(), metadata.ctime_nsec())));
+        }
+    }
+    Ok(latest)
 }
 
 async fn blocking<T: Send + 'static>(
@@ -179,9 +188,15 @@ impl Worker {
             .zip(beside.map(|it| it.id.clone()));
         if let Some((command, id)) = &command {
             let text = format!("command -p mkdir -p \"$DATA_DIR/{DUMP}\"\n{command}");
+            let changed_at = || {
+                let directory = self.data.of(app).join(DUMP);
+                blocking(move || latest_change(&directory, 0))
+            };
+            let earlier = changed_at().await?;
             let ran = self.run_beside(id, &text, "-e").await;
             let output = ran.map_err(|failure| format!("`backup.run` failed: {}", failure.reason))?;
-            if !has_content(&self.data.of(app).join(DUMP)) {
+            // The leftovers of an earlier run, which may have failed, are not a new backup.
+            if changed_at().await? <= earlier {
                 let output = output
                     .map(|lines| format!("; its last output:\n{lines}"))
                     .unwrap_or_default();

@@ -87,7 +87,9 @@ pub enum Refusal {
     #[error("nothing is known of data of app `{app}`, so there are none to give up")]
     NotFound { app: Name },
     /// There is nothing to back up.
-    #[error("app `{app}` has written nothing into $DATA_DIR or a volume")]
+    #[error(
+        "app `{app}` has written nothing into $DATA_DIR or a volume; if it just has, retry in a few seconds"
+    )]
     Empty { app: Name },
     /// No such backup.
     #[error("app `{app}` has no such backup: `onward app backups {app}` shows those that are kept")]
