@@ -111,4 +111,13 @@ fn backups_and_processes_are_bounded(cluster: &Cluster) {
     eventually("the replica has too many processes", || {
         alarms(cluster).contains("apps.pids_max")
     });
+
+    // The limits also hold before a replica is healthy.
+    declare(
+        cluster,
+        "eager",
+        &["run: for n in $(seq 20); do sleep 600 & done; wait"],
+    );
+    let refusal = cluster.refusal(&["deploy", "eager", "--from", source.path()]);
+    assert!(refusal.contains("apps.pids_max"), "{refusal}");
 }

@@ -1,6 +1,8 @@
 //! Limits that keep one app from exhausting its node.
 
+use crate::driver::usage::Usage;
 use nix::sys::statvfs::statvfs;
+use onward_statemachine::deployments::apps::{ProcessName, Spec};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -30,6 +32,24 @@ impl AppLimits {
     /// The memory limit of a replica whose app declares this one.
     pub(crate) fn memory_for(&self, declared_mib: Option<u32>) -> Option<u32> {
         declared_mib.into_iter().chain(self.memory_mib).min()
+    }
+
+    /// Which limit a replica of this process exceeds, as the end of a sentence about the replica.
+    pub(crate) fn exceeded_by(&self, usage: &Usage, spec: &Spec, process: &ProcessName) -> Option<String> {
+        let count = usage.process_count();
+        if count > self.pids as usize {
+            return Some(format!(
+                "has {count} processes (maximum {}, the setting `apps.pids_max`)",
+                self.pids
+            ));
+        }
+        let mib = u64::from(self.memory_for(spec.process(process).memory_mib)?);
+        // The container runtime enforces the limit of a container. `own_bytes` is exact, but slow to read.
+        if spec.is_contained() || usage.memory_bytes >> 20 <= mib {
+            return None;
+        }
+        let used = usage.own_bytes() >> 20;
+        (used > mib).then(|| format!("uses {used} MiB of memory, and may have {mib}"))
     }
 }
 

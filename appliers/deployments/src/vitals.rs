@@ -141,25 +141,8 @@ impl Watched {
         machine: &mut Machine,
         limits: AppLimits,
     ) -> Option<Ailment> {
-        let count = usage.process_count();
-        if count > limits.pids as usize {
-            let why = format!(
-                "has {count} processes (maximum {}, the setting `apps.pids_max`)",
-                limits.pids
-            );
+        if let Some(why) = limits.exceeded_by(usage, &self.spec, &self.row.process_name) {
             return Some((why, Duration::ZERO));
-        }
-        let limit = limits.memory_for(self.spec.process(&self.row.process_name).memory_mib);
-        // An engine holds containers to their limit.
-        if let Some(mib) =
-            limit.filter(|mib| !self.spec.is_contained() && usage.memory_bytes >> 20 > u64::from(*mib))
-            && let used = usage.own_bytes() >> 20
-            && used > u64::from(mib)
-        {
-            return Some((
-                format!("uses {used} MiB of memory, and may have {mib}"),
-                Duration::ZERO,
-            ));
         }
         let patience = self.patience().filter(|_| !has_moved)?;
         if usage.is_stopped {

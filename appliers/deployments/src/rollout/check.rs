@@ -2,6 +2,7 @@
 
 use super::act::{ActError, Failure, LOOK, StepEnd, Worker, passing};
 use super::backups::Passing;
+use crate::driver::usage::Machine;
 use crate::driver::{ExecTarget, InstanceId};
 use crate::health::Unhealthy;
 use crate::logs::{with_output, without_output};
@@ -14,6 +15,8 @@ use tokio::time::Instant;
 
 /// How long a worker has to run until it counts as well.
 const WORKER_RUNS: Duration = Duration::from_secs(2);
+/// How often the limits of a starting instance are checked.
+const LIMITS_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Worker {
     /// The step that asks an instance until it is healthy.
@@ -52,9 +55,29 @@ impl Worker {
             }
             elsewhere::settled(&process, || self.driver.activity(&id)).await
         };
+        let over_limit = async {
+            loop {
+                tokio::time::sleep(LIMITS_INTERVAL).await;
+                let Ok(machine) = tokio::task::spawn_blocking(Machine::read).await else {
+                    continue;
+                };
+                let usage = machine.usage(&process);
+                if let Some(why) =
+                    self.limits
+                        .get()
+                        .exceeded_by(&usage, &release.spec, &instance.process_name)
+                {
+                    return why;
+                }
+            }
+        };
         tokio::select! {
             biased;
             reason = gone => too_early(reason),
+            why = over_limit => StepEnd::Failed(Failure {
+                reason: format!("it {why}"),
+                permanent: true,
+            }),
             healthy = healthy => match (healthy, self.gone(&id)) {
                 (_, Some(reason)) => too_early(reason),
                 (Ok(()), None) => StepEnd::Done(Progress::Checked),
