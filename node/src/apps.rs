@@ -21,6 +21,8 @@ pub struct AppFigures {
 /// The apps of this node.
 pub trait Apps: Send + Sync + 'static {
     fn figures(&self) -> BTreeMap<Name, AppFigures>;
+    /// Why published ports of an app do not listen on this node.
+    fn port_errors(&self, app: &Name) -> Vec<String>;
     /// Where the ingress listens, and the domain below which every app has a name.
     fn ingress(&self) -> (Option<SocketAddr>, Option<String>);
     /// Where the ingress listens for TLS.

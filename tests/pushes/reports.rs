@@ -2,7 +2,7 @@
 
 use super::{Clone, page};
 use crate::running::told;
-use crate::support::Cluster;
+use crate::support::{Cluster, eventually};
 
 impl Clone {
     /// Runs git, which must succeed or fail as given, and print all of `words`.
@@ -37,6 +37,26 @@ fn a_push_reports_what_happened() {
     branches_and_tags(&cluster);
     failures(&cluster);
     unsupported_sources(&cluster);
+    warnings(&cluster);
+}
+
+fn warnings(cluster: &Cluster) {
+    let clone = site(cluster, "mail");
+    clone.write("Procfile", "web: exec python3 app.py\nrelease: echo migrating\n");
+    clone.commit("web");
+    clone.reports(
+        "push onward main",
+        true,
+        &["running the release command", "migrating"],
+    );
+    assert!(told(cluster, "app set mail --uses dbb --no-deploy").contains("`dbb`, but there is no such app"));
+    told(cluster, "app set mail --publish 80");
+    eventually("the app shows why its port is closed", || {
+        told(cluster, "app get mail").contains("cannot be published at port 80")
+    });
+    clone.write("Procfile", "worker: exec sleep 600\n");
+    clone.commit("worker");
+    clone.reports("push onward main", true, &["no `web` line"]);
 }
 
 fn branches_and_tags(cluster: &Cluster) {

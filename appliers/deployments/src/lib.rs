@@ -180,6 +180,7 @@ impl Deployments {
             private: worker.names.address,
             gateways: containers.gateways(),
             listening: self.report.published.clone(),
+            errors: self.report.port_errors.clone(),
             cluster: context.cluster.status().cluster_id.to_string(),
             reader: Arc::clone(&context.reader),
             reach: worker.ingress.reach(),

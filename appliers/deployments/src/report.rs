@@ -18,6 +18,7 @@ pub(crate) struct Report {
     worker: Arc<Worker>,
     pub(crate) usage: Live<BTreeMap<Name, Used>>,
     pub(crate) published: Live<BTreeMap<Name, Vec<SocketAddr>>>,
+    pub(crate) port_errors: Live<BTreeMap<(Name, u16), String>>,
     pub(crate) ingress: Live<Option<Address>>,
 }
 
@@ -27,6 +28,7 @@ impl Report {
             worker,
             usage: Live::new(BTreeMap::new()),
             published: Live::new(BTreeMap::new()),
+            port_errors: Live::new(BTreeMap::new()),
             ingress: Live::new(None),
         }
     }
@@ -56,6 +58,12 @@ impl Apps for Report {
                 .clone_from(addresses);
         }
         all
+    }
+
+    fn port_errors(&self, app: &Name) -> Vec<String> {
+        let all = self.port_errors.get();
+        let own = all.iter().filter(|((owner, _), _)| owner == app);
+        own.map(|(_, error)| error.clone()).collect()
     }
 
     fn ingress(&self) -> (Option<SocketAddr>, Option<String>) {

@@ -45,6 +45,8 @@ pub struct Published {
     pub gateways: Live<Vec<Ipv4Net>>,
     /// Where the published ports of each app listen.
     pub listening: Live<BTreeMap<Name, Vec<SocketAddr>>>,
+    /// Why ports do not listen, by app and port.
+    pub errors: Live<BTreeMap<(Name, u16), String>>,
     /// The id of the cluster.
     pub cluster: String,
     pub reader: Arc<dyn Reader>,
@@ -125,6 +127,7 @@ impl Published {
                     }
                 }
             }
+            self.errors.set(alarms.clone());
             task.set_alarms("apps", alarms.into_values());
             task.set(match self.show(&open) {
                 0 => "has no ports to serve".to_owned(),
@@ -196,7 +199,7 @@ impl Published {
 fn taken(address: SocketAddr, Target { app, clients, .. }: &Target, error: &io::Error) -> String {
     match clients {
         None => format!(
-            "app `{app}` cannot be published at {address} ({error}): end what listens there, or publish another port"
+            "app `{app}` cannot be published at {address} ({error}): publish another port, or stop the program that uses this one"
         ),
         Some(_) => format!(
             "`{app}.internal:{}` does not lead to app `{app}` ({error}): end what listens on that port at all addresses",

@@ -100,12 +100,20 @@ impl CursorKey for Name {
 
 async fn get(app: App, Path(name): Path<String>, Params(read): Params<ReadApp>) -> Answer {
     let name = Name(name);
-    let found = app
+    let node = app.dependencies.apps.as_ref().filter(|_| read.fresh.at.is_none());
+    let mut found = app
         .read(read.fresh, |view| match apps::get(view, &name)? {
             Some(row) => wire_app(view, name.clone(), row, read.state).map(Some),
             None => Ok(None),
         })
         .await?;
+    // The app's team may lack the permission to read alarms.
+    if let Some((found, node)) = found.value.as_mut().zip(node) {
+        let errors = node.port_errors(&name).into_iter();
+        found
+            .notes
+            .extend(errors.map(|error| format!("warning: {error}")));
+    }
     found.or_else(|| missing(&name))?.answer()
 }
 

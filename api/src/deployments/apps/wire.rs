@@ -86,15 +86,22 @@ impl App {
             .map(|it| it.spec.lineage.findings.notes)
             .unwrap_or_default();
         notes.extend(preview_warning(view, &name, &row.spec)?.map(|text| format!("warning: {text}")));
+        let children = apps::children(view, &name)?;
+        for (child, row) in &children {
+            let serves = instances::serving(view, child)?.and_then(|serving| serving.release);
+            if row.spec.web_only && serves.is_some() && !instances::running_as(view, child, serves)?.web_only
+            {
+                notes.push(format!(
+                    "warning: preview `{child}` keeps the variables and workers of `{name}` until you run `onward deploy {child}`"
+                ));
+            }
+        }
         Ok(App {
             notes,
             data: data.map(Data::from),
             trouble: trouble.map(|trouble| trouble.as_str().to_owned()),
             needs_deploy,
-            children: apps::children(view, &name)?
-                .into_iter()
-                .map(|(child, _)| child.0)
-                .collect(),
+            children: children.into_iter().map(|(child, _)| child.0).collect(),
             expires: pushes::end_of(view, &row.spec)?.map(time),
             rolled_back: instances::rolled_back(view, &name)?
                 .iter()

@@ -96,6 +96,8 @@ pub(super) fn of_build(view: &dyn View, app: &Name, number: builds::Number) -> R
     let (node, ended) = match build.state {
         builds::State::Queued => return Ok(None),
         builds::State::Running { node } => (node, None),
+        // The release command writes to the same log.
+        builds::State::Succeeded { node } if is_in_use(view, app, number)? => (node, None),
         builds::State::Succeeded { node } => (node, Some("it succeeded".to_owned())),
         builds::State::Failed { node, reason } => (node, Some(in_short(&reason))),
     };
@@ -109,6 +111,15 @@ pub(super) fn of_build(view: &dyn View, app: &Name, number: builds::Number) -> R
         process: None,
         ended,
     }))
+}
+
+/// Whether a rollout is still at the step of this build.
+fn is_in_use(view: &dyn View, app: &Name, build: builds::Number) -> Result<bool, Fault> {
+    let Some(number) = instances::serving(view, app)?.and_then(|serving| serving.rollout) else {
+        return Ok(false);
+    };
+    let rollout = instances::rollout(view, app, number)?;
+    Ok(rollout.is_some_and(|it| it.step == instances::Step::Building && it.build == Some(build)))
 }
 
 /// The output of a run of a job.

@@ -6,6 +6,7 @@ use crate::private::variables_of;
 use crate::procfile;
 use onward_statemachine::deployments::apps::{self, Name, Spec};
 use onward_statemachine::deployments::builds::Inputs;
+use onward_statemachine::deployments::instances;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -53,14 +54,14 @@ impl Worker {
 
     fn read_procfile(&self, app: &Name, spec: &mut Spec, tree: &Path) -> Result<(), String> {
         spec.lineage.findings.procfile = procfile::read(tree)?;
+        let declaration = spec
+            .delivery
+            .parent
+            .as_ref()
+            .map_or(app, |parent| &parent.app)
+            .clone();
         // At earlier feature levels the release would keep these workers, without a command.
         if self.reader.read(apps::enforces_isolation) {
-            let declaration = spec
-                .delivery
-                .parent
-                .as_ref()
-                .map_or(app, |parent| &parent.app)
-                .clone();
             for name in spec.remove_orphaned_workers() {
                 spec.lineage.findings.notes.push(format!(
                     "process `{name}` was scaled but is not in the Procfile, so it does not run; remove it with `onward app set \
@@ -68,7 +69,21 @@ impl Worker {
                 ));
             }
         }
-        apps::check_procfile(spec).map_err(|refusal| refusal.to_string())
+        if let Err(refusal) = apps::check_procfile(spec) {
+            if spec.lineage.findings.procfile.is_empty() && !spec.workers.is_empty() {
+                return Err("the source has no Procfile, so the app's processes have no commands".to_owned());
+            }
+            return Err(refusal.to_string());
+        }
+        let serving = self.reader.read(|view| instances::serving(view, app));
+        let has_served_web = serving.is_some_and(|serving| serving.web().next().is_some());
+        if has_served_web && !spec.process_names().iter().any(|name| name.is_web()) {
+            spec.lineage.findings.notes.push(format!(
+                "warning: the Procfile has no `web` line any more, so this release serves no requests; `onward rollback {app}` \
+                 restores the previous release"
+            ));
+        }
+        Ok(())
     }
 }
 

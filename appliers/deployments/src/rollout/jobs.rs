@@ -188,6 +188,9 @@ impl Worker {
         let Some(text) = spec.before() else { return Ok(()) };
         let newest = self.reader.read(|view| releases::newest(view, app));
         let number = newest.map_or(releases::Number(0), |(number, _)| number).next();
+        // A full disk fails no deploy here.
+        let log = OpenOptions::new().create(true).append(true).open(output);
+        let _ = log.and_then(|mut log| log.write_all(b"running the release command\n"));
         let running = self.run_once(app, number, spec, program, text, output);
         let ran = tokio::time::timeout(BEFORE_TIME, running)
             .await

@@ -4,7 +4,7 @@ mod edit;
 
 use super::follow::{Wait, follow};
 use crate::documents;
-use crate::shell::{Failure, LabelChange, Result, Session, label_change, unique};
+use crate::shell::{Failure, LabelChange, Result, Session, label_change, printable, unique};
 use clap::Args;
 use edit::{changed, parsed, put};
 use onward_api::client::{Error, Paging};
@@ -316,6 +316,8 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     if spec.previews.is_some() && (present.is_none() || changes.iter().any(concerns_previews)) {
         warn_of_inheritance(session, &app).await;
     }
+    let notes = present.as_ref().map_or(&[][..], |present| &present.notes);
+    warn_of_consequences(session, &app, &spec, &changes, notes).await;
     let has_served = present.is_some_and(|present| present.running && present.serving.release.is_some());
     let takes_release = |change: &String| {
         !WITHOUT_RELEASE
@@ -339,6 +341,48 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
         declared += &format!("; `onward deploy {app}` rolls it out");
     }
     session.output.done(&done, |_| declared)
+}
+
+/// How long a server usually takes to open an app's ports.
+const PORTS_DELAY: std::time::Duration = std::time::Duration::from_millis(300);
+
+/// Prints the warnings that `changes` have caused. `earlier` has the app's notes before them.
+async fn warn_of_consequences(
+    session: &mut Session<'_>,
+    app: &str,
+    spec: &Spec,
+    changes: &[String],
+    earlier: &[String],
+) {
+    let has_changed = |field: &str| changes.iter().any(|change| change.starts_with(field));
+    if has_changed("uses") {
+        for used in spec.uses.iter().flatten() {
+            if session
+                .client
+                .app_get(used)
+                .await
+                .is_err_and(|error| has_code(&error, &["not_found"]))
+            {
+                session.output.message(&format!(
+                    "warning: `uses` names `{used}`, but there is no such app"
+                ));
+            }
+        }
+    }
+    if has_changed("ports") {
+        tokio::time::sleep(PORTS_DELAY).await;
+    } else if !has_changed("previews") {
+        return;
+    }
+    let Ok(found) = session.client.app_get(app).await else {
+        return;
+    };
+    let inheritance = Previews::inheritance_warning(app);
+    for note in &found.value.notes {
+        if note.starts_with("warning: ") && !earlier.contains(note) && !note.ends_with(&inheritance) {
+            session.output.message(&printable(note));
+        }
+    }
 }
 
 /// Prints the server's warning if the previews of an app are not isolated.
