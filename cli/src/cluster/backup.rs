@@ -8,7 +8,6 @@ mod files;
 use crate::shell::{Cell, Details, Failure, Result, Session, Tone, age, count, may_write, size};
 use clap::Args;
 use onward_api::backup::Summary;
-use onward_api::client::Consistency;
 use onward_api::client::{Consistency, Download, Error};
 use onward_api::wire::Time;
 use onward_api::wire::backup::{KnownTo, Schedule};

@@ -158,9 +158,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
             "machine_serial_taken" => "; `--update` registers the new ones and changes the others".to_owned(),
             code => too_much(code).to_owned(),
         };
-        // How the machines were sent is of no concern.
-        let located =
-            |said: String| format!("{at}: {}", said.rsplit(" of the batch: ").next().unwrap_or(&said));
+        let located = |message: String| format!("{at}: {message}");
         match Failure::from(error).and(&remedy) {
             Failure::Usage(said) => Failure::Usage(located(said)),
             Failure::Refused(said) => Failure::Refused(located(said)),
