@@ -138,9 +138,7 @@ fn the_next_leader_goes_on_with_a_round() {
         serde_json::from_str(&round).expect("JSON")
     };
     eventually("some are done", || round()["done"].as_u64() >= Some(2));
-    let status: Value =
-        serde_json::from_str(&cluster.ok(&["cluster", "status", "-o", "json"])).expect("JSON");
-    cluster.kill(status["leader"].as_u64().expect("there is one"));
+    cluster.kill(cluster.leader());
     assert!(
         round()["done"].as_u64() < Some(9),
         "it was in the middle: {}",

@@ -1,5 +1,6 @@
 //! Zones beside the servers and tools of others: signed, changed by key, copied, and large.
 
+use crate::support::command::status_text;
 use crate::support::peers::{dig, key, path, primary, told, write, zone};
 use crate::support::secure::Secure;
 use crate::support::{Process, eventually, free_ports};
@@ -420,8 +421,13 @@ fn a_large_zone_comes_as_a_whole_or_not_at_all_while_the_leader_dies() {
         at(0, COUNT - 1),
         format!("10.{}.{}.1", (COUNT - 1) / 250 % 250, (COUNT - 1) % 250)
     );
-    let status: Value =
-        serde_json::from_str(&cluster.ok(&["cluster", "status", "-o", "json"], "")).expect("JSON");
+    let status: Value = serde_json::from_str(&status_text(
+        &cluster
+            .cli(&["cluster", "status", "-o", "json"])
+            .output()
+            .expect("it runs"),
+    ))
+    .expect("JSON");
     let leader = status["leader"].as_u64().expect("there is one");
     let others: Vec<usize> = (0..3).filter(|node| *node as u64 + 1 != leader).collect();
     std::thread::scope(|scope| {

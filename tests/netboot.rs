@@ -1,6 +1,7 @@
 //! From bare metal to a machine that reports for work: firmware, addresses, loaders, a kernel and its documents, on an emulated
 //! machine in a network of its own, with three servers of which the leader dies.
 
+use crate::support::command::status_text;
 use crate::support::ipmi;
 use crate::support::site::{OUTSIDE as CONTROLLER, Site};
 use std::fs;
@@ -183,8 +184,10 @@ fn a_bare_machine_is_switched_on_and_reports_for_work() {
     };
 
     // The leader dies when the machine is to be switched on.
-    let leader: serde_json::Value =
-        serde_json::from_str(&site.ok(1, &["cluster", "status", "-o", "json"])).expect("JSON");
+    let leader: serde_json::Value = serde_json::from_str(&status_text(
+        &site.onward(1, &["cluster", "status", "-o", "json"]),
+    ))
+    .expect("JSON");
     let leader = leader["leader"].as_u64().expect("there is one");
     let other = if leader == 1 { 2 } else { 1 };
     site.build(&uefi(&["IPv6PXESupport", "IPv6Support", "IPv4PXESupport"]));

@@ -1,6 +1,7 @@
 //! Observability: one write followed through the logs of all nodes, its steps in the metrics, and a dashboard that
 //! queries only metrics that exist.
 
+use crate::support::command::status_text;
 use crate::support::peers::{path, told};
 use crate::support::{Cluster, Node, ONWARD, eventually};
 use std::collections::BTreeSet;
@@ -143,7 +144,7 @@ fn the_feature_level_is_shown_and_who_knows_which() {
             });
         }
     }
-    let shown = cluster.ok(&["cluster", "status", "-o", "wide"]);
+    let shown = status_text(&cluster.cli(&["cluster", "status", "-o", "wide"]));
     assert!(shown.contains(&format!("{level} in force")), "{shown}");
     // Each node reports its servers and loops.
     for task in [

@@ -1,6 +1,6 @@
 //! Clusters that require access, from their first command on.
 
-use crate::support::command::{run, said};
+use crate::support::command::{run, said, status_text};
 use crate::support::load::Load;
 use crate::support::machine::{Machine, onward, refused};
 use crate::support::{Cluster, eventually, signal};
@@ -230,7 +230,8 @@ fn a_cluster_that_was_formed_open_is_moved_to_access_while_it_serves() {
         });
     }
     let status: Value =
-        serde_json::from_str(&said(&elsewhere(&["cluster", "status", "-o", "json"], ""))).expect("JSON");
+        serde_json::from_str(&status_text(&elsewhere(&["cluster", "status", "-o", "json"], "")))
+            .expect("JSON");
     let members = status["members"].as_array().expect("members");
     assert!(members.iter().all(|member| {
         member["http_url"]

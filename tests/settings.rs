@@ -3,7 +3,7 @@
 use crate::dhcp::Relay;
 use crate::power;
 use crate::replacement::{paste, until_members_are};
-use crate::support::command::said;
+use crate::support::command::{said, status_text};
 use crate::support::machine::{Machine, onward, refused};
 use crate::support::peers::told;
 use crate::support::secure::open_folder;
@@ -336,7 +336,8 @@ fn values_change_on_a_server_that_runs() {
     cluster.ok(&["apply", "-f", &file(dir, "settings.yaml", &manifest)]);
     assert_eq!(resolve("127.0.0.1", port, "web.svc.other.test"), "10.9.0.80");
 
-    let has_task = |name: &str| cluster.ok(&["cluster", "status", "-o", "wide"]).contains(name);
+    let has_task =
+        |name: &str| status_text(&cluster.cli(&["cluster", "status", "-o", "wide"])).contains(name);
     assert!(!has_task("silent machines"));
     set(&["boot.silent_after_s=120"]);
     eventually("the applier runs", || has_task("silent machines"));

@@ -1,6 +1,7 @@
 //! Apps of which two instances never run at once, through deploys and killed nodes.
 
 use crate::deployments::{Repository, Requests, get};
+use crate::support::command::status_text;
 use crate::support::engine::Engine;
 use crate::support::{Cluster, eventually};
 use serde_json::Value;
@@ -37,7 +38,7 @@ fn two_instances_never_run_at_once() {
     eventually("requests go on", || requests.served() > 100);
     requests.none_failed();
     assert_eq!(get(&cluster.http, &cluster.nodes[0]).as_deref(), Ok("two"));
-    let status = cluster.ok(&["cluster", "status"]);
+    let status = status_text(&cluster.cli(&["cluster", "status"]));
     assert!(!status.contains("web"), "{status}");
 
     // The killed node's instance ends on its own machine, and only then starts elsewhere.

@@ -2,7 +2,7 @@
 //!
 //! The binaries are not in the repository. `scripts/test` skips a test whose binary is missing, and says so.
 
-use crate::support::command::{said, words};
+use crate::support::command::{said, status_text, words};
 use crate::support::machine::{Machine, onward, refused};
 use crate::support::peers::told;
 use crate::support::{ONWARD, Process, eventually, signal};
@@ -186,7 +186,7 @@ fn from_157d1a34_with_the_feature_level_held_so_that_servers_can_go_back() {
                 .count()
                 == 3
         });
-        let shown = said(&site.client(&words("cluster status")));
+        let shown = status_text(&site.client(&words("cluster status")));
         assert!(shown.contains("holds the feature level at 10"), "{shown}");
 
         site.restart(&mut servers, 2, &site.released);

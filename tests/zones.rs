@@ -313,9 +313,7 @@ fn other_servers_stay_equal_through_changes_and_the_death_of_the_leader() {
         }
     };
     reach(1);
-    let leader: Value =
-        serde_json::from_str(&cluster.ok(&["cluster", "status", "-o", "json"])).expect("JSON");
-    let leader = leader["leader"].as_u64().expect("there is one");
+    let leader = cluster.leader();
     let other = &cluster.nodes[if leader == 1 { 1 } else { 0 }];
     let change = |number: usize| {
         let url = format!("{}/v1/zones/example.org/records", other.http);

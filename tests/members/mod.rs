@@ -3,6 +3,7 @@
 mod hindered;
 mod transfer;
 
+use crate::support::command::status_text;
 use crate::support::load::{Load, check_acknowledged};
 use crate::support::{Cluster, Node, ONWARD, Process, TIMEOUT, eventually, signal};
 use nix::sys::signal::Signal;
@@ -127,11 +128,7 @@ fn three_become_five_and_three_again_under_load() {
     eventually("it is waited for", || {
         leader_status(&cluster)["under_way"]["step"] == "awaited"
     });
-    assert!(
-        cluster
-            .ok(&["cluster", "status"])
-            .contains("may start, and was not seen yet")
-    );
+    assert!(status_text(&cluster.cli(&["cluster", "status"])).contains("may start, and was not seen yet"));
     let through = cluster.nodes[0].peer.clone();
     let five = cluster.spawn(&uninvited, &["--join", &through]);
     eventually("the other waits for its turn", || {

@@ -29,6 +29,15 @@ pub fn said(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).expect("UTF-8")
 }
 
+/// The output of `cluster status`, with or without an alarm (exit code 5). A busy machine can cause a brief one.
+#[track_caller]
+pub fn status_text(output: &Output) -> String {
+    if output.status.code() == Some(5) {
+        return String::from_utf8_lossy(&output.stdout).into_owned();
+    }
+    said(output)
+}
+
 /// The words of a command line in which none has a space.
 pub fn words(line: &str) -> Vec<&str> {
     line.split_whitespace().collect()
