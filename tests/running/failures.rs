@@ -99,6 +99,6 @@ fn apps_share_no_build(cluster: &Cluster) {
     assert_eq!(ask(cluster, "blue"), "red -");
     for (app, build) in [("red", 1), ("blue", 1), ("blue", 2)] {
         let log = cluster.ok(&words(&format!("logs {app} --build {build}")));
-        assert_eq!(log, format!("migrating {app}\n"));
+        assert_eq!(log, format!("running the release command\nmigrating {app}\n"));
     }
 }

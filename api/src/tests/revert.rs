@@ -89,7 +89,7 @@ async fn hardware_and_data_stay_and_a_stale_plan_is_refused() {
     site.get("/v1/kv/same").await.ok();
     site.json("POST", "/v1/revert", &json!({"to": 9999}))
         .await
-        .problem(400, "field_invalid", &["`to`"]);
+        .problem(400, "field_invalid", &["revision 9999"]);
 }
 
 #[tokio::test]

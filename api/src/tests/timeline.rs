@@ -73,7 +73,7 @@ async fn a_stream_follows_one_object() {
     );
     site.get("/v1/events?object=thing/b")
         .await
-        .problem(400, "query_invalid", &["`object`"]);
+        .problem(400, "query_invalid", &["`thing/b`"]);
 }
 
 #[tokio::test]
