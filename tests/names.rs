@@ -397,14 +397,15 @@ fn many(count: usize, last: u8) -> String {
 
 #[test]
 fn a_large_zone_comes_as_a_whole_or_not_at_all_while_the_leader_dies() {
-    const COUNT: usize = 150_000;
+    // Just too many for one command.
+    const COUNT: usize = 80_000;
     let cluster = Secure::start(3);
     let folder = cluster.dir.path();
     let [one, two] = [1, 2].map(|last| write(folder, &format!("zone{last}"), &many(COUNT, last)));
     let import = |file: &Path| {
         cluster
             .cli(&["dns", "zone", "import", "example.org", path(file)])
-            // On a busy machine, one part of the import can take longer than the default.
+            // On a busy machine, the import can take longer than the default.
             .args(["--timeout", "5m"])
             .output()
             .expect("it runs")

@@ -11,6 +11,9 @@ use onward_statemachine::{Command as AnyCommand, Revision};
 
 /// The most data in one command, in bytes.
 const COMMAND_BYTES: usize = 3 << 20;
+/// The most data in one part of a larger zone, in bytes. Other writes wait for each part, and a busy server must apply it within
+/// the deadline of a write.
+const PART_BYTES: usize = 512 << 10;
 /// How often an import is tried while others change the zone.
 const TRIES_MAX: usize = 5;
 
@@ -124,7 +127,7 @@ async fn in_parts(
     finish: impl Fn(Revision) -> Command,
 ) -> Result<Done, Problem> {
     let mut load = None;
-    for sets in zones::parts(sets, COMMAND_BYTES) {
+    for sets in zones::parts(sets, PART_BYTES) {
         let command = Command::Stage {
             zone: zone.clone(),
             load,
