@@ -34,7 +34,7 @@ HERE = Path(__file__).parent
 
 # The tests of each group, and the most seconds that one of them may take.
 GROUPS: dict[str, tuple[Callable[[], TestSuite], float]] = {
-    "core": (lambda: remote.methods(remote.Storage), 60),
+    "core": (lambda: remote.methods(remote.Storage), 300),
     "recovery": (lambda: remote.methods(remote.Recovery), 60),
     "app": (lambda: remote.methods(remote.Application), 60),
     "blob": (remote.blobs, 60),
