@@ -1,7 +1,7 @@
 //! The port by which servers and loops of a node read secrets.
 
 use crate::vault::{Vault, VaultError};
-use onward_node::{BoxFuture, Freshness, Proposal, Proposer, Reader, Secrets, Unsealed};
+use onward_node::{BoxFuture, CallError, Freshness, Proposal, Proposer, Reader, Secrets, Unsealed};
 use onward_statemachine::secrets::Command;
 use onward_statemachine::{Actor, Command as AnyCommand, NodeId, Outcome};
 use std::collections::BTreeMap;
@@ -28,26 +28,28 @@ impl Opener {
         }
     }
 
-    async fn open(&self, names: Vec<String>, reader: String) -> Result<BTreeMap<String, Unsealed>, String> {
+    async fn open(
+        &self,
+        names: Vec<String>,
+        reader: String,
+    ) -> Result<BTreeMap<String, Unsealed>, CallError> {
         let read = Command::Read {
             names: names.clone(),
             reader,
         };
         let proposal = Proposal::new(self.actor.clone(), AnyCommand::Secrets(read));
-        let revision = match self.proposer.propose(proposal, DEADLINE_MS).await {
-            Ok(Outcome::Accepted { revision, .. }) => revision,
-            Ok(Outcome::Refused { refusal, .. }) => return Err(refusal.to_string()),
-            Err(error) => return Err(error.to_string()),
+        let revision = match self.proposer.propose(proposal, DEADLINE_MS).await? {
+            Outcome::Accepted { revision, .. } => revision,
+            Outcome::Refused { refusal, .. } => return Err(CallError::permanent(refusal)),
         };
-        let fresh = self.reader.barrier(Freshness::AtLeast(revision)).await;
-        fresh.map_err(|error| error.to_string())?;
+        self.reader.barrier(Freshness::AtLeast(revision)).await?;
         self.reader.read(|view| {
             let mut opened = BTreeMap::new();
             for name in names {
                 match self.vault.open(view, &name) {
                     Ok(value) => drop(opened.insert(name, Unsealed(value))),
                     Err(VaultError::Fault(fault)) => return Err(fault),
-                    Err(error) => return Ok(Err(error.to_string())),
+                    Err(error) => return Ok(Err(CallError::permanent(error))),
                 }
             }
             Ok(Ok(opened))
@@ -60,15 +62,15 @@ impl Secrets for Opener {
         &self,
         names: Vec<String>,
         reader: String,
-    ) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, String>> {
+    ) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, CallError>> {
         Box::pin(self.open(names, reader))
     }
 
-    fn own(&self, name: &str) -> Result<Unsealed, String> {
+    fn own(&self, name: &str) -> Result<Unsealed, CallError> {
         self.reader.read(|view| match self.vault.open(view, name) {
             Ok(value) => Ok(Ok(Unsealed(value))),
             Err(VaultError::Fault(fault)) => Err(fault),
-            Err(error) => Ok(Err(error.to_string())),
+            Err(error) => Ok(Err(CallError::permanent(error))),
         })
     }
 }

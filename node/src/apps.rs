@@ -1,6 +1,6 @@
 //! What a node knows of apps beyond the log: their traffic, what they use, and where they are reached.
 
-use crate::{BoxFuture, RunningCommand, Times};
+use crate::{BoxFuture, CallError, RunningCommand, Times};
 use onward_statemachine::deployments::apps::Name;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -29,5 +29,5 @@ pub trait Apps: Send + Sync + 'static {
     fn ingress_tls(&self) -> Option<SocketAddr>;
     /// Connects to a copy of an app, on whichever node: at this port of its container, or at the one that it serves on. The
     /// connection is the input and the output of the command.
-    fn connect(&self, app: Name, port: Option<u16>) -> BoxFuture<'_, Result<RunningCommand, String>>;
+    fn connect(&self, app: Name, port: Option<u16>) -> BoxFuture<'_, Result<RunningCommand, CallError>>;
 }

@@ -1,4 +1,4 @@
-use crate::{BoxFuture, Freshness, ReadError};
+use crate::{BoxFuture, CallError, Freshness, ReadError};
 use onward_statemachine::backup::Header;
 use onward_statemachine::{Millis, Revision};
 
@@ -19,7 +19,7 @@ pub enum BackupError {
 /// A backup under way, in the format of [`onward_statemachine::backup`]. Dropping it ends it.
 pub trait BackupPieces: Send + 'static {
     /// The next bytes; `None` after the last, or when the reader was too slow; an error where the backup broke off.
-    fn next(&mut self) -> BoxFuture<'_, Option<Result<Vec<u8>, String>>>;
+    fn next(&mut self) -> BoxFuture<'_, Option<Result<Vec<u8>, CallError>>>;
 }
 
 /// A backup that has begun.

@@ -1,6 +1,6 @@
 //! Commands that people and jobs run in apps: beside an instance, or in the place of one.
 
-use crate::BoxFuture;
+use crate::{BoxFuture, CallError};
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::{apps, instances, releases};
 
@@ -74,5 +74,5 @@ pub struct RunningCommand {
 /// Runs commands in the apps of this node.
 pub trait Commands: Send + Sync + 'static {
     /// Starts a command, or says why it cannot.
-    fn start(&self, command: AppCommand) -> BoxFuture<'_, Result<RunningCommand, String>>;
+    fn start(&self, command: AppCommand) -> BoxFuture<'_, Result<RunningCommand, CallError>>;
 }

@@ -1,6 +1,6 @@
 //! Looking at machines through their management controllers.
 
-use crate::BoxFuture;
+use crate::{BoxFuture, CallError};
 use onward_statemachine::machines::registry::Serial;
 
 /// A controller's report on its machine.
@@ -30,5 +30,5 @@ pub struct Sensor {
 /// Asks management controllers.
 pub trait Controllers: Send + Sync + 'static {
     /// Queries the controller of a machine now; the error says why there is no report.
-    fn look<'a>(&'a self, serial: &'a Serial) -> BoxFuture<'a, Result<Hardware, String>>;
+    fn look<'a>(&'a self, serial: &'a Serial) -> BoxFuture<'a, Result<Hardware, CallError>>;
 }

@@ -7,6 +7,7 @@ mod backups;
 mod cluster;
 mod commands;
 mod controllers;
+mod error;
 mod files;
 mod listen;
 mod live;
@@ -33,6 +34,7 @@ pub use commands::{
     AppCommand, CommandEvent, CommandInput, CommandOutput, Commands, Input, RunningCommand, Terminal, Within,
 };
 pub use controllers::{Controllers, Hardware, Sensor};
+pub use error::CallError;
 pub use files::{FilePieces, FileStore, Files, FilesError, Upload, UploadHeader};
 pub use listen::{Address, Listener};
 pub use live::Live;

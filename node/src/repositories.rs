@@ -1,6 +1,6 @@
 //! The objects of the git repositories that the cluster keeps. Their refs are in the log.
 
-use crate::BoxFuture;
+use crate::{BoxFuture, CallError};
 use onward_statemachine::deployments::apps::{Name, SourceId};
 use onward_statemachine::files::Digest;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,7 +56,8 @@ pub struct Received {
 /// Works on this node's copies of the repositories. Errors are for whoever pushes or fetches.
 pub trait Repositories: Send + Sync + 'static {
     /// Checks the pack of a push, and stores it on a majority of the members.
-    fn receive<'a>(&'a self, app: &'a Name, push: IncomingPush) -> BoxFuture<'a, Result<Received, String>>;
+    fn receive<'a>(&'a self, app: &'a Name, push: IncomingPush)
+    -> BoxFuture<'a, Result<Received, CallError>>;
 
     /// The answer of git-upload-pack(1) to one request, which may be compressed; without one, its advertisement.
     fn upload<'a>(
@@ -64,5 +65,5 @@ pub trait Repositories: Send + Sync + 'static {
         app: &'a Name,
         is_version_2: bool,
         request: Option<Vec<u8>>,
-    ) -> BoxFuture<'a, Result<Bytestream, String>>;
+    ) -> BoxFuture<'a, Result<Bytestream, CallError>>;
 }

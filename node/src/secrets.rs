@@ -1,6 +1,6 @@
 //! Reading secrets, which only a server with the keys of its cluster can.
 
-use crate::BoxFuture;
+use crate::{BoxFuture, CallError};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -28,9 +28,9 @@ pub trait Secrets: Send + Sync {
         &self,
         names: Vec<String>,
         reader: String,
-    ) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, String>>;
+    ) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, CallError>>;
 
     /// A secret that the servers keep for themselves, from this node's current state: writes nothing to the log, and so
     /// needs no leader.
-    fn own(&self, name: &str) -> Result<Unsealed, String>;
+    fn own(&self, name: &str) -> Result<Unsealed, CallError>;
 }

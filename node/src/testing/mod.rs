@@ -332,7 +332,7 @@ impl Cluster for SingleNode {
 struct Pieces(std::vec::IntoIter<u8>);
 
 impl BackupPieces for Pieces {
-    fn next(&mut self) -> BoxFuture<'_, Option<Result<Vec<u8>, String>>> {
+    fn next(&mut self) -> BoxFuture<'_, Option<Result<Vec<u8>, crate::CallError>>> {
         let piece: Vec<u8> = self.0.by_ref().take(100).collect();
         Box::pin(std::future::ready((!piece.is_empty()).then_some(Ok(piece))))
     }
