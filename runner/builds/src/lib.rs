@@ -1,0 +1,1 @@
+//! Builds the source of an app.

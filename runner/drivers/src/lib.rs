@@ -1,0 +1,1 @@
+//! Drivers that run instances as processes, containers and static sites.

@@ -1,0 +1,1 @@
+//! Fetches the source of an app from a git repository.

@@ -1,0 +1,1 @@
+//! The users, processes and directories of apps on this machine.

@@ -1,0 +1,1 @@
+//! Runs the assignment of one node and reports on it.

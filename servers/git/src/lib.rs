@@ -1,0 +1,1 @@
+//! Git's smart HTTP protocol and the repositories that the cluster hosts.
