@@ -20,7 +20,6 @@ pub mod permissions;
 mod programs;
 mod propose;
 mod read;
-mod repositories;
 mod secrets;
 pub mod settings;
 mod tasks;
@@ -46,7 +45,6 @@ pub use names::{Names, QueryTrace, RecentQuery};
 pub use programs::{Program, Programs};
 pub use propose::{Proposal, ProposeError, Proposer};
 pub use read::{Freshness, Past, PastError, ReadError, Reader, Stamp};
-pub use repositories::{Bytestream, Contents, IncomingPush, Pack, Received, Repositories};
 pub use secrets::{Secrets, Unsealed};
 pub use tasks::{Task, TaskError, TaskStatus, Tasks};
 

@@ -169,7 +169,7 @@ fn a_repository_is_polled_and_told_how_its_commits_fare() {
     python
         .args([
             "-c",
-            include_str!("../../appliers/deployments/src/git/tests/server.py"),
+            include_str!("../../runner/git/src/tests/server.py"),
         ])
         .arg(server.path())
         .arg("both.pem");

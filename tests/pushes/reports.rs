@@ -99,6 +99,15 @@ fn branches_and_tags(cluster: &Cluster) {
     clone.git("push onward v1^{commit}:refs/heads/master");
     assert_eq!(index(cluster, "notes"), "second");
 
+    // The branch hides a tag of the same name.
+    clone.reports(
+        "push onward main~:refs/tags/master",
+        true,
+        &["onward deploy notes --ref refs/tags/master"],
+    );
+    assert_eq!(index(cluster, "notes"), "second");
+    clone.git("push onward :refs/tags/master");
+
     // A commit that was rolled back is deployed when it is pushed again, also by the leader.
     told(cluster, "rollback notes");
     told(cluster, "app set notes --refuse-failed false");

@@ -1,1 +1,22 @@
-//! Builds the source of an app.
+//! Builds on this node: directory trees ([`Builds`]), container images ([`Images`]), and their transfer between nodes
+//! ([`Exchange`]).
+//!
+//! Nothing here reads or changes the replicated state. The caller specifies what to build and which builds to retain.
+
+mod error;
+mod exchange;
+mod images;
+mod output;
+pub mod procfile;
+mod trees;
+
+pub use error::BuildError;
+pub use exchange::Exchange;
+pub use images::{Dockerfile, ImageOrder, Images};
+pub use output::LOG_BYTES_MAX;
+pub use trees::{Builds, NeededBuilds, Origin};
+
+use std::time::Duration;
+
+/// How long a build command may run.
+pub const BUILD_TIME: Duration = Duration::from_secs(30 * 60);

@@ -1,1 +1,579 @@
-//! Fetches the source of an app from a git repository.
+//! Source from git repositories, by the git command line: a commit with its submodules and its files in Git LFS.
+//!
+//! Nothing of the machine's or a user's configuration is read, no prompt is ever shown, only the transports that an app
+//! may declare are allowed, nothing that a repository contains is run, and every call has a deadline. ssh uses the keys
+//! of the user that this node runs as, https the logins of a file of the node, and both what secrets of the cluster have.
+//!
+//! Each repository has one bare cache, into which single commits are fetched without their history. Its submodules have
+//! theirs within it.
+//!
+//! Limits: `FETCHES_MAX`, `SUBMODULES_MAX`, `DEPTH_MAX`, those of [`TreeSize`], and a deadline for each call of git.
+
+mod command;
+mod credentials;
+mod error;
+mod hosted;
+mod lfs;
+mod local;
+mod locks;
+mod resolve;
+mod size;
+mod ssh;
+mod submodules;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+
+pub use command::{GitCli, ensure_file};
+pub use credentials::{Login, Logins, check as check_credentials};
+pub use error::GitError;
+pub use hosted::HostedRepositories;
+pub use locks::Locks;
+pub use size::TreeSize;
+pub use ssh::Ssh;
+
+use onward_runner_host::user::Users;
+use onward_statemachine::deployments::apps::{SourceId, pushed_to};
+use onward_statemachine::deployments::pushes::full_names;
+use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The directory of the caches, within the node's directory for apps.
+pub const DIRECTORY: &str = "git";
+
+/// How long asking a repository for its refs may take.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long fetching a commit may take.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+/// How long reading or writing out a tree may take.
+pub const LOCAL_TIMEOUT: Duration = Duration::from_secs(600);
+/// How many fetches a cache keeps; the next one begins it anew.
+const FETCHES_MAX: usize = 50;
+/// The most submodules of an app, those of submodules among them.
+const SUBMODULES_MAX: usize = 500;
+/// How deep submodules may have submodules.
+const DEPTH_MAX: usize = 8;
+
+/// The git caches of this node.
+#[derive(Debug)]
+pub struct Git {
+    folder: PathBuf,
+    cli: GitCli,
+    /// The user who reads repositories on this machine, if not this process's.
+    users: Option<Users>,
+    hosted: Option<Arc<dyn HostedRepositories>>,
+    /// Held by the task that works on a cache.
+    locks: Locks,
+}
+
+/// A tree to be written out: a commit of a repository, and where in the app's tree it belongs.
+struct Tree {
+    repository: String,
+    cache: PathBuf,
+    commit: SourceId,
+    path: PathBuf,
+    depth: usize,
+}
+
+impl Git {
+    /// Caches below `folder`.
+    pub fn new(folder: PathBuf) -> Self {
+        Git {
+            cli: GitCli::new(folder.clone()),
+            folder,
+            users: None,
+            hosted: None,
+            locks: Locks::default(),
+        }
+    }
+
+    /// Sets the logins for https and the keys for ssh, from the next call of git on.
+    pub fn log_in_with(&self, credentials: Option<Logins>, ssh: Ssh) {
+        self.cli.credentials.set(credentials);
+        self.cli.ssh.set(ssh);
+    }
+
+    /// Makes the user of apps read the repositories on this machine.
+    pub fn read_by(mut self, users: Users) -> Self {
+        self.users = Some(users);
+        self
+    }
+
+    /// Makes the repositories that the cluster keeps sources like any other.
+    pub fn with_hosted(mut self, hosted: Arc<dyn HostedRepositories>) -> Self {
+        self.hosted = Some(hosted);
+        self
+    }
+
+    /// The login for a repository over https.
+    pub async fn login(&self, repository: &str) -> Result<Option<Login>, GitError> {
+        match &*self.cli.credentials.get() {
+            Some(logins) => logins.find(repository).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Ends the git processes that an earlier process of this node left running, and removes the pushes that it was taking.
+    pub fn clean(&self) {
+        self.cli.end_orphans();
+        if let Some(hosted) = &self.hosted {
+            hosted.clean();
+        }
+    }
+
+    /// Removes the caches of all other repositories, and the mirrors of deleted hosted repositories.
+    pub async fn keep_only(&self, repositories: &BTreeSet<String>) {
+        if let Some(hosted) = &self.hosted {
+            hosted.prune().await;
+        }
+        let kept: BTreeSet<String> = repositories.iter().map(|repository| name(repository)).collect();
+        let mut entries = match tokio::fs::read_dir(&self.folder).await {
+            Ok(entries) => entries,
+            Err(_) => return,
+        };
+        while let Ok(Some(entry)) = entries.next_entry().await {
+            let file = entry.file_name().to_string_lossy().into_owned();
+            let Some(name) = file
+                .strip_suffix(".git")
+                .map(|name| name.trim_end_matches(".sha256"))
+            else {
+                continue;
+            };
+            if !kept.contains(name) {
+                let _alone = self.alone(name).await;
+                let _ = tokio::fs::remove_dir_all(entry.path()).await;
+            }
+        }
+    }
+
+    /// Waits until no other task works on a cache.
+    async fn alone(&self, name: &str) -> tokio::sync::OwnedMutexGuard<()> {
+        self.locks.get(name).lock_owned().await
+    }
+
+    /// Brings a commit into the cache. `reference` is where it was found, for servers that hand out nothing else.
+    pub async fn fetch(&self, repository: &str, commit: &SourceId, reference: &str) -> Result<(), GitError> {
+        let _alone = self.alone(&name(repository)).await;
+        self.fetch_into(&self.cache(repository, commit), repository, commit, reference)
+            .await
+    }
+
+    /// Writes the tree of a fetched commit into `folder`, which must be empty, with its submodules and Git LFS files.
+    pub async fn export(&self, repository: &str, commit: &SourceId, folder: &Path) -> Result<(), GitError> {
+        let _alone = self.alone(&name(repository)).await;
+        let index = folder.with_extension("index");
+        let result = self.export_all(repository, commit, folder, &index).await;
+        let _ = tokio::fs::remove_file(&index).await;
+        result
+    }
+
+    async fn export_all(
+        &self,
+        repository: &str,
+        commit: &SourceId,
+        folder: &Path,
+        index: &Path,
+    ) -> Result<(), GitError> {
+        let root = self.cache(repository, commit);
+        let mut left = vec![Tree {
+            repository: repository.to_owned(),
+            cache: root.clone(),
+            commit: commit.clone(),
+            path: PathBuf::new(),
+            depth: 0,
+        }];
+        let mut submodules = 0;
+        let mut size = TreeSize::default();
+        while let Some(tree) = left.pop() {
+            let done = self.export_one(&tree, folder, index, &mut size).await;
+            let found = done.map_err(|error| match tree.depth {
+                0 => error,
+                _ => GitError::Submodule {
+                    path: tree.path.display().to_string(),
+                    error: Box::new(error),
+                },
+            })?;
+            submodules += found.len();
+            if let Some((path, ..)) = found.first()
+                && (tree.depth == DEPTH_MAX || submodules > SUBMODULES_MAX)
+            {
+                return Err(GitError::SubmoduleRule {
+                    repository: tree.repository,
+                    path: path.display().to_string(),
+                    rule: format!(
+                        "an app has at most {SUBMODULES_MAX}, no more than {DEPTH_MAX} within each other"
+                    ),
+                });
+            }
+            left.extend(found.into_iter().map(|(path, repository, commit)| Tree {
+                cache: root.join("modules").join(cache_name(&repository, &commit)),
+                path: tree.path.join(path),
+                depth: tree.depth + 1,
+                repository,
+                commit,
+            }));
+        }
+        Ok(())
+    }
+
+    /// Writes out one tree, and returns its submodules: path, repository, commit.
+    async fn export_one(
+        &self,
+        tree: &Tree,
+        folder: &Path,
+        index: &Path,
+        size: &mut TreeSize,
+    ) -> Result<Vec<(PathBuf, String, SourceId)>, GitError> {
+        // The app's own commit was fetched before, unless its cache was begun anew since. Submodules are fetched here.
+        self.fetch_into(&tree.cache, &tree.repository, &tree.commit, tree.commit.as_str())
+            .await?;
+        size.add_tree(&self.cli, self.cli.git_in(&tree.cache), &tree.commit)
+            .await?;
+        let place = submodules::make_below(folder, &tree.path)
+            .map_err(|error| GitError::Io(format!("making {}", tree.path.display()), error))?;
+        let git = |what: &'static str, arguments: &[&str]| {
+            let mut command = self.cli.git_for_apps();
+            command
+                .env("GIT_INDEX_FILE", index)
+                .arg("--git-dir")
+                .arg(&tree.cache)
+                .arg("--work-tree")
+                .arg(&place);
+            command.arg(what).args(arguments).current_dir(&place);
+            self.cli.run(what, LOCAL_TIMEOUT, None, command)
+        };
+        git("read-tree", &[tree.commit.as_str()]).await?;
+        git("checkout-index", &["--all", "--force"]).await?;
+        let kept_elsewhere = git("ls-files", &["-z", ":(attr:filter=lfs)"]).await?;
+        if !kept_elsewhere.is_empty() {
+            self.fill_lfs(tree, &place, kept_elsewhere, size).await?;
+        }
+        let recorded = submodules::recorded(&git("ls-files", &["-z", "--stage"]).await?);
+        if recorded.is_empty() {
+            return Ok(Vec::new());
+        }
+        let blob = format!("{}:.gitmodules", tree.commit);
+        let declared = git(
+            "config",
+            &["--null", "--blob", &blob, "--get-regexp", "^submodule\\."],
+        )
+        .await;
+        let mut declared = submodules::declared(&declared.unwrap_or_default());
+        let mut found = Vec::new();
+        for (path, id) in recorded {
+            let declared = declared.remove(&path).unwrap_or_default();
+            if declared.left_out {
+                continue;
+            }
+            let shown = path.display().to_string();
+            let address = match declared.url {
+                Some(url) => submodules::address(&tree.repository, &url),
+                None => Err(format!(
+                    ".gitmodules has no address for it: `git submodule add URL {shown}`, or `git rm --cached {shown}` where \
+                     it should be none"
+                )),
+            };
+            let commit = SourceId::parse(&id).ok_or_else(|| format!("`{id}` is no commit"));
+            match address.and_then(|address| Ok((address, commit?))) {
+                Ok((address, commit)) => found.push((path, address, commit)),
+                Err(rule) => {
+                    return Err(GitError::SubmoduleRule {
+                        repository: tree.repository.clone(),
+                        path: shown,
+                        rule,
+                    });
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// Puts the contents of files in Git LFS where their pointers are.
+    async fn fill_lfs(
+        &self,
+        tree: &Tree,
+        place: &Path,
+        listing: Vec<u8>,
+        size: &mut TreeSize,
+    ) -> Result<(), GitError> {
+        let failed = |error| GitError::Io("reading what Git LFS keeps".to_owned(), error);
+        let folder = place.to_owned();
+        let pointers = blocking(move || lfs::pointers(&folder, &listing))
+            .await
+            .map_err(failed)?;
+        pointers
+            .iter()
+            .try_for_each(|pointer| size.add_bytes(pointer.size))?;
+        let kept = tree.cache.join("lfs/objects");
+        let mut stores = vec![kept.clone()];
+        if !pointers.is_empty() {
+            stores.extend(self.lfs_of(&tree.repository).await?);
+        }
+        let fill = |pointers: Vec<lfs::Pointer>| {
+            let (folder, stores) = (place.to_owned(), stores.clone());
+            blocking(move || lfs::fill(&folder, pointers, &stores))
+        };
+        let missing = fill(pointers.clone()).await.map_err(failed)?;
+        let Some(first) = missing.first().map(|pointer| pointer.file.display().to_string()) else {
+            return Ok(());
+        };
+        let fetched = self.fetch_lfs(tree, &missing, &kept).await;
+        let missing = fill(missing).await.map_err(failed)?;
+        let first = missing
+            .first()
+            .map_or(first, |pointer| pointer.file.display().to_string());
+        let problem = |why: String, permanent| GitError::Lfs {
+            file: first,
+            repository: tree.repository.clone(),
+            why,
+            permanent,
+        };
+        match fetched {
+            _ if missing.is_empty() => blocking(move || {
+                lfs::keep_only(&kept, &pointers);
+                Ok(())
+            })
+            .await
+            .map_err(failed),
+            Err(GitError::Failed { message, .. }) if message.contains("not a git command") => Err(problem(
+                "this node has no git-lfs to fetch it: install the package git-lfs on each node".to_owned(),
+                true,
+            )),
+            Err(GitError::Refused(why)) => Err(problem(why, true)),
+            Err(error) => Err(problem(format!("could not be fetched: {error}"), false)),
+            Ok(()) => Err(problem("its server does not have it".to_owned(), false)),
+        }
+    }
+
+    async fn fetch_lfs(&self, tree: &Tree, missing: &[lfs::Pointer], kept: &Path) -> Result<(), GitError> {
+        // A repository may name another server for them.
+        let blob = format!("{}:.lfsconfig", tree.commit);
+        let mut asked = self.cli.git_in(&tree.cache);
+        asked.args(["config", "--blob", &blob, "--get", "lfs.url"]);
+        let named = match self.cli.run("config", RESOLVE_TIMEOUT, None, asked).await {
+            Ok(url) => {
+                let url = submodules::address(&tree.repository, String::from_utf8_lossy(&url).trim());
+                Some(url.map_err(|message| GitError::Failed { what: "lfs", message })?)
+            }
+            Err(_) => None,
+        };
+        if named.is_none() && pushed_to(&tree.repository).is_some() {
+            return Err(GitError::Refused(
+                "the cluster's repositories do not support Git LFS: commit the files themselves (`git lfs migrate export \
+                 --include='*'`), or set `lfs.url` in .lfsconfig to an LFS server"
+                    .to_owned(),
+            ));
+        }
+        let server = named.as_ref().unwrap_or(&tree.repository);
+        if self.copy_lfs(server, missing, kept).await? {
+            return Ok(());
+        }
+        let mut command = self.cli.remote(server).await?;
+        // git-lfs would look into a repository on this machine by itself.
+        let origin = match submodules::is_local(&tree.repository) {
+            true => server,
+            false => &tree.repository,
+        };
+        command.arg("-c").arg(format!("remote.origin.url={origin}"));
+        if let Some(url) = &named {
+            command.arg("-c").arg(format!("lfs.url={url}"));
+        }
+        command.arg("--git-dir").arg(&tree.cache);
+        command.args(["lfs", "fetch", "origin", tree.commit.as_str()]);
+        self.cli
+            .run("lfs", FETCH_TIMEOUT, Some(server), command)
+            .await
+            .map(|_| ())
+    }
+
+    fn cache(&self, repository: &str, commit: &SourceId) -> PathBuf {
+        self.folder.join(cache_name(repository, commit))
+    }
+
+    async fn has(&self, cache: &Path, commit: &SourceId) -> bool {
+        if !cache.join("HEAD").exists() {
+            return false;
+        }
+        // The commit alone is not enough: a fetch that was killed may have left some of its tree out.
+        let mut command = self.cli.git_in(cache);
+        command
+            .args([
+                "rev-list",
+                "--objects",
+                "--quiet",
+                "--max-count=1",
+                "--missing=error",
+            ])
+            .arg(commit.as_str());
+        self.cli
+            .run("rev-list", LOCAL_TIMEOUT, None, command)
+            .await
+            .is_ok()
+    }
+
+    /// Brings a commit into a cache that no other task works on.
+    async fn fetch_into(
+        &self,
+        cache: &Path,
+        repository: &str,
+        commit: &SourceId,
+        reference: &str,
+    ) -> Result<(), GitError> {
+        self.cli.prepare().await?;
+        if self.has(cache, commit).await {
+            return Ok(());
+        }
+        command::sweep(cache);
+        let packs = std::fs::read_dir(cache.join("objects/pack"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        let packs = packs.filter(|file| {
+            file.path()
+                .extension()
+                .is_some_and(|extension| extension == "pack")
+        });
+        if packs.count() >= FETCHES_MAX {
+            let removed = tokio::fs::remove_dir_all(cache).await;
+            removed.map_err(|error| GitError::Io(format!("removing {}", cache.display()), error))?;
+        }
+        // `git init` changes nothing in a whole repository, and completes one that a crash left half made.
+        let format = if commit.as_str().len() == 64 {
+            "sha256"
+        } else {
+            "sha1"
+        };
+        let mut command = self.cli.git();
+        command
+            .args(["init", "--quiet", "--bare", "--template="])
+            .arg(format!("--object-format={format}"))
+            .arg("--")
+            .arg(cache);
+        self.cli.run("init", RESOLVE_TIMEOUT, None, command).await?;
+        let result = self.fetch_somehow(cache, repository, commit, reference).await;
+        if result.is_err() {
+            // The disk may be full.
+            command::sweep(cache);
+            return result;
+        }
+        // The next fetch asks only for what this one did not bring.
+        let mut command = self.cli.git_in(cache);
+        command.args(["update-ref", &format!("refs/fetched/{commit}"), commit.as_str()]);
+        self.cli
+            .run("update-ref", RESOLVE_TIMEOUT, None, command)
+            .await
+            .map(|_| ())
+    }
+
+    async fn fetch_somehow(
+        &self,
+        cache: &Path,
+        repository: &str,
+        commit: &SourceId,
+        reference: &str,
+    ) -> Result<(), GitError> {
+        // A server may not hand out commits by their id; the ref is where it was found.
+        let mut first = None;
+        let names = match SourceId::parse(reference) {
+            None => full_names(reference),
+            Some(_) => Vec::new(),
+        };
+        for asked in std::iter::once(commit.to_string()).chain(names) {
+            let tried = self
+                .fetch_refs(cache, repository, &["--depth=1"], &[&asked])
+                .await;
+            if self.has(cache, commit).await {
+                return Ok(());
+            }
+            match tried {
+                Err(error) if !error.is_about_what_was_asked() => return Err(error),
+                Err(error) => first = first.or(Some(error)),
+                Ok(()) => {}
+            }
+        }
+        // The ref may have moved on. Then the commit is in its history, which earlier fetches left out.
+        let all = [
+            "+refs/heads/*:refs/cache/heads/*",
+            "+refs/tags/*:refs/cache/tags/*",
+        ];
+        let deep: &[&str] = if cache.join("shallow").exists() {
+            &["--prune", "--unshallow"]
+        } else {
+            &["--prune"]
+        };
+        self.fetch_refs(cache, repository, deep, &all).await?;
+        if self.has(cache, commit).await {
+            return Ok(());
+        }
+        Err(GitError::NoSuchCommit {
+            repository: repository.to_owned(),
+            commit: commit.clone(),
+            message: first.map_or_else(
+                || "it is on no branch or tag".to_owned(),
+                |error| error.to_string(),
+            ),
+        })
+    }
+
+    async fn fetch_refs(
+        &self,
+        cache: &Path,
+        repository: &str,
+        options: &[&str],
+        refs: &[&str],
+    ) -> Result<(), GitError> {
+        let remote = self.remote(repository).await?;
+        let mut command = self.cli.remote(repository).await?;
+        command
+            .arg("--git-dir")
+            .arg(cache)
+            .args([
+                "fetch",
+                "--quiet",
+                "--no-tags",
+                "--no-write-fetch-head",
+                "--no-recurse-submodules",
+            ])
+            .args(options)
+            .args(&remote.options)
+            .args(["--", &remote.address])
+            .args(refs);
+        tokio::select! {
+            fetched = self.cli.run("fetch", FETCH_TIMEOUT, Some(repository), command) => {
+                fetched.map(drop).map_err(|error| remote.with_remedy(error))
+            }
+            error = size::oversized_download(cache) => Err(error),
+        }
+    }
+}
+
+/// The name of a repository's cache.
+fn name(repository: &str) -> String {
+    let digest = Sha256::digest(repository.as_bytes());
+    digest[..12].iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// The folder names of a repository's cache: one for each length of commit ids.
+fn cache_names(repository: &str) -> [String; 2] {
+    let name = name(repository);
+    [format!("{name}.git"), format!("{name}.sha256.git")]
+}
+
+/// The folder for a commit.
+fn cache_name(repository: &str, commit: &SourceId) -> String {
+    let [short, long] = cache_names(repository);
+    if commit.as_str().len() == 64 { long } else { short }
+}
+
+/// Runs file I/O on a thread for blocking work.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+) -> std::io::Result<T> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(std::io::Error::other)?
+}

@@ -6,8 +6,9 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-use crate::rollout::Worker;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::{Proposer, Reader};
+use onward_runner_git::Git;
 use onward_servers_ingress::deployments_changed;
 use onward_statemachine::deployments::apps::{self, App, Name};
 use onward_statemachine::deployments::instances::{self, Kind, RolloutNumber};
@@ -25,12 +26,15 @@ use tokio::task::JoinSet;
 /// The default of `push.poll_s`.
 const POLL_S: u32 = 60;
 /// How long a step that was refused waits, and a status that was not taken, in ms.
-const AGAIN_MS: u64 = 30_000;
-/// For how long after its end a git server is told of a rollout, in ms.
-const TOLD_WITHIN_MS: u64 = 10 * 60 * 1000;
+const RETRY_MS: u64 = 30_000;
+/// How long after its last step a rollout is still reported to the git server, in ms.
+const REPORT_WITHIN_MS: u64 = 10 * 60 * 1000;
 
 pub(crate) struct Pushes {
-    worker: Arc<Worker>,
+    git: Arc<Git>,
+    reader: Arc<dyn Reader>,
+    /// Provides the time between passes.
+    proposer: Arc<dyn Proposer>,
     term: Term,
 }
 
@@ -43,11 +47,11 @@ struct Term {
     polls: Polls,
     /// The steps that the log refused: until when they wait, and why.
     refused: HashMap<Name, (Vec<Command>, Millis, String)>,
-    told: HashMap<(Name, RolloutNumber), State>,
-    /// By app: until when its git server is left alone, and why.
-    untold: HashMap<Name, (Millis, String)>,
+    last_reported: HashMap<(Name, RolloutNumber), State>,
+    /// By app: when to retry, and the error.
+    failed_reports: HashMap<Name, (Millis, String)>,
     /// One at a time, so that they arrive in their order.
-    telling: JoinSet<(RolloutNumber, Status, Result<(), String>)>,
+    reports_in_flight: JoinSet<(RolloutNumber, Status, Result<(), String>)>,
 }
 
 /// What the log says.
@@ -173,9 +177,11 @@ impl Snapshot {
 }
 
 impl Pushes {
-    pub(crate) fn new(worker: Arc<Worker>) -> Self {
+    pub(crate) fn new(git: Arc<Git>, reader: Arc<dyn Reader>, proposer: Arc<dyn Proposer>) -> Self {
         Pushes {
-            worker,
+            git,
+            reader,
+            proposer,
             term: Term::default(),
         }
     }
@@ -204,42 +210,46 @@ impl Pushes {
                 };
                 self.term
                     .refused
-                    .insert(app, (commands, Millis(pass.now().0 + AGAIN_MS), reason));
+                    .insert(app, (commands, Millis(pass.now().0 + RETRY_MS), reason));
             }
         }
         Ok(())
     }
 
-    /// Begins to tell a git server the next state that it does not know.
-    fn tell(&mut self, snapshot: &Snapshot, now: Millis) {
+    /// Starts sending the next status that a git server has not received.
+    fn report_next(&mut self, snapshot: &Snapshot, now: Millis) {
         let Term {
-            told,
-            untold,
-            telling,
+            last_reported,
+            failed_reports,
+            reports_in_flight,
             ..
         } = &mut self.term;
         let recent = Vec::from_iter(
             snapshot
                 .statuses
                 .iter()
-                .filter(|(_, _, at)| now.since(*at) < TOLD_WITHIN_MS),
+                .filter(|(_, _, at)| now.since(*at) < REPORT_WITHIN_MS),
         );
-        told.retain(|(app, number), _| {
+        last_reported.retain(|(app, number), _| {
             recent
                 .iter()
                 .any(|(other, status, _)| (app, number) == (&status.app, other))
         });
-        untold.retain(|app, _| recent.iter().any(|(_, status, _)| status.app == *app));
+        failed_reports.retain(|app, _| recent.iter().any(|(_, status, _)| status.app == *app));
         let due = recent.into_iter().filter(|(number, status, _)| {
-            told.get(&(status.app.clone(), *number)) != Some(&status.state)
-                && untold.get(&status.app).is_none_or(|(until, _)| *until <= now)
+            last_reported.get(&(status.app.clone(), *number)) != Some(&status.state)
+                && failed_reports
+                    .get(&status.app)
+                    .is_none_or(|(until, _)| *until <= now)
         });
         // Apps whose last report failed come last, so that an unresponsive server does not starve the others.
-        let due = due.min_by_key(|(_, status, _)| untold.get(&status.app).map(|(until, _)| *until));
-        if let Some((number, status, _)) = due.filter(|_| telling.is_empty()).cloned() {
-            let worker = Arc::clone(&self.worker);
-            telling.spawn(async move {
-                let sent = status.send(&worker.git).await;
+        let due = due.min_by_key(|(_, status, _)| failed_reports.get(&status.app).map(|(until, _)| *until));
+        if let Some((number, status, _)) = due.cloned()
+            && reports_in_flight.is_empty()
+        {
+            let git = Arc::clone(&self.git);
+            reports_in_flight.spawn(async move {
+                let sent = status.send(&git).await;
                 (number, status, sent)
             });
         }
@@ -255,7 +265,7 @@ impl Applier for Pushes {
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
         self.term.applied = pass.status.applied;
         let (snapshot, now, none) = (self.snapshot(pass), pass.now(), Refs::new());
-        self.term.polls.start(&self.worker, &snapshot.demands);
+        self.term.polls.start(&self.git, &snapshot.demands);
         let mut steps = snapshot.leftovers.clone();
         let mut missing_refs = Vec::new();
         for watcher in &snapshot.watchers {
@@ -271,22 +281,29 @@ impl Applier for Pushes {
             missing_refs.extend(refs.and_then(|refs| plan::missing_ref(watcher, refs)));
         }
         self.take(pass, steps).await?;
-        self.tell(&snapshot, now);
+        self.report_next(&snapshot, now);
         let Term {
             polls,
             refused,
-            untold,
+            failed_reports,
             ..
         } = &self.term;
         let refused = refused
             .iter()
             .map(|(app, (.., why))| format!("what was pushed is not deployed as app `{app}`: {why}"));
-        let untold = untold.iter().map(|(app, (_, why))| {
+        let failed_reports = failed_reports.iter().map(|(app, (_, why))| {
             format!("cannot report the deploys of app `{app}` to its git server: {why}")
         });
         pass.set_alarms(
             "apps",
-            BTreeSet::from_iter(polls.alarms().chain(refused).chain(untold).chain(missing_refs)).into_iter(),
+            BTreeSet::from_iter(
+                polls
+                    .alarms()
+                    .chain(refused)
+                    .chain(failed_reports)
+                    .chain(missing_refs),
+            )
+            .into_iter(),
         );
         Ok(Next::new("waits for pushes"))
     }
@@ -300,9 +317,9 @@ impl Applier for Pushes {
             applied,
             snapshot,
             polls,
-            told,
-            untold,
-            telling,
+            last_reported,
+            failed_reports,
+            reports_in_flight,
             ..
         } = &mut self.term;
         let Some((seen, _)) = snapshot else {
@@ -310,11 +327,16 @@ impl Applier for Pushes {
         };
         tokio::select! {
             () = polls.next() => {}
-            Some(Ok((number, Status { app, state, .. }, sent))) = telling.join_next() => match sent {
-                Ok(()) => drop((untold.remove(&app), told.insert((app, number), state))),
-                Err(why) => drop(untold.insert(app, (Millis(self.worker.proposer.now().0 + AGAIN_MS), why))),
+            Some(Ok((number, Status { app, state, .. }, sent))) = reports_in_flight.join_next() => match sent {
+                Ok(()) => {
+                    failed_reports.remove(&app);
+                    last_reported.insert((app, number), state);
+                }
+                Err(why) => {
+                    failed_reports.insert(app, (Millis(self.proposer.now().0 + RETRY_MS), why));
+                }
             },
-            () = deployments_changed(&*self.worker.reader, *applied, Some(*seen)) => {}
+            () = deployments_changed(&*self.reader, *applied, Some(*seen)) => {}
         }
     }
 }

@@ -1,6 +1,5 @@
 //! What the refs of a repository mean for an app that watches it. Pure.
 
-use crate::git::full_names;
 use onward_statemachine::deployments::apps::{self, Name, SourceId, Spec, preview_name};
 use onward_statemachine::deployments::instances;
 use onward_statemachine::deployments::pushes::{self, BRANCHES, Head, REFS_MAX, Refs, Watch};
@@ -29,10 +28,11 @@ pub(super) type Step = (Name, Vec<Command>);
 /// The steps in their order. The app's own comes last: who has pushed waits for it.
 pub(super) fn plan(watcher: &Watcher, refs: &Refs, now: Millis) -> Vec<Step> {
     let Watcher { app, spec, watch, .. } = watcher;
-    let mut names = full_names(spec.source.reference()).into_iter();
-    let own = names
-        .find(|name| refs.contains_key(name))
-        .filter(|_| spec.follows());
+    let own = if spec.follows() {
+        pushes::declared_ref(spec, |name| refs.contains_key(name))
+    } else {
+        None
+    };
     let is_branch = |name: &str| {
         name.strip_prefix(BRANCHES)
             .is_some_and(|branch| spec.previews(branch))
@@ -106,7 +106,7 @@ pub(super) fn missing_ref(watcher: &Watcher, refs: &Refs) -> Option<String> {
     if !watcher.running || !spec.follows() || spec.source.pushed_to().is_some() || is_preview || is_commit {
         return None;
     }
-    if watcher.rolled_out.is_none() || full_names(reference).iter().any(|name| refs.contains_key(name)) {
+    if watcher.rolled_out.is_none() || pushes::declared_ref(spec, |name| refs.contains_key(name)).is_some() {
         return None;
     }
     Some(format!(
@@ -273,6 +273,16 @@ mod tests {
             panic!("{steps:?}");
         };
         assert_eq!(reference.as_deref(), Some("main"));
+    }
+
+    #[test]
+    fn a_tag_is_deployed_only_if_no_branch_has_its_name() {
+        let watcher = shop(&[("main", 0)], &[]);
+        let mut refs = Refs::from([("refs/tags/main".to_owned(), id('2'))]);
+        let steps = plan(&watcher, &refs, Millis(1));
+        assert!(matches!(steps[0].1[0], Command::Instances(_)), "{steps:?}");
+        refs.insert(format!("{BRANCHES}main"), id('1'));
+        assert!(plan(&watcher, &refs, Millis(1)).is_empty());
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Looks at repositories elsewhere: at once after a hook, and otherwise less often the longer nothing changes.
 
-use crate::rollout::Worker;
+use onward_runner_git::Git;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::pushes::Refs;
 use std::collections::{BTreeMap, HashMap};
@@ -65,11 +65,11 @@ impl Poll {
 
 impl Polls {
     /// Begins the looks that are due, and forgets all other repositories than these.
-    pub(super) fn start(&mut self, worker: &Arc<Worker>, demands: &BTreeMap<String, Demand>) {
+    pub(super) fn start(&mut self, git: &Arc<Git>, demands: &BTreeMap<String, Demand>) {
         for url in self.take_due(demands, AT_ONCE.saturating_sub(self.tasks.len())) {
-            let worker = Arc::clone(worker);
+            let git = Arc::clone(git);
             self.tasks.spawn(async move {
-                let refs = worker.git.refs(&url).await.map_err(|error| error.to_string());
+                let refs = git.refs(&url).await.map_err(|error| error.to_string());
                 (url, refs)
             });
         }

@@ -2,7 +2,7 @@
 //!
 //! The token is the password of the repository's login. It goes to the repository's own host alone; for `github.com`, to its API.
 
-use crate::git::Git;
+use onward_runner_git::Git;
 use onward_statemachine::deployments::apps::{Forge, Name, SourceId};
 use onward_statemachine::deployments::instances::Step;
 use reqwest::StatusCode;

@@ -19,6 +19,6 @@ pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use followers::{Follower, followed_repository, followers};
-pub use followers::{follows_ref, previewed_branch, runs_ref, users};
+pub use followers::{declared_ref, follows_ref, full_names, previewed_branch, runs_ref, users};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -1,0 +1,187 @@
+//! What git shows of a rollout, behind `remote:`.
+
+use crate::Context;
+use crate::packets::{self, Band};
+use crate::summary::{short, what_serves};
+use futures::StreamExt;
+use onward_statemachine::Revision;
+use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::instances::{self, Kind, Rollout, RolloutNumber, Step};
+use onward_statemachine::deployments::{builds, releases};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// How often a push checks the state of its deploys.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long the output of a build may take to arrive after the end of its rollout.
+const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a rollout is followed.
+const FOLLOW_TIMEOUT: Duration = Duration::from_secs(3600);
+/// How long a client may leave messages unread before it gets no more of them.
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Sends progress messages to a client that accepts them.
+#[derive(Default)]
+pub(crate) struct Sideband {
+    sender: Option<mpsc::Sender<Vec<u8>>>,
+    is_disconnected: AtomicBool,
+}
+
+impl Sideband {
+    pub(crate) fn new(sender: Option<mpsc::Sender<Vec<u8>>>) -> Self {
+        Sideband {
+            sender,
+            is_disconnected: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) async fn write_line(&self, line: &str) {
+        self.write(format!("{line}\n").as_bytes()).await;
+    }
+
+    async fn write(&self, bytes: &[u8]) {
+        if let Some(sender) = &self.sender
+            && !self.is_disconnected.load(Relaxed)
+        {
+            // The push continues without a client that has left or stalled.
+            let sent = sender
+                .send_timeout(packets::on(Band::Progress, bytes), READ_TIMEOUT)
+                .await;
+            self.is_disconnected.store(sent.is_err(), Relaxed);
+        }
+    }
+}
+
+/// How a deploy ended, as far as it was followed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Serves,
+    /// It failed, or another rollout superseded it.
+    Failed,
+    Paused,
+    /// It was still in progress after [`FOLLOW_TIMEOUT`], or when this node began to shut down.
+    Unknown,
+}
+
+/// Follows the deploy of an app that was queued from a revision on, if there is one.
+pub(crate) async fn rollout(
+    context: &Context,
+    app: &Name,
+    since: Revision,
+    sideband: &Sideband,
+) -> Option<Outcome> {
+    let reader = &context.reader;
+    let recent = reader
+        .read(|view| instances::rollouts(view, app, None, 10))
+        .items
+        .into_iter();
+    let (number, _) = recent
+        .rev()
+        .find(|(_, it)| it.created >= since && matches!(it.kind, Kind::Deploy { .. }))?;
+    let mute = Sideband::default();
+    let sideband = if context.may_read(app) { sideband } else { &mute };
+    sideband.write_line(&format!("{app}: rollout {number}")).await;
+    let followed = tokio::time::timeout(FOLLOW_TIMEOUT, steps(context, app, number, sideband));
+    let followed = context.shutdown.run_until_cancelled(followed).await;
+    let rollout = match followed {
+        Some(Ok(Some(rollout))) => rollout,
+        unfinished => {
+            let (outcome, state) = match unfinished {
+                Some(Ok(_)) => (Outcome::Paused, "paused"),
+                _ => (Outcome::Unknown, "still in progress"),
+            };
+            let line = format!(
+                "{app}: the rollout is {state}; `onward rollout get {app} {number}` shows its progress"
+            );
+            sideband.write_line(&line).await;
+            return Some(outcome);
+        }
+    };
+    let release = rollout.release.filter(|_| rollout.step == Step::Done);
+    let Some((release, commit)) = release.zip(rollout.commit) else {
+        let reason = rollout.reason.unwrap_or_default();
+        let serves = reader.read(|view| what_serves(view, app));
+        let lines = format!(
+            "{app}: rollout {number} {}: {reason}\n{app}: {serves}",
+            rollout.step
+        );
+        sideband.write_line(&lines).await;
+        return Some(Outcome::Failed);
+    };
+    let row = reader.read(|view| releases::get(view, app, release));
+    for note in row.map(|row| row.spec.lineage.findings.notes).unwrap_or_default() {
+        sideband.write_line(&format!("{app}: note: {note}")).await;
+    }
+    sideband
+        .write_line(&format!(
+            "{app}: release {release} serves commit {}",
+            short(&commit)
+        ))
+        .await;
+    for url in context.api.urls(app) {
+        sideband.write_line(&format!("{app}: {url}")).await;
+    }
+    Some(Outcome::Serves)
+}
+
+/// Shows the steps of a rollout, and returns it when it has finished. Returns `None` if it is paused or deleted.
+async fn steps(context: &Context, app: &Name, number: RolloutNumber, sideband: &Sideband) -> Option<Rollout> {
+    let reader = &context.reader;
+    let read = || reader.read(|view| instances::rollout(view, app, number));
+    let mut steps_shown = 0;
+    let mut is_build_shown = false;
+    loop {
+        let rollout = read()?;
+        for entry in rollout.trail.iter().skip(steps_shown) {
+            if entry.step == Step::Building && !is_build_shown {
+                let ended = async {
+                    while read().is_some_and(|it| !it.step.is_end()) {
+                        tokio::time::sleep(POLL_INTERVAL).await;
+                    }
+                    tokio::time::sleep(LAST_OUTPUT_TIMEOUT).await;
+                };
+                is_build_shown = true;
+                tokio::select! {
+                    _ = build(context, app, &rollout, sideband) => {}
+                    () = ended => {}
+                }
+            } else if !entry.step.is_end() && entry.step != Step::Queued {
+                sideband.write_line(&format!("  {}", entry.step)).await;
+            }
+        }
+        steps_shown = rollout.trail.len();
+        if rollout.step.is_end() {
+            return Some(rollout);
+        }
+        if rollout.step == Step::Queued
+            && steps_shown > 1
+            && reader.read(|view| apps::get(view, app))?.spec.paused
+        {
+            return None;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Shows the output of a rollout's build while it runs.
+async fn build(context: &Context, app: &Name, rollout: &Rollout, sideband: &Sideband) -> Option<()> {
+    let number = rollout.build?;
+    let row = context.reader.read(|view| builds::get(view, app, number))?;
+    if matches!(row.state, builds::State::Succeeded { .. }) && row.modified < rollout.created {
+        sideband.write_line(&format!("  reusing build {number}")).await;
+        return None;
+    }
+    sideband.write_line("  building").await;
+    let mut output = loop {
+        match context.api.build_output(app, number) {
+            Some(output) => break output,
+            None => tokio::time::sleep(POLL_INTERVAL).await,
+        }
+    };
+    while let Some(bytes) = output.next().await {
+        sideband.write(&bytes).await;
+    }
+    Some(())
+}

@@ -1,0 +1,460 @@
+//! One push to the cluster: its objects are kept, its refs move, and whoever pushed sees the deploys that follow.
+//!
+//! It goes on when the client leaves. The leader starts the deploys, as for any repository; only those that may refuse the push
+//! are started here, before the ref moves.
+
+use crate::Context;
+use crate::detect::{self, AppKind};
+use crate::packets::{self, Band, FLUSH, Update};
+use crate::progress::{self, Outcome, Sideband};
+use crate::repositories::{Contents, Pack, Received};
+use crate::summary::{Summary, preview_branch};
+use futures::Stream;
+use onward_node::Freshness;
+use onward_statemachine::deployments::apps::{self, Name, SourceId, Spec};
+use onward_statemachine::deployments::instances;
+use onward_statemachine::deployments::pushes::{self, BRANCHES, Refs};
+use onward_statemachine::{Actor, Command, Fault, Revision, View, files};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+
+/// How long the leader may take to act on a push.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
+/// How often a client hears that the push goes on.
+const KEEP_ALIVE: Duration = Duration::from_secs(5);
+/// The most commits of one push that are inspected. The size of any other is checked when it is deployed.
+const INSPECTED_MAX: usize = 32;
+/// The reason that git shows beside a ref after a longer message.
+const SEE_ABOVE: &str = "see above";
+
+pub(crate) struct Push {
+    context: Context,
+    name: Name,
+    actor: Actor,
+    has_sideband: bool,
+}
+
+impl Push {
+    pub(crate) fn new(context: Context, name: Name, actor: Actor, has_sideband: bool) -> Self {
+        Push {
+            context,
+            name,
+            actor,
+            has_sideband,
+        }
+    }
+
+    /// The commits that these updates will deploy, those of declared branches first.
+    pub(crate) fn deployed(&self, updates: &[Update]) -> BTreeSet<SourceId> {
+        let users = self.users();
+        let mut refs = self.refs();
+        // Deleting a branch uncovers a tag of the same name.
+        for deletion in updates.iter().filter(|update| update.to.is_none()) {
+            refs.remove(&deletion.reference);
+        }
+        let followed = updates.iter().filter(|update| {
+            let mut specs = users.iter().map(|(_, row)| &row.spec);
+            specs.any(|spec| pushes::follows_ref(spec, &refs, &update.reference))
+        });
+        let others = updates.iter().filter(|update| {
+            let mut specs = users.iter().map(|(_, row)| &row.spec);
+            users.is_empty() || specs.any(|spec| pushes::previewed_branch(spec, &update.reference).is_some())
+        });
+        let commits = followed.chain(others).filter_map(|update| update.to.clone());
+        commits.take(INSPECTED_MAX).collect()
+    }
+
+    /// Runs the push in a task, and returns its output for the client. The permit is held until the push has finished.
+    pub(crate) fn spawn(
+        self,
+        updates: Vec<Update>,
+        received: Result<Received, String>,
+        permit: OwnedSemaphorePermit,
+    ) -> impl Stream<Item = Vec<u8>> {
+        let (sender, receiver) = mpsc::channel(64);
+        let has_sideband = self.has_sideband;
+        tokio::spawn(async move {
+            let sideband = Sideband::new(has_sideband.then(|| sender.clone()));
+            let outcomes = match self.run(&updates, received, &sideband).await {
+                Ok(outcomes) => outcomes,
+                Err(why) => {
+                    sideband.write_line(&why).await;
+                    let reason = if has_sideband { SEE_ABOVE } else { why.as_str() };
+                    vec![Err(reason.to_owned()); updates.len()]
+                }
+            };
+            let mut report = packets::report(&Vec::from_iter(updates.iter().zip(outcomes)));
+            if has_sideband {
+                report = [&packets::on(Band::Report, &report), FLUSH].concat();
+            }
+            let _ = sender.send_timeout(report, progress::READ_TIMEOUT).await;
+            drop(permit);
+        });
+        futures::stream::unfold(receiver, move |mut receiver| async move {
+            match tokio::time::timeout(KEEP_ALIVE, receiver.recv()).await {
+                Ok(bytes) => Some((bytes?, receiver)),
+                Err(_) => Some((
+                    if has_sideband {
+                        packets::packet([Band::Report as u8])
+                    } else {
+                        Vec::new()
+                    },
+                    receiver,
+                )),
+            }
+        })
+    }
+
+    /// Returns the outcome of each update, or why the whole push is refused.
+    async fn run(
+        &self,
+        updates: &[Update],
+        received: Result<Received, String>,
+        sideband: &Sideband,
+    ) -> Result<Vec<Result<(), String>>, String> {
+        let received = received?;
+        let contents = |update: &Update| received.contents.get(update.to.as_ref()?).cloned();
+        let mut outcomes = Vec::from_iter(updates.iter().map(|update| self.check(update, &received)));
+        let Some(first) = outcomes.iter().position(Result::is_ok) else {
+            return Ok(outcomes);
+        };
+        let first = &updates[first];
+        self.declare(first, &contents(first).unwrap_or_default(), sideband)
+            .await?;
+        if let Some(pack) = received.pack.clone() {
+            self.store(pack).await?;
+        }
+        let before = self.users();
+        let mut transcript = Transcript::default();
+        let mut moved = Vec::new();
+        let mut since = None;
+        for (update, outcome) in updates.iter().zip(&mut outcomes) {
+            if outcome.is_err() {
+                continue;
+            }
+            match self
+                .update(update, contents(update), &mut transcript, sideband)
+                .await
+            {
+                Ok(revision) => {
+                    since = since.or(Some(revision));
+                    moved.push(update);
+                }
+                Err(why) => *outcome = Err(why),
+            }
+        }
+        if let Some(since) = since {
+            self.show_deploys(&moved, since, &mut transcript, sideband).await;
+            self.summarize(&moved, &before, &transcript.shown, sideband).await;
+        }
+        // Last, so that they follow the failure that they may explain.
+        for warning in &transcript.warnings {
+            sideband.write_line(warning).await;
+        }
+        Ok(outcomes)
+    }
+
+    /// Refuses an update that is invalid or not permitted, before anything is stored or deployed for it.
+    fn check(&self, update: &Update, received: &Received) -> Result<(), String> {
+        if let (Some(branch), Some(to)) = (update.reference.strip_prefix(BRANCHES), &update.to)
+            && !received.commits.contains(to)
+        {
+            return Err(format!(
+                "a branch must point to a commit; to deploy an annotated tag, push 'TAG^{{commit}}:refs/heads/{branch}'"
+            ));
+        }
+        let permitted = self.context.session.permit(&self.move_of(update));
+        permitted.map_err(|refusal| {
+            format!("{refusal}; a push requires the right to deploy every app that follows the ref")
+        })
+    }
+
+    fn move_of(&self, update: &Update) -> Command {
+        let Update { reference, from, to } = update.clone();
+        Command::Pushes(pushes::Command::Move {
+            app: self.name.clone(),
+            reference,
+            from,
+            to,
+        })
+    }
+
+    async fn propose(&self, command: Command) -> Result<Revision, String> {
+        let revision = self.context.api.propose(self.actor.clone(), command).await?;
+        self.wait_until_applied(revision).await;
+        Ok(revision)
+    }
+
+    async fn wait_until_applied(&self, revision: Revision) {
+        // The command is committed even if this node lags behind.
+        let _ = self.context.reader.barrier(Freshness::AtLeast(revision)).await;
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&dyn View) -> Result<T, Fault>) -> T {
+        self.context.reader.read(read)
+    }
+
+    /// Creates the app if it is new. Until it has served, its kind follows the pushed files, so that a first push that
+    /// failed can be corrected by another.
+    async fn declare(&self, first: &Update, contents: &Contents, sideband: &Sideband) -> Result<(), String> {
+        let app = &self.name;
+        let set = |spec: &Spec, expect: Revision| {
+            Command::Apps(apps::Command::Set {
+                name: app.clone(),
+                spec: Box::new(spec.clone()),
+                expect: Some(expect),
+            })
+        };
+        if let Some(row) = self.read(|view| apps::get(view, app)) {
+            let serving = self
+                .read(|view| instances::serving(view, app))
+                .unwrap_or_default();
+            if serving.release.is_none()
+                && pushes::follows_ref(&row.spec, &self.refs(), &first.reference)
+                && let Some((kind, spec)) = detect::redetect(app, &row.spec, contents)
+            {
+                self.propose(set(&spec, row.modified)).await?;
+                sideband.write_line(&format!("{app}: detected {kind}")).await;
+            }
+            return Ok(());
+        }
+        let (Some(branch), Some(_)) = (first.reference.strip_prefix(BRANCHES), &first.to) else {
+            return Err(format!("there is no app `{app}` yet; push a branch first"));
+        };
+        let kind = AppKind::of(contents).ok_or_else(|| detect::undetected(app, branch, contents))?;
+        let mut spec = kind.declaration(app, branch);
+        spec.delivery.previews = self.read(apps::automatic_previews);
+        if self.context.session.permit(&set(&spec, Revision(0))).is_err() {
+            spec.delivery.previews = None;
+        }
+        self.propose(set(&spec, Revision(0))).await?;
+        let lines =
+            format!("{app}: created the app, with {branch} as its production branch\n{app}: detected {kind}");
+        sideband.write_line(&lines).await;
+        Ok(())
+    }
+
+    /// Has the log refer to the pack.
+    async fn store(&self, pack: Pack) -> Result<(), String> {
+        let app = &self.name;
+        let Pack {
+            digest,
+            size,
+            instead_of,
+        } = pack;
+        let release = |pack| {
+            Command::Files(files::Command::Release {
+                holder: pushes::holder(app, pack),
+            })
+        };
+        let mut commands = Vec::from_iter(
+            instead_of
+                .iter()
+                .copied()
+                .filter(|pack| *pack != digest)
+                .map(release),
+        );
+        let quota = self.context.api.file_quota();
+        commands.push(Command::Files(files::Command::Hold {
+            holder: pushes::holder(app, digest),
+            digest,
+            size,
+            quota,
+        }));
+        commands.push(Command::Pushes(pushes::Command::Store {
+            app: app.clone(),
+            digest,
+            instead_of,
+        }));
+        // Whoever may push need not be allowed to write files.
+        let actor = Actor::new("node:pushes");
+        let revision = self
+            .context
+            .api
+            .propose_as_node(actor, Command::Batch(commands))
+            .await?;
+        self.wait_until_applied(revision).await;
+        Ok(())
+    }
+
+    fn refs(&self) -> Refs {
+        self.read(|view| pushes::repository(view, &self.name)).refs
+    }
+
+    /// The apps that have this repository as their source.
+    fn users(&self) -> Vec<(Name, apps::App)> {
+        self.read(|view| pushes::users(view, &self.name))
+    }
+
+    /// Moves one ref, after the deploys that may refuse it.
+    async fn update(
+        &self,
+        update: &Update,
+        contents: Option<Contents>,
+        transcript: &mut Transcript,
+        sideband: &Sideband,
+    ) -> Result<Revision, String> {
+        let refs = self.refs();
+        if let Some(commit) = &update.to
+            && refs.get(&update.reference) == update.from.as_ref()
+        {
+            let users = self.users();
+            if let Some(contents) = contents {
+                transcript.review(&users, &refs, &update.reference, &contents)?;
+            }
+            for (app, row) in users {
+                let spec = &row.spec;
+                if row.running
+                    && spec.delivery.push.refuse_failed
+                    && pushes::follows_ref(spec, &refs, &update.reference)
+                {
+                    self.deploy(&app, commit, sideband).await?;
+                    transcript.shown.insert(app);
+                }
+            }
+        }
+        self.propose(self.move_of(update)).await
+    }
+
+    async fn deploy(&self, app: &Name, commit: &SourceId, sideband: &Sideband) -> Result<(), String> {
+        let deploy = instances::Command::Deploy {
+            app: app.clone(),
+            reference: Some(commit.to_string()),
+        };
+        let queued = self.propose(Command::Instances(deploy)).await?;
+        match progress::rollout(&self.context, app, queued, sideband).await {
+            Some(Outcome::Serves | Outcome::Paused) => Ok(()),
+            Some(Outcome::Failed) => Err(format!(
+                "the deploy of app `{app}` failed; fix the cause and push again"
+            )),
+            Some(Outcome::Unknown) | None => {
+                Err(format!("the deploy of app `{app}` has not finished; push again"))
+            }
+        }
+    }
+
+    /// Waits until the leader has acted on the updates, and shows the rollouts that began from `since` on.
+    async fn show_deploys(
+        &self,
+        updates: &[&Update],
+        since: Revision,
+        transcript: &mut Transcript,
+        sideband: &Sideband,
+    ) {
+        let refs = self.refs();
+        let is_noted = |(app, row): &(Name, apps::App)| {
+            let heads = self.read(|view| pushes::watch(view, app)).heads;
+            updates.iter().all(|Update { reference, to, .. }| {
+                let is_concerned = (row.running && pushes::follows_ref(&row.spec, &refs, reference))
+                    || pushes::previewed_branch(&row.spec, reference).is_some();
+                !is_concerned || heads.get(reference).map(|head| &head.commit) == to.as_ref()
+            })
+        };
+        let noted = async {
+            while !self.users().iter().all(is_noted) {
+                tokio::time::sleep(progress::POLL_INTERVAL).await;
+            }
+        };
+        if tokio::time::timeout(LEADER_TIMEOUT, noted).await.is_err() {
+            sideband
+                .write_line("the push is stored, but the leader has not acted on it yet; check `onward status` for alarms")
+                .await;
+        }
+        for (app, row) in self.users() {
+            let is_pushed = updates
+                .iter()
+                .any(|update| pushes::follows_ref(&row.spec, &refs, &update.reference));
+            if !is_pushed || transcript.shown.contains(&app) {
+                continue;
+            }
+            let Some(outcome) = progress::rollout(&self.context, &app, since, sideband).await else {
+                continue;
+            };
+            if outcome == Outcome::Failed && preview_branch(&row).is_none() {
+                let line = format!(
+                    "{app}: git reports success although the deploy failed. To make such pushes fail: `onward app set {} \
+                     --refuse-failed`",
+                    declared_by(&app, &row)
+                );
+                sideband.write_line(&line).await;
+            }
+            transcript.shown.insert(app);
+        }
+    }
+
+    async fn summarize(
+        &self,
+        updates: &[&Update],
+        before: &[(Name, apps::App)],
+        shown: &BTreeSet<Name>,
+        sideband: &Sideband,
+    ) {
+        let visible = |mut users: Vec<(Name, apps::App)>| {
+            users.retain(|(app, _)| self.context.may_read(app));
+            users
+        };
+        let before = visible(before.to_vec());
+        let users = visible(self.users());
+        let summary = Summary {
+            repository: &self.name,
+            updates,
+            before: &before,
+            users: &users,
+            shown,
+            now: self.context.api.now(),
+        };
+        let lines = self.read(|view| summary.lines(view));
+        for line in lines {
+            sideband.write_line(&line).await;
+        }
+    }
+}
+
+/// What a push has shown so far, and what it shows at its end.
+#[derive(Default)]
+struct Transcript {
+    /// The apps whose rollouts were shown.
+    shown: BTreeSet<Name>,
+    warnings: BTreeSet<String>,
+}
+
+impl Transcript {
+    /// Compares a commit with the declarations that it would be deployed with. A serious mismatch counts as a failed deploy.
+    fn review(
+        &mut self,
+        users: &[(Name, apps::App)],
+        refs: &Refs,
+        reference: &str,
+        contents: &Contents,
+    ) -> Result<(), String> {
+        for (app, row) in users {
+            // A preview is reviewed through its parent, since it may not exist yet.
+            let is_deployed = (pushes::follows_ref(&row.spec, refs, reference)
+                && preview_branch(row).is_none())
+                || pushes::previewed_branch(&row.spec, reference).is_some();
+            if !is_deployed {
+                continue;
+            }
+            let Some(mismatch) = detect::review(declared_by(app, row), &row.spec, contents) else {
+                continue;
+            };
+            if mismatch.is_serious && row.spec.delivery.push.refuse_failed {
+                self.warnings
+                    .insert(format!("error: {}\nThen push again.", mismatch.message));
+                return Err(SEE_ABOVE.to_owned());
+            }
+            self.warnings.insert(format!("warning: {}", mismatch.message));
+        }
+        Ok(())
+    }
+}
+
+/// The app whose declaration defines this one.
+fn declared_by<'a>(app: &'a Name, row: &'a apps::App) -> &'a Name {
+    row.spec
+        .delivery
+        .parent
+        .as_ref()
+        .map_or(app, |parent| &parent.app)
+}

@@ -1,0 +1,199 @@
+//! The storage of hosted repositories. Their refs are in the log and their packs are among the cluster's files. A node
+//! assembles a bare repository, the mirror, from both whenever it needs one. Git never writes to a mirror.
+
+mod receive;
+mod types;
+
+pub(crate) use types::{Contents, IncomingPush, Pack, Received};
+
+use crate::ByteStream;
+use flate2::read::GzDecoder;
+use onward_node::{BoxFuture, Files, Reader};
+use onward_runner_git::{GitCli, GitError, HostedRepositories, LOCAL_TIMEOUT, Locks, ensure_file};
+use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::pushes::{self, BRANCHES};
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tokio::io::AsyncWriteExt;
+
+/// The directory of the mirrors, within the node's directory for apps.
+const DIRECTORY: &str = "pushed";
+/// The largest request for objects, after decompression.
+const REQUEST_BYTES_MAX: u64 = 16 << 20;
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+
+/// This node's mirrors of the repositories that the cluster hosts.
+pub struct Repositories {
+    directory: PathBuf,
+    git: GitCli,
+    reader: Arc<dyn Reader>,
+    files: Arc<dyn Files>,
+    /// By app, held while its mirror is updated.
+    locks: Locks,
+}
+
+impl std::fmt::Debug for Repositories {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.directory.fmt(f)
+    }
+}
+
+fn failed(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> GitError {
+    GitError::Io(
+        "the node's copy of the repository".to_owned(),
+        io::Error::other(error),
+    )
+}
+
+impl Repositories {
+    /// Stores mirrors below the node's directory for apps. Nothing is created until a mirror is needed.
+    pub fn new(apps_directory: &Path, reader: Arc<dyn Reader>, files: Arc<dyn Files>) -> io::Result<Self> {
+        let apps_directory = std::path::absolute(apps_directory)?;
+        Ok(Repositories {
+            directory: apps_directory.join(DIRECTORY),
+            // With the git client's home directory, its cleanup after a crash also stops the processes started here.
+            git: GitCli::new(apps_directory.join(onward_runner_git::DIRECTORY)),
+            reader,
+            files,
+            locks: Locks::default(),
+        })
+    }
+
+    /// The paths of the mirrors (`APP`) and of the pushes in progress (`APP.RANDOM`).
+    fn entries(&self) -> impl Iterator<Item = PathBuf> {
+        let entries = fs::read_dir(&self.directory).into_iter().flatten().flatten();
+        entries.map(|entry| entry.path())
+    }
+
+    /// Brings a mirror up to date with this node's replica, and returns its path.
+    async fn update_mirror(&self, app: &Name) -> Result<PathBuf, GitError> {
+        let _guard = self.locks.get(&app.0).lock_owned().await;
+        let (repository, declared) = self
+            .reader
+            .read(|view| Ok((pushes::repository(view, app)?, apps::get(view, app)?)));
+        let mirror = self.directory.join(&app.0);
+        let packs = mirror.join("objects/pack");
+        self.git.prepare().await?;
+        [&packs, &mirror.join("refs")]
+            .into_iter()
+            .try_for_each(fs::create_dir_all)
+            .map_err(failed)?;
+        let branch = declared
+            .as_ref()
+            .map_or("main", |row| row.spec.source.reference());
+        ensure_file(
+            &mirror,
+            "HEAD",
+            &format!("ref: {BRANCHES}{}\n", branch.trim_start_matches(BRANCHES)),
+            0o600,
+        )
+        .await?;
+        let names = Vec::from_iter(repository.packs.iter().map(|digest| format!("pack-{digest}")));
+        for (digest, name) in repository.packs.iter().zip(&names) {
+            let [pack, index, new] = ["pack", "idx", "new"].map(|kind| packs.join(format!("{name}.{kind}")));
+            if index.exists() {
+                continue;
+            }
+            let content = self.files.path(*digest).await.map_err(failed)?;
+            // A node that was killed may have left them.
+            let _ = [&pack, &new].map(fs::remove_file);
+            if fs::hard_link(&content, &pack).is_err() {
+                tokio::fs::copy(&content, &pack).await.map_err(failed)?;
+            }
+            let mut command = self.git.git_in(&mirror);
+            command
+                .args(["-c", "pack.writeReverseIndex=false", "index-pack", "-o"])
+                .args([&new, &pack]);
+            self.git.run("index-pack", LOCAL_TIMEOUT, None, command).await?;
+            File::open(&new)
+                .and_then(|file| file.sync_all())
+                .and_then(|()| fs::rename(&new, &index))
+                .map_err(failed)?;
+        }
+        for path in fs::read_dir(&packs)
+            .map_err(failed)?
+            .flatten()
+            .map(|entry| entry.path())
+        {
+            if !names.iter().any(|name| path.file_stem() == Some(name.as_ref())) {
+                fs::remove_file(path).map_err(failed)?;
+            }
+        }
+        let refs = repository.refs.iter().map(|(name, id)| format!("{id} {name}\n"));
+        ensure_file(&mirror, "packed-refs", &String::from_iter(refs), 0o600).await?;
+        Ok(mirror)
+    }
+
+    /// The response of git-upload-pack(1) to one request, which may be compressed; without a request, its advertisement.
+    pub(crate) async fn upload(
+        &self,
+        app: &Name,
+        is_version_2: bool,
+        request: Option<Vec<u8>>,
+    ) -> Result<ByteStream, GitError> {
+        let mut command = self.git.git();
+        command
+            .args(["upload-pack", "--stateless-rpc"])
+            .args(request.is_none().then_some("--advertise-refs"));
+        command
+            .arg(self.update_mirror(app).await?)
+            .envs(is_version_2.then_some(("GIT_PROTOCOL", "version=2")));
+        let mut request = request.unwrap_or_default();
+        if request.starts_with(&GZIP_MAGIC) {
+            let compressed = std::mem::take(&mut request);
+            Read::take(GzDecoder::new(&*compressed), REQUEST_BYTES_MAX)
+                .read_to_end(&mut request)
+                .map_err(failed)?;
+        }
+        let mut child = command
+            .stdin(std::process::Stdio::piped())
+            .stderr(std::process::Stdio::null())
+            .spawn()
+            .map_err(GitError::Spawn)?;
+        let input = child.stdin.take();
+        let output = child.stdout.take().expect("it is piped");
+        tokio::spawn(async move {
+            // git ends when its client has gone, and the client notices whatever fails.
+            if let Some(mut input) = input {
+                let _ = input.write_all(&request).await;
+            }
+            let _ = child.wait().await;
+        });
+        Ok(Box::pin(output))
+    }
+}
+
+impl HostedRepositories for Repositories {
+    fn mirror<'a>(&'a self, app: &'a Name) -> BoxFuture<'a, Result<PathBuf, GitError>> {
+        Box::pin(self.update_mirror(app))
+    }
+
+    fn clean(&self) {
+        for push in self.entries().filter(|path| path.extension().is_some()) {
+            // If this fails, the directory is pruned with its app.
+            let _ = fs::remove_dir_all(push);
+        }
+    }
+
+    fn prune(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let needed: BTreeSet<String> = self.reader.read(|view| {
+                let apps = apps::list(view, None, usize::MAX)?.items.into_iter();
+                let hosted = pushes::repositories(view)?.into_keys();
+                Ok(apps.map(|(app, _)| app).chain(hosted).map(|app| app.0).collect())
+            });
+            for path in self.entries() {
+                if !path
+                    .file_stem()
+                    .is_some_and(|app| needed.contains(&*app.to_string_lossy()))
+                {
+                    // The next call retries a failed removal.
+                    let _ = tokio::fs::remove_dir_all(path).await;
+                }
+            }
+        })
+    }
+}
