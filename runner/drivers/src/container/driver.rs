@@ -1,0 +1,136 @@
+//! The [`Driver`] implementation for containers.
+
+use super::{ContainerDriver, Record};
+use crate::{
+    Activity, Capabilities, Connections, Driver, DriverError, Exec, Handle, HealthCheck, InstanceId, Order,
+    Paused, Program, ProgramKind, Stats, Status, local,
+};
+use futures::stream::BoxStream;
+use onward_node::{BoxFuture, Piece, RunningCommand, Start};
+use onward_runner_host::sockets::Network;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+impl Driver for ContainerDriver {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            program: ProgramKind::Image,
+            is_available: self.shared.engine.host().is_some(),
+            exec: true,
+            limits_memory: true,
+        }
+    }
+
+    fn recover(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            // Containers of commands are removed at the first poll, since the runtime may be down now.
+            self.end_execs();
+            for (id, seen) in self.seen().iter() {
+                self.shared.tracker.observe(id, &seen.status);
+            }
+        })
+    }
+
+    fn run(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            tokio::join!(
+                self.watch(),
+                self.shared.tracker.timestamp_logs(&self.shared.folder)
+            );
+        })
+    }
+
+    fn maintain(&self) -> BoxFuture<'_, ()> {
+        Box::pin(local::rotate_logs(&self.shared.folder, self.known()))
+    }
+
+    fn start(&self, order: Order) -> BoxFuture<'_, Result<Status, DriverError>> {
+        Box::pin(async move {
+            let Program::Image(contained) = &order.program else {
+                return Err(DriverError::Unsupported(order.program.kind()));
+            };
+            Box::pin(self.start_container(&order.id, contained, &order.env)).await
+        })
+    }
+
+    fn status<'a>(&'a self, id: &'a InstanceId) -> BoxFuture<'a, Status> {
+        Box::pin(async move { self.current_status(id) })
+    }
+
+    fn stop<'a>(&'a self, id: &'a InstanceId, grace: Duration) -> BoxFuture<'a, Result<(), DriverError>> {
+        Box::pin(async move {
+            if !self.seen().contains_key(id) {
+                return Ok(());
+            }
+            self.stop_container(id, grace).await
+        })
+    }
+
+    fn forget<'a>(&'a self, id: &'a InstanceId) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            local::remove_directory(&self.shared.folder, id).await;
+            self.seen().remove(id);
+            self.shared.tracker.exited(id);
+        })
+    }
+
+    fn instances(&self) -> BoxFuture<'_, Vec<InstanceId>> {
+        Box::pin(async move { self.known() })
+    }
+
+    fn exits(&self) -> BoxStream<'static, InstanceId> {
+        self.shared.tracker.exits()
+    }
+
+    fn logs(&self, id: &InstanceId, start: Start) -> BoxStream<'static, Piece> {
+        local::logs(&self.shared.folder, id, start)
+    }
+
+    fn append_log<'a>(&'a self, id: &'a InstanceId, text: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(local::append_log(&self.shared.folder, id, text))
+    }
+
+    fn connections(&self, handles: Vec<Handle>) -> BoxFuture<'_, BTreeMap<InstanceId, Connections>> {
+        Box::pin(local::connections(handles))
+    }
+
+    fn exec(&self, exec: Exec) -> BoxFuture<'_, Result<RunningCommand, DriverError>> {
+        Box::pin(self.attach(exec))
+    }
+
+    fn stats(&self, handles: Vec<Handle>) -> BoxFuture<'_, BTreeMap<InstanceId, Stats>> {
+        Box::pin(local::stats(handles))
+    }
+
+    fn activity<'a>(&'a self, id: &'a InstanceId) -> BoxFuture<'a, Activity> {
+        Box::pin(async move {
+            let Status::Running(handle) = self.current_status(id) else {
+                return Activity::default();
+            };
+            let pid = handle.pid().pid;
+            local::activity(pid, move || {
+                Network::of(pid).map(|network| network.pids()).unwrap_or_default()
+            })
+            .await
+        })
+    }
+
+    fn pause(&self, handles: Vec<Handle>) -> BoxFuture<'_, Result<Paused, DriverError>> {
+        Box::pin(local::pause(handles))
+    }
+
+    fn resume<'a>(&'a self, handle: &'a Handle) -> BoxFuture<'a, ()> {
+        Box::pin(local::resume(handle))
+    }
+
+    fn health_check<'a>(&'a self, id: &'a InstanceId) -> BoxFuture<'a, Option<HealthCheck>> {
+        Box::pin(async move { Record::read(&self.home(id))?.check })
+    }
+
+    fn is_unhealthy<'a>(&'a self, id: &'a InstanceId) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let is_reported = self.seen().get(id).is_some_and(|seen| seen.is_unhealthy);
+            is_reported && self.health_check(id).await.is_some()
+        })
+    }
+}

@@ -1,0 +1,149 @@
+//! The networks of apps: each has one on a node, whose gateway is where it reaches other apps.
+
+use super::{ContainerDriver, EngineError, SCOPE};
+use crate::DriverError;
+use bollard::models::{Ipam, IpamConfig, NetworkCreateRequest};
+use bollard::query_parameters::{InspectNetworkOptions, ListNetworksOptionsBuilder};
+use ipnet::Ipv4Net;
+use onward_node::Live;
+use std::collections::{BTreeMap, HashMap};
+
+/// The prefix of an app's network: room for 125 containers.
+const PREFIX: u8 = 25;
+/// The prefix of the smallest networks that Docker chooses by itself, of which it has about 30.
+const POOL_PREFIX: u8 = 20;
+/// How often a network is tried: others may take its addresses meanwhile.
+const TRIES: usize = 20;
+
+impl ContainerDriver {
+    /// The networks of this node, each with the address of its gateway.
+    pub fn gateways(&self) -> Live<Vec<Ipv4Net>> {
+        self.shared.gateways.clone()
+    }
+
+    /// Asks the engine for the networks of this node, and returns their gateways by name.
+    pub(super) async fn look_at_networks(&self) -> Result<BTreeMap<String, Ipv4Net>, DriverError> {
+        // An earlier answer must not replace a later one.
+        let _alone = self.shared.listing.lock().await;
+        let filters = HashMap::from([("label", vec![format!("{SCOPE}={}", self.shared.scope)])]);
+        let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
+        let listed = self.shared.engine.ask("listing networks", async |docker| {
+            docker.list_networks(Some(options)).await
+        });
+        let found = listed
+            .await?
+            .into_iter()
+            .filter_map(|network| Some((network.name?, network.ipam?.config?.iter().find_map(gateway)?)));
+        let found: BTreeMap<_, _> = found.collect();
+        self.shared.gateways.set(found.values().copied().collect());
+        Ok(found)
+    }
+
+    pub(super) async fn make_network(&self, network: &str) -> Result<(), DriverError> {
+        let (engine, _alone) = (&self.shared.engine, self.shared.making.lock().await);
+        let found = engine.ask("looking for a network", async |docker| {
+            docker
+                .inspect_network(network, None::<InspectNetworkOptions>)
+                .await
+        });
+        match found.await {
+            Ok(_) => return Ok(()),
+            Err(error) if !error.is_missing() => return Err(error.into()),
+            Err(_) => {}
+        }
+        let mut subnet = self.free_subnet(None).await?;
+        for _ in 0..TRIES {
+            match self.create_network(network, subnet).await {
+                Err(error) if error.to_string().contains("overlaps") => {
+                    subnet = self.free_subnet(None).await?;
+                }
+                Err(error) if !error.is_conflict() => return Err(error.into()),
+                Ok(()) if subnet.is_none() => {
+                    // The engine knows which addresses the site does not use. Its choice is parted among many apps.
+                    let chosen = self.look_at_networks().await?.remove(network);
+                    let Some(pool) = chosen.filter(|chosen| chosen.prefix_len() <= POOL_PREFIX) else {
+                        return Ok(());
+                    };
+                    engine
+                        .ask("parting a network", async |docker| {
+                            docker.remove_network(network).await
+                        })
+                        .await?;
+                    subnet = self.free_subnet(Some(pool)).await?;
+                }
+                _ => return Ok(()),
+            }
+        }
+        Ok(self.create_network(network, None).await?)
+    }
+
+    /// Addresses that no network has: of `pool`, or beside those of other apps.
+    async fn free_subnet(&self, pool: Option<Ipv4Net>) -> Result<Option<Ipv4Net>, DriverError> {
+        let listed = self.shared.engine.ask("listing networks", async |docker| {
+            docker
+                .list_networks(Some(ListNetworksOptionsBuilder::default().build()))
+                .await
+        });
+        let (mut taken, mut pools) = (Vec::new(), Vec::from_iter(pool));
+        for network in listed.await? {
+            let is_ours = network.labels.is_some_and(|labels| labels.contains_key(SCOPE));
+            for subnet in network
+                .ipam
+                .and_then(|ipam| ipam.config)
+                .iter()
+                .flatten()
+                .filter_map(gateway)
+            {
+                pools.extend(Some(subnet).filter(|_| is_ours && subnet.prefix_len() == PREFIX));
+                taken.push(subnet);
+            }
+        }
+        let mut subnets = pools
+            .iter()
+            .filter_map(|pool| {
+                Ipv4Net::new(pool.addr(), POOL_PREFIX)
+                    .ok()?
+                    .trunc()
+                    .subnets(PREFIX)
+                    .ok()
+            })
+            .flatten();
+        Ok(subnets.find(|subnet| {
+            !taken
+                .iter()
+                .any(|other| other.contains(&subnet.addr()) || subnet.contains(&other.addr()))
+        }))
+    }
+
+    async fn create_network(&self, network: &str, subnet: Option<Ipv4Net>) -> Result<(), EngineError> {
+        let config = |subnet: Ipv4Net| IpamConfig {
+            subnet: Some(subnet.to_string()),
+            gateway: subnet.hosts().next().map(|first| first.to_string()),
+            ..IpamConfig::default()
+        };
+        let request = NetworkCreateRequest {
+            name: network.to_owned(),
+            driver: Some("bridge".to_owned()),
+            labels: Some(HashMap::from([(SCOPE.to_owned(), self.shared.scope.clone())])),
+            ipam: subnet.map(|subnet| Ipam {
+                config: Some(vec![config(subnet)]),
+                ..Ipam::default()
+            }),
+            ..NetworkCreateRequest::default()
+        };
+        let made = self
+            .shared
+            .engine
+            .ask("making the network of the app", async |docker| {
+                docker.create_network(request).await
+            });
+        made.await.map(drop)
+    }
+}
+
+/// Engines that name no gateway take the first address.
+fn gateway(config: &IpamConfig) -> Option<Ipv4Net> {
+    let subnet: Ipv4Net = config.subnet.as_ref()?.parse().ok()?;
+    let named = config.gateway.as_ref().and_then(|gateway| gateway.parse().ok());
+    Ipv4Net::new(named.or(subnet.hosts().next())?, subnet.prefix_len()).ok()
+}

@@ -1,0 +1,373 @@
+//! Starting a container, once.
+
+use super::declared;
+use super::{ContainerDriver, INSTANCE, Record, SCOPE};
+use crate::{DriverError, InstanceId, Status};
+use bollard::models::{
+    ContainerCreateBody, ContainerInspectResponse, HostConfig, HostConfigLogConfig, ImageConfig, Mount,
+    MountType, RestartPolicy, RestartPolicyNameEnum,
+};
+use bollard::query_parameters::{
+    CreateContainerOptionsBuilder, DownloadFromContainerOptionsBuilder, StartContainerOptions,
+};
+use futures::TryStreamExt;
+use onward_runner_host::data::Store;
+use onward_runner_host::launch;
+use onward_runner_host::limits::{AppLimits, OOM_SCORE_ADJ};
+use onward_runner_host::processes;
+use onward_runner_host::user::User;
+use onward_statemachine::deployments::apps::{Container, Instruction, Name};
+use onward_statemachine::deployments::releases;
+use std::collections::{BTreeMap, HashMap};
+use std::io::Read;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The port of an image that exposes none.
+const PORT: u16 = 8080;
+/// The size of the engine's own copy of an output, of which there are two: this node has copied it by then.
+const ENGINE_LOG: &str = "8m";
+/// How long creating or starting a container may take: the engine may have to unpack its image.
+pub(super) const START: Duration = Duration::from_secs(120);
+/// How much of an image's `/etc/passwd` is read.
+const PASSWD_BYTES_MAX: usize = 1 << 20;
+/// The start time of a container that was never started.
+const NEVER: &str = "0001-01-01";
+
+/// The specification of a container.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Contained {
+    /// The id of the image, which is on this machine.
+    pub image: String,
+    /// Shell text to run instead of the image's own command, if there is any.
+    pub run: String,
+    pub container: Container,
+    /// The private names of apps.
+    pub hosts: Vec<String>,
+    /// Whether what the image declares holds.
+    pub heeds_image: bool,
+    /// Whether the image has files where the app's data usually are.
+    pub fills_data: bool,
+    pub limits: AppLimits,
+}
+
+impl Contained {
+    fn heeds(&self, instruction: Instruction) -> bool {
+        self.heeds_image && !self.container.ignored.contains(&instruction)
+    }
+
+    /// All words that run a command of the app's own.
+    pub(super) fn command(&self, config: &ImageConfig, words: Vec<String>) -> Vec<String> {
+        match self.heeds(Instruction::Entrypoint) {
+            true => declared::behind_entrypoint(config, words),
+            false => words,
+        }
+    }
+}
+
+impl ContainerDriver {
+    /// Starts the container of an instance, unless it was started before; returns its status.
+    pub(super) async fn start_container(
+        &self,
+        id: &InstanceId,
+        order: &Contained,
+        env: &BTreeMap<String, String>,
+    ) -> Result<Status, DriverError> {
+        let (name, home, engine) = (self.name(id), self.home(id), &self.shared.engine);
+        if let Some(record) = Record::read(&home).filter(|record| record.address.is_some()) {
+            return Ok(record.status(id));
+        }
+        let image = engine.ask("looking at the image", async |docker| {
+            docker.inspect_image(&order.image).await
+        });
+        let config = image.await?.config.unwrap_or_default();
+        let port = port_of(order, &config);
+        std::fs::create_dir_all(&home).map_err(DriverError::io(format!("making {}", home.display())))?;
+        let mut record = Record {
+            host: engine.host().unwrap_or_default(),
+            container: name.clone(),
+            scope: self.shared.scope.clone(),
+            address: None,
+            pid: 0,
+            start_ticks: 0,
+            ended: None,
+            check: declared::health_check(&config).filter(|_| order.heeds(Instruction::Healthcheck)),
+        };
+        record.write(&home)?;
+        // From here on there may be a container, which is to be removed even if it never starts.
+        self.see(id, Status::Absent);
+        let found = match engine.container(&name).await? {
+            Some(found) => found,
+            None => {
+                self.create(
+                    id,
+                    &name,
+                    self.body(&id.app, id.release, (order, env), &config).await?,
+                )
+                .await?;
+                self.give_data(&id.app, &name, &config).await;
+                engine.container(&name).await?.unwrap_or_default()
+            }
+        };
+        let started = found.state.as_ref().and_then(|state| state.started_at.as_deref());
+        if started.is_none_or(|at| at.starts_with(NEVER)) {
+            engine
+                .ask_within(START, format!("starting {name}"), async |docker| {
+                    docker.start_container(&name, None::<StartContainerOptions>).await
+                })
+                .await?;
+        }
+        let found = engine.container(&name).await?.unwrap_or_default();
+        let pid = found.state.as_ref().and_then(|state| state.pid);
+        record.pid = pid.and_then(|pid| u32::try_from(pid).ok()).unwrap_or_default();
+        record.start_ticks = processes::identify(record.pid).map_or(0, |pid| pid.start_ticks);
+        // A container that has already ended has no address.
+        record.address = Some((address(&found).unwrap_or_default(), port));
+        record.write(&home)?;
+        self.see(id, record.status(id));
+        self.follow(id);
+        let state = found.state.unwrap_or_default();
+        if state.running == Some(false) {
+            self.copy_rest(id).await;
+            self.note_end(id, state)?;
+        }
+        Ok(self.current_status(id))
+    }
+
+    async fn create(
+        &self,
+        id: &InstanceId,
+        name: &str,
+        body: ContainerCreateBody,
+    ) -> Result<(), DriverError> {
+        let labels = HashMap::from([
+            (SCOPE.to_owned(), self.shared.scope.clone()),
+            (INSTANCE.to_owned(), format!("{}{id}", self.shared.scope)),
+        ]);
+        match self
+            .make_container(
+                name,
+                ContainerCreateBody {
+                    labels: Some(labels),
+                    ..body
+                },
+            )
+            .await
+        {
+            Err(error) if !error.is_conflict() => Err(error.into()),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) async fn make_container(
+        &self,
+        name: &str,
+        mut body: ContainerCreateBody,
+    ) -> Result<(), super::EngineError> {
+        let make = async |body: ContainerCreateBody| {
+            let options = CreateContainerOptionsBuilder::default().name(name).build();
+            let made = self
+                .shared
+                .engine
+                .ask_within(START, format!("making {name}"), async |docker| {
+                    docker.create_container(Some(options), body).await
+                });
+            made.await.map(drop)
+        };
+        match Box::pin(make(body.clone())).await {
+            Err(error) if error.to_string().contains("init binary") => {
+                tracing::warn!(%error, "a container runs without an init: install catatonit");
+                body.host_config.get_or_insert_default().init = None;
+                Box::pin(make(body)).await
+            }
+            made => made,
+        }
+    }
+
+    /// Gives the folder for the data of an app to the user of its image.
+    pub(super) async fn give_data(&self, app: &Name, container: &str, config: &ImageConfig) {
+        let user = config.user.clone().unwrap_or_default();
+        if let Some(user) = self.user_of(container, &user).await
+            && let Err(error) = self.shared.data.make(app, &user)
+        {
+            tracing::warn!(
+                %app, %error, folder = %self.shared.data.of(app).display(),
+                "the folder for the data of an app (DATA_DIR) cannot be given to the user of its image"
+            );
+        }
+    }
+
+    /// The configuration that all containers of an app share.
+    pub(super) async fn body(
+        &self,
+        app: &Name,
+        release: releases::Number,
+        (order, env): (&Contained, &BTreeMap<String, String>),
+        config: &ImageConfig,
+    ) -> Result<ContainerCreateBody, DriverError> {
+        let network = self.network(app);
+        self.make_network(&network).await?;
+        let gateway = self.look_at_networks().await?.remove(&network);
+        let hosts = gateway.iter().flat_map(|gateway| {
+            order
+                .hosts
+                .iter()
+                .map(|name| format!("{name}:{}", gateway.addr()))
+        });
+        let hosts = hosts.collect();
+        let data_path = self.data_path(app, order, config).await?;
+        let own = [
+            ("HOST", "0.0.0.0".to_owned()),
+            ("PORT", port_of(order, config).to_string()),
+            ("DATA_DIR", data_path.to_owned()),
+            ("ONWARD_APP", app.0.clone()),
+            ("ONWARD_RELEASE", release.to_string()),
+        ];
+        let own = own.map(|(variable, value)| format!("{variable}={value}"));
+        let is_set = |variable: &str| {
+            let mut of_image = config
+                .env
+                .iter()
+                .flatten()
+                .filter_map(|entry| entry.split_once('='));
+            env.contains_key(variable) || of_image.any(|(name, _)| name == variable)
+        };
+        let defaults = launch::DEFAULTS
+            .into_iter()
+            .filter(|(variable, _)| !is_set(variable));
+        let env = env
+            .iter()
+            .map(|(variable, value)| (variable.as_str(), value.as_str()));
+        let env: Vec<String> = env
+            .chain(defaults)
+            .map(|(variable, value)| format!("{variable}={value}"))
+            .chain(own)
+            .collect();
+        let mut folders = vec![(self.data_folder(app), data_path.to_owned())];
+        folders.extend(self.volumes(app, &order.image, &order.container.volumes).await?);
+        let folders = folders
+            .into_iter()
+            .map(|(folder, path)| (folder.display().to_string(), path));
+        // Only a bind in text has SELinux label its folder (`z`), and no colon fits into one.
+        let (mounts, binds): (Vec<_>, Vec<_>) =
+            folders.partition(|(folder, path)| folder.contains(':') || path.contains(':'));
+        let mount = |(folder, path)| Mount {
+            source: Some(folder),
+            target: Some(path),
+            typ: Some(MountType::BIND),
+            ..Mount::default()
+        };
+        Ok(ContainerCreateBody {
+            image: Some(order.image.clone()),
+            env: Some(env),
+            // An entrypoint that is given also takes the place of the image's command.
+            entrypoint: (!order.run.is_empty())
+                .then(|| order.command(config, declared::by_shell(&order.run))),
+            host_config: Some(HostConfig {
+                mounts: Some(mounts.into_iter().map(mount).collect()),
+                binds: Some(
+                    binds
+                        .iter()
+                        .map(|(folder, path)| format!("{folder}:{path}:z"))
+                        .collect(),
+                ),
+                init: (order.heeds_image && !declared::has_init(config)).then_some(true),
+                network_mode: Some(network),
+                extra_hosts: Some(hosts),
+                // A container that ended is replaced, not restarted.
+                restart_policy: Some(RestartPolicy {
+                    name: Some(RestartPolicyNameEnum::NO),
+                    maximum_retry_count: None,
+                }),
+                log_config: Some(HostConfigLogConfig {
+                    typ: Some("json-file".to_owned()),
+                    config: Some(HashMap::from([
+                        ("max-size".to_owned(), ENGINE_LOG.to_owned()),
+                        ("max-file".to_owned(), "2".to_owned()),
+                    ])),
+                }),
+                memory: order
+                    .limits
+                    .memory_for(order.container.memory_mib)
+                    .map(|mib| i64::from(mib) << 20),
+                pids_limit: Some(order.limits.pids.into()),
+                oom_score_adj: Some(OOM_SCORE_ADJ),
+                nano_cpus: order
+                    .container
+                    .cpu_milli
+                    .map(|milli| i64::from(milli) * 1_000_000),
+                security_opt: Some(vec!["no-new-privileges".to_owned()]),
+                ..HostConfig::default()
+            }),
+            ..ContainerCreateBody::default()
+        })
+    }
+
+    /// The folder for the data of an app, which belongs to root until the user of the image is known.
+    pub(super) fn data_folder(&self, app: &Name) -> PathBuf {
+        let data: &Store = &self.shared.data;
+        if let Err(error) = data.make(app, &User::own()) {
+            tracing::warn!(%app, %error, "the folder for the data of an app (DATA_DIR) cannot be made");
+        }
+        let folder = data.of(app);
+        std::path::absolute(&folder).unwrap_or(folder)
+    }
+
+    /// The user that an image runs as, by number: a name is looked up in the image's own list. `None` for root.
+    async fn user_of(&self, container: &str, user: &str) -> Option<User> {
+        let (name, group) = user.split_once(':').unwrap_or((user, ""));
+        if name.is_empty() || name == "0" || name == "root" {
+            return None;
+        }
+        if let Ok(uid) = name.parse() {
+            return Some(User::of_ids(name, uid, group.parse().unwrap_or(0)));
+        }
+        let options = DownloadFromContainerOptionsBuilder::default()
+            .path("/etc/passwd")
+            .build();
+        let archive = self.shared.engine.ask("reading /etc/passwd", async |docker| {
+            let mut parts = docker.download_from_container(container, Some(options));
+            let mut archive = Vec::new();
+            while archive.len() < PASSWD_BYTES_MAX
+                && let Some(part) = parts.try_next().await?
+            {
+                archive.extend_from_slice(&part);
+            }
+            Ok(archive)
+        });
+        let archive = archive.await.ok()?;
+        let mut archive = tar::Archive::new(archive.as_slice());
+        let mut text = String::new();
+        archive
+            .entries()
+            .ok()?
+            .next()?
+            .ok()?
+            .read_to_string(&mut text)
+            .ok()?;
+        let mut lines = text.lines().map(|line| line.split(':').collect::<Vec<_>>());
+        let line = lines.find(|line| line.first() == Some(&name))?;
+        let id = |field: usize| line.get(field)?.parse().ok();
+        Some(User::of_ids(name, id(2)?, id(3)?))
+    }
+}
+
+/// Where the app listens in its container.
+fn port_of(order: &Contained, config: &ImageConfig) -> u16 {
+    order.container.port.or_else(|| exposed(config)).unwrap_or(PORT)
+}
+
+/// The first TCP port that an image exposes.
+fn exposed(config: &ImageConfig) -> Option<u16> {
+    let ports = config.exposed_ports.iter().flatten();
+    ports
+        .filter_map(|port| port.strip_suffix("/tcp")?.parse().ok())
+        .min()
+}
+
+/// Where this machine reaches a container.
+fn address(found: &ContainerInspectResponse) -> Option<String> {
+    let networks = found.network_settings.as_ref()?.networks.as_ref()?;
+    let mut addresses = networks.values().filter_map(|network| network.ip_address.clone());
+    addresses.find(|address| !address.is_empty())
+}

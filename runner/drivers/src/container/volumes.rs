@@ -1,0 +1,273 @@
+//! Persistent folders of images: each is a folder in the app's data folder, and starts with the image's content at that
+//! path, as the volumes of engines do.
+
+use super::declared::{self, DATA_DIR, DATA_DIR_APART};
+use super::engine::{Engine, EngineError};
+use super::{Contained, ContainerDriver};
+use crate::DriverError;
+use bollard::models::{ContainerCreateBody, ImageConfig};
+use bollard::query_parameters::{
+    CreateContainerOptions, DownloadFromContainerOptionsBuilder, RemoveContainerOptionsBuilder,
+};
+use futures::StreamExt;
+use onward_runner_host::environment;
+use onward_runner_host::files::remove_tree;
+use onward_statemachine::deployments::apps::Name;
+use std::collections::{BTreeMap, HashMap};
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use tokio::io::AsyncWriteExt;
+use tokio::sync::oneshot;
+
+/// The label of a container that is made only to read its image.
+const OPENED: &str = "onward.opened";
+/// A younger one may be in use, also by another node on the same engine.
+const OPENED_MAX_S: i64 = 3600;
+
+impl ContainerDriver {
+    /// Where the container has the folder for the data of its app.
+    pub(super) async fn data_path(
+        &self,
+        app: &Name,
+        order: &Contained,
+        config: &ImageConfig,
+    ) -> Result<&'static str, DriverError> {
+        let (data, folder) = (&self.shared.data, self.data_folder(app));
+        let looking = || DriverError::io(format!("looking into {}", folder.display()));
+        if !order.fills_data {
+            return Ok(DATA_DIR);
+        }
+        if !declared::volumes(config).any(|path| path == DATA_DIR) {
+            return Ok(if data.keep_apart(app).map_err(looking())? {
+                DATA_DIR_APART
+            } else {
+                DATA_DIR
+            });
+        }
+        if fs::read_dir(&folder).map_err(looking())?.next().is_none() {
+            self.fill(&order.image, DATA_DIR, &data.scratch(app, "data.all"), &folder)
+                .await?;
+        }
+        Ok(DATA_DIR)
+    }
+
+    /// The folders of an app's volumes, each with its path in the container. They are made and filled where they are missing.
+    pub(super) async fn volumes(
+        &self,
+        app: &Name,
+        image: &str,
+        volumes: &BTreeMap<String, String>,
+    ) -> Result<Vec<(PathBuf, String)>, DriverError> {
+        let data = self.data_folder(app);
+        let mut mounts = Vec::new();
+        for (name, path) in volumes {
+            let folder = data.join(name);
+            match fs::symlink_metadata(&folder) {
+                Ok(found) if found.is_dir() => {}
+                // The app writes here, and the engine would follow its links to any folder of the machine.
+                Ok(_) => {
+                    let why = io::Error::from(io::ErrorKind::NotADirectory);
+                    return Err(DriverError::io(format!("mounting {}", folder.display()))(why));
+                }
+                Err(_) => {
+                    let scratch = self.shared.data.scratch(app, name);
+                    self.fill(image, path, &scratch, &folder).await?;
+                }
+            }
+            mounts.push((folder, path.clone()));
+        }
+        Ok(mounts)
+    }
+
+    /// Creates a folder with the image's content at `path`, atomically, by way of `scratch`.
+    async fn fill(&self, image: &str, path: &str, scratch: &Path, folder: &Path) -> Result<(), DriverError> {
+        let filling = |error| DriverError::io(format!("filling the volume {}", folder.display()))(error);
+        remove_tree(scratch)
+            .and_then(|()| fs::create_dir(scratch))
+            .map_err(filling)?;
+        let (new, archive) = (scratch.join("new"), scratch.join("tar"));
+        let written = export(&self.shared.engine, image, Path::new(path), (&archive, u64::MAX)).await;
+        let is_there = match written {
+            Ok(()) => true,
+            Err(error) if error.is_missing() => false,
+            Err(error) => return Err(error.into()),
+        };
+        let (name, to) = (
+            path.rsplit('/').next().unwrap_or_default().to_owned(),
+            folder.to_owned(),
+        );
+        let filled =
+            tokio::task::spawn_blocking(move || unpack(is_there.then_some(&archive), &name, &new, &to));
+        let filled = filled.await.unwrap_or_else(|error| Err(io::Error::other(error)));
+        let _ = remove_tree(scratch);
+        filled.map_err(filling)
+    }
+}
+
+fn unpack(archive: Option<&PathBuf>, name: &str, new: &Path, folder: &Path) -> io::Result<()> {
+    fs::create_dir(new)?;
+    let made = new.join(name);
+    if let Some(archive) = archive {
+        let mut archive = tar::Archive::new(File::open(archive)?);
+        archive.set_preserve_permissions(true);
+        archive.set_preserve_ownerships(nix::unistd::Uid::effective().is_root());
+        archive.unpack(new)?;
+    }
+    match fs::symlink_metadata(&made) {
+        Ok(found) if found.is_dir() => {}
+        // A link of the image's means nothing outside of it.
+        found => {
+            found.map_or(Ok(()), |_| fs::remove_file(&made))?;
+            environment::make_folder(&made)?;
+        }
+    }
+    fs::rename(&made, folder)
+}
+
+/// Writes a folder of an image into a tar archive, under the last component of its path. It is cut off after about `bytes_max`.
+pub async fn export(
+    engine: &Engine,
+    image: &str,
+    path: &Path,
+    (archive, mut bytes_max): (&Path, u64),
+) -> Result<(), EngineError> {
+    let (created, container) = oneshot::channel();
+    let (in_use, released) = oneshot::channel::<()>();
+    // A task of its own, so that the container is removed even if the caller is cancelled.
+    let owner = tokio::spawn(hold_open(engine.clone(), image.to_owned(), created, released));
+    let container = container.await.map_err(|_| EngineError::Silent {
+        host: engine.host().unwrap_or_default(),
+        reason: "the node is shutting down".to_owned(),
+    })??;
+    let options = DownloadFromContainerOptionsBuilder::default()
+        .path(&path.to_string_lossy())
+        .build();
+    let what = format!("reading {} of the image", path.display());
+    let written = engine.ask(what, async |docker| {
+        let mut pieces = docker.download_from_container(&container, Some(options));
+        let mut file = tokio::fs::File::create(archive).await?;
+        while bytes_max > 0
+            && let Some(piece) = pieces.next().await.transpose()?
+        {
+            bytes_max = bytes_max.saturating_sub(piece.len() as u64);
+            file.write_all(&piece).await?;
+        }
+        Ok(file.sync_all().await?)
+    });
+    let written = written.await;
+    drop(in_use);
+    let _ = owner.await;
+    written
+}
+
+/// Creates a container of `image`, sends its id to `created`, and removes it when the sender of `released` is dropped.
+async fn hold_open(
+    engine: Engine,
+    image: String,
+    created: oneshot::Sender<Result<String, EngineError>>,
+    released: oneshot::Receiver<()>,
+) {
+    let body = ContainerCreateBody {
+        image: Some(image.clone()),
+        // The container never runs, but needs a command, which an image may lack.
+        cmd: Some(vec!["none".to_owned()]),
+        labels: Some(HashMap::from([(OPENED.to_owned(), image)])),
+        ..ContainerCreateBody::default()
+    };
+    let made = engine.ask("opening an image", async |docker| {
+        docker
+            .create_container(None::<CreateContainerOptions>, body)
+            .await
+    });
+    let container = made.await.map(|container| container.id);
+    let _ = created.send(container.clone());
+    if let Ok(container) = container {
+        let _ = released.await;
+        close(&engine, &container).await;
+    }
+}
+
+async fn close(engine: &Engine, container: &str) {
+    let options = RemoveContainerOptionsBuilder::default()
+        .force(true)
+        .v(true)
+        .build();
+    let removed = engine.ask("closing an image", async |docker| {
+        docker.remove_container(container, Some(options)).await
+    });
+    if let Err(error) = removed.await {
+        tracing::warn!(%error, container, "a container that was made to read an image stays");
+    }
+}
+
+/// Removes what [`export`] left when its node or the engine died in the middle.
+pub async fn close_forgotten(engine: &Engine) -> Result<(), EngineError> {
+    let before = chrono::Utc::now().timestamp() - OPENED_MAX_S;
+    for container in engine.labelled(OPENED).await? {
+        if let Some(id) = container.id
+            && container.created.is_some_and(|created| created < before)
+        {
+            close(engine, &id).await;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+    use tokio::io::{AsyncBufReadExt, BufReader};
+    use tokio::net::UnixListener;
+
+    /// Answers a request as an engine with these containers would, and returns its first line.
+    async fn answer(listener: &UnixListener, containers: &serde_json::Value) -> String {
+        let mut stream = BufReader::new(listener.accept().await.expect("a client").0);
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            assert_ne!(stream.read_line(&mut head).await.expect("a request"), 0);
+        }
+        let body = match head.contains("/containers/json") {
+            true => containers.to_string(),
+            false => json!({"ApiVersion": "1.41"}).to_string(),
+        };
+        let length = body.len();
+        let answer =
+            format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}");
+        stream
+            .write_all(answer.as_bytes())
+            .await
+            .expect("the client reads");
+        head.lines().next().unwrap_or_default().to_owned()
+    }
+
+    /// No engine can be told that a container is an hour old, so a mock says so.
+    #[tokio::test]
+    async fn only_old_containers_that_read_an_image_are_removed() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let socket = dir.path().join("engine.sock");
+        let listener = UnixListener::bind(&socket).expect("a socket");
+        let now = chrono::Utc::now().timestamp();
+        let containers =
+            json!([{"Id": "young", "Created": now}, {"Id": "old", "Created": now - 2 * OPENED_MAX_S}]);
+        let engine = Engine::new(Some(format!("unix://{}", socket.display())));
+        let mut asked = Vec::new();
+        tokio::select! {
+            closed = close_forgotten(&engine) => closed.expect("the engine answers"),
+            () = async {
+                loop {
+                    asked.push(answer(&listener, &containers).await);
+                }
+            } => {}
+        }
+        let [_version, listed, removed] = asked.as_slice() else {
+            panic!("{asked:?}");
+        };
+        assert!(listed.contains(OPENED), "{listed}");
+        assert!(
+            removed.starts_with("DELETE ") && removed.contains("/containers/old?"),
+            "{removed}"
+        );
+    }
+}

@@ -1,0 +1,104 @@
+//! Preparing the start of an instance: its folder and that of its app are made, and a former member's instances of the
+//! app are stopped, since two must not write the same data.
+
+use super::{MARK, POLL, ProcessDriver, signal};
+use crate::{DriverError, InstanceId, Order, Status};
+use nix::sys::signal::Signal;
+use onward_runner_host::files::{copy_tree, remove_tree};
+use onward_runner_host::instance::instances_in;
+use onward_runner_host::processes;
+use onward_runner_host::user::User;
+use onward_statemachine::deployments::apps::Name;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// How long an instance of a former member of this machine may take to end.
+const PREDECESSOR_GRACE: Duration = Duration::from_secs(10);
+
+impl ProcessDriver {
+    /// Gives an instance that was never started its copy of the tree, and removes the copies of earlier instances, but for the
+    /// last one.
+    pub(super) async fn prepare(&self, order: &Order, tree: &Path) -> Result<(), DriverError> {
+        if self.record(&order.id).is_some_and(|record| record.pid.is_some()) {
+            return Ok(());
+        }
+        self.end_predecessors(&order.id.app).await;
+        let home = self.home(&order.id);
+        let (source, folder) = (tree.to_owned(), self.work_folder(&order.id));
+        let mut ended: Vec<InstanceId> = instances_in(&self.folder);
+        ended.retain(|id| id.app == order.id.app && matches!(self.current_status(id), Status::Exited { .. }));
+        ended.sort_by_key(|id| id.created);
+        ended.pop();
+        let homes: Vec<PathBuf> = ended.iter().map(|id| self.home(id)).collect();
+        let (user, instances) = (order.user.clone(), self.folder.clone());
+        let copied = tokio::task::spawn_blocking(move || {
+            homes.iter().for_each(|home| clear(home));
+            user.make_way(&instances, &home)?;
+            copy_tree(&source, &folder)?;
+            user.give(&folder)
+        });
+        copied
+            .await
+            .unwrap_or_else(|error| Err(std::io::Error::other(error)))
+            .map_err(DriverError::io(format!(
+                "copying {} for instance {}",
+                tree.display(),
+                order.id
+            )))
+    }
+
+    /// The data folder of an app. An app is started even if its folder cannot be made: many apps need none, and the others
+    /// name it when they fail.
+    pub(super) fn data_folder(&self, app: &Name, user: &User) -> PathBuf {
+        let folder = self.data.of(app);
+        if let Err(error) = self.data.make_reachable(app, user) {
+            tracing::warn!(
+                %app, %error, folder = %folder.display(),
+                "the folder for the data of an app (DATA_DIR) cannot be made: set `data_dir` in `[apps]` to one that this \
+                 node may write"
+            );
+        }
+        folder
+    }
+
+    /// Stops the instances of an app that a former member of this machine left running. The machine joined anew and still has
+    /// the app's data, which two instances must not write.
+    async fn end_predecessors(&self, app: &Name) {
+        let data = format!("DATA_DIR={}", self.data.of(app).display());
+        let instances = format!("{MARK}=");
+        let give_up = Instant::now() + PREDECESSOR_GRACE;
+        let mut asked = false;
+        loop {
+            let mut left = processes::marked(&data);
+            left.retain(|found| found.value.is_empty());
+            if !left.is_empty() {
+                // This member's own instances stay, and so do programs that an operator runs on the data.
+                let mut others = processes::marked(&instances);
+                others.retain(|found| !found.value.starts_with(&self.scope));
+                left.retain(|found| others.iter().any(|other| other.process == found.process));
+            }
+            if left.is_empty() {
+                return;
+            }
+            let late = Instant::now() >= give_up;
+            if !asked || late {
+                tracing::warn!(%app, "ending an instance that a former member of this machine left running");
+                signal(&left, if late { Signal::SIGKILL } else { Signal::SIGTERM });
+                asked = true;
+            }
+            if late {
+                return;
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+}
+
+/// Removes all that an ended instance wrote, but not its records: its log, and how it ended.
+pub(super) fn clear(home: &Path) {
+    for name in ["app", "app.new", "home", "tmp"] {
+        if let Err(error) = remove_tree(&home.join(name)) {
+            tracing::warn!(%error, folder = %home.display(), "what an ended instance wrote cannot be removed");
+        }
+    }
+}

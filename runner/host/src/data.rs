@@ -1,0 +1,293 @@
+//! The data folders of apps on this machine, and how they differ from what the log says.
+//!
+//! They lie in one folder, beside an id that stays with the machine when it joins the cluster anew as another member.
+
+use crate::files::write_durably;
+use crate::user::User;
+use onward_statemachine::Revision;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::Data;
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use uuid::Uuid;
+
+/// The file with the id of the folder; not a valid app name.
+const ID: &str = ".id";
+/// The name prefix of scratch folders for an app; not a valid app name either.
+const SCRATCH: &str = ".new-";
+/// The file in the folder of an app which says that its containers do not have the folder at the usual path. It is no data.
+const APART: &str = ".onward-apart";
+
+/// The note beside the folder of a preview.
+const PREVIEW: &str = "preview";
+
+/// This node's report about an app's data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum DataReport {
+    /// The data are on this machine.
+    Found,
+    /// The log places the data on this machine, but they are gone.
+    Gone,
+}
+
+/// The folders of apps on this machine.
+#[derive(Debug, Clone)]
+pub struct Store {
+    folder: PathBuf,
+}
+
+impl Store {
+    pub fn new(folder: PathBuf) -> Self {
+        Store { folder }
+    }
+
+    /// The data folder of an app.
+    pub fn of(&self, app: &Name) -> PathBuf {
+        self.folder.join(&app.0)
+    }
+
+    /// Creates the folder of an app, readable only by the user that it runs as. A container mounts it, so nobody needs
+    /// to traverse the parent folder, through which others could run a program of the container's root.
+    pub fn make(&self, app: &Name, user: &User) -> io::Result<PathBuf> {
+        let folder = self.of(app);
+        DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
+        user.give(&folder)?;
+        Ok(folder)
+    }
+
+    /// As [`Store::make`], for an app that reaches the folder by its path.
+    pub fn make_reachable(&self, app: &Name, user: &User) -> io::Result<PathBuf> {
+        let folder = self.make(app, user)?;
+        user.let_pass(&self.folder)?;
+        Ok(folder)
+    }
+
+    /// The scratch path for what will become `name` in the folder of an app. It lies beside that folder, where the app
+    /// cannot put links in the way.
+    pub fn scratch(&self, app: &Name, name: &str) -> PathBuf {
+        self.folder.join(format!("{SCRATCH}{app}-{name}"))
+    }
+
+    /// A file beside the folder of an app that says something of it.
+    fn note(&self, app: &Name, what: &str) -> PathBuf {
+        self.folder.join(format!(".{what}-{app}"))
+    }
+
+    /// Whether the restore that was asked for at this revision has put its folder in place.
+    pub fn is_restored(&self, app: &Name, since: Revision) -> bool {
+        fs::read_to_string(self.note(app, "restored")).is_ok_and(|text| text == since.to_string())
+    }
+
+    /// Puts a folder in the place of an app's. That stays beside it, unless it is empty.
+    pub fn replace(&self, app: &Name, new: &Path, since: Revision, is_dump: bool) -> io::Result<()> {
+        let (folder, aside) = (self.of(app), self.folder.join(format!("{app}.before-{since}")));
+        if self.holds(app)? {
+            match aside.exists() {
+                // What is there now is of a try that a crash cut off.
+                true => fs::remove_dir_all(&folder)?,
+                false => fs::rename(&folder, aside)?,
+            }
+        } else if folder.exists() {
+            fs::remove_dir_all(&folder)?;
+        }
+        match is_dump {
+            true => write_durably(&self.note(app, "dump"), b"")?,
+            false => self.forget_dump(app)?,
+        }
+        fs::rename(new, folder)?;
+        write_durably(&self.note(app, "restored"), since.to_string().as_bytes())
+    }
+
+    /// Whether the folder of an app has a backup that the app is still to read.
+    pub fn has_dump(&self, app: &Name) -> bool {
+        self.note(app, "dump").exists()
+    }
+
+    pub fn forget_dump(&self, app: &Name) -> io::Result<()> {
+        match fs::remove_file(self.note(app, "dump")) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| File::open(&self.folder)?.sync_all()),
+        }
+    }
+
+    /// Notes whether the folder of an app goes with it, as that of a preview does. One that had data before stays.
+    pub fn note_preview(&self, app: &Name, is_preview: bool) -> io::Result<()> {
+        let note = self.note(app, PREVIEW);
+        match (is_preview, note.exists()) {
+            (true, false) if !self.holds(app)? => {
+                DirBuilder::new()
+                    .recursive(true)
+                    .mode(0o700)
+                    .create(&self.folder)?;
+                write_durably(&note, b"")
+            }
+            (false, true) => fs::remove_file(note),
+            _ => Ok(()),
+        }
+    }
+
+    /// The apps whose folders go with them.
+    pub fn previews(&self) -> Vec<Name> {
+        let names = fs::read_dir(&self.folder)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.file_name());
+        names
+            .filter_map(|name| {
+                Some(Name(
+                    name.to_str()?.strip_prefix(&format!(".{PREVIEW}-"))?.to_owned(),
+                ))
+            })
+            .collect()
+    }
+
+    /// Removes the folder of a preview that is gone.
+    pub fn remove_preview(&self, app: &Name) -> io::Result<()> {
+        match fs::remove_dir_all(self.of(app)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => self.note_preview(app, false),
+        }
+    }
+
+    /// The id stored beside the data; created on first use.
+    pub fn id(&self) -> io::Result<Uuid> {
+        let file = self.folder.join(ID);
+        let read = || -> io::Result<Uuid> {
+            let text = fs::read_to_string(&file)?;
+            text.trim().parse().map_err(io::Error::other)
+        };
+        match read() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            other => return other,
+        }
+        let new = self.folder.join(format!("{ID}.{}", Uuid::new_v4()));
+        let mut text = File::create(&new)?;
+        writeln!(text, "{}", Uuid::new_v4())?;
+        text.sync_all()?;
+        // Another node of this machine may do the same at this moment: the first id stays.
+        let linked = fs::hard_link(&new, &file);
+        fs::remove_file(&new)?;
+        match linked {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+            _ => read(),
+        }
+    }
+
+    /// Whether the folder of an app may be at another path than the usual one: it has no data that were written there.
+    pub fn keep_apart(&self, app: &Name) -> io::Result<bool> {
+        let mark = self.of(app).join(APART);
+        if mark.symlink_metadata().is_err() && (!self.holds(app)? || self.has_dump(app)) {
+            File::create_new(&mark)
+                .map(drop)
+                .or_else(|error| mark.symlink_metadata().map(drop).map_err(|_| error))?;
+        }
+        Ok(mark.symlink_metadata().is_ok())
+    }
+
+    /// Whether an app has written something.
+    pub fn holds(&self, app: &Name) -> io::Result<bool> {
+        match fs::read_dir(self.of(app)) {
+            Ok(mut entries) => Ok(entries
+                .find(|it| !it.as_ref().is_ok_and(|it| it.file_name() == APART))
+                .transpose()?
+                .is_some()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The differences between this machine and the log, whose apps and their data are in `known`.
+    pub fn reports<'a>(
+        &self,
+        node: onward_statemachine::NodeId,
+        known: impl Iterator<Item = (&'a Name, Option<&'a Data>)>,
+    ) -> BTreeMap<Name, DataReport> {
+        let mut id = None;
+        let mut is_ours = |data: &Data| *id.get_or_insert_with(|| self.id().ok()) == Some(data.store);
+        let reports = known.filter_map(|(app, data)| {
+            // A folder that cannot be read counts as neither: if its data were reported as gone, the app would start
+            // elsewhere without them.
+            let report = match (data, self.holds(app).ok()?) {
+                (None, true) => DataReport::Found,
+                (Some(data), false) if data.node == node && is_ours(data) => DataReport::Gone,
+                // The machine had joined as another member before, or the folder was moved.
+                (Some(data), true) if is_ours(data) => {
+                    let moved = data.node == node && data.path != self.of(app).to_string_lossy();
+                    let taken_over = data.node != node && data.waiting_since.is_some();
+                    (moved || taken_over).then_some(DataReport::Found)?
+                }
+                _ => return None,
+            };
+            Some((app.clone(), report))
+        });
+        reports.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use onward_statemachine::{Millis, NodeId, Revision};
+
+    #[test]
+    fn only_the_folders_that_previews_made_go_with_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::new(dir.path().join("data"));
+        let [own, earlier, taken] = ["own", "earlier", "taken"].map(|name| Name(name.to_owned()));
+        let write = |app| fs::write(store.make(app, &User::own()).unwrap().join("file"), "x").unwrap();
+        write(&earlier);
+        for app in [&own, &earlier, &taken] {
+            store.note_preview(app, true).unwrap();
+            write(app);
+        }
+        store.note_preview(&taken, false).unwrap();
+        assert_eq!(store.previews(), std::slice::from_ref(&own));
+        store.remove_preview(&own).unwrap();
+        assert!(store.previews().is_empty() && !store.of(&own).exists());
+    }
+
+    #[test]
+    fn tells_what_the_log_does_not_know() {
+        let scratch = tempfile::tempdir().unwrap();
+        let store = Store::new(scratch.path().join("apps"));
+        let app = Name("notes".to_owned());
+        let reports = |node, data: Option<&Data>| {
+            let reports = store.reports(NodeId(node), [(&app, data)].into_iter());
+            reports.get(&app).copied()
+        };
+        assert_eq!(reports(1, None), None);
+        let folder = store.make(&app, &User::own()).unwrap();
+        assert_eq!(reports(1, None), None, "a folder alone is no data");
+        fs::write(folder.join("notes.db"), "").unwrap();
+        assert_eq!(reports(1, None), Some(DataReport::Found));
+
+        let mut data = Data {
+            store: store.id().unwrap(),
+            node: NodeId(1),
+            path: folder.to_str().unwrap().to_owned(),
+            waiting_since: None,
+            modified: Revision(1),
+        };
+        assert_eq!(store.id().unwrap(), data.store, "it stays");
+        assert_eq!(reports(1, Some(&data)), None);
+        // The machine joined anew as node 4: it takes over once node 1 is missed.
+        assert_eq!(reports(4, Some(&data)), None);
+        data.waiting_since = Some(Millis(1));
+        assert_eq!(reports(4, Some(&data)), Some(DataReport::Found));
+        let elsewhere = Data {
+            store: Uuid::new_v4(),
+            ..data.clone()
+        };
+        assert_eq!(reports(4, Some(&elsewhere)), None);
+
+        fs::remove_dir_all(&folder).unwrap();
+        assert_eq!(reports(1, Some(&data)), Some(DataReport::Gone));
+        assert_eq!(reports(1, Some(&elsewhere)), None);
+        fs::write(&folder, "no folder").unwrap();
+        assert_eq!(reports(1, Some(&data)), None, "nobody knows");
+    }
+}

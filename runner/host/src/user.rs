@@ -1,0 +1,402 @@
+//! The user that builds and apps run as. Where the cluster requires access it is another than the server's own, which could
+//! read the cluster's keys.
+//!
+//! The server hands over the trees that they work in, and reads there what they may change meanwhile: so it follows no links.
+
+use crate::limits::check_depth;
+use crate::{environment, permissions};
+use nix::dir::Dir;
+use nix::errno::Errno;
+use nix::fcntl::{AtFlags, OFlag};
+use nix::sys::stat::Mode;
+use nix::unistd::{Gid, Uid, User as Entry, fchown, fchownat};
+use onward_access::Keys;
+use onward_node::permissions::change_mode;
+use std::ffi::CString;
+use std::fmt;
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+
+/// The users for apps where access is required and no user is set: the first that exists. Packages create the first
+/// one.
+const DEFAULTS: [&str; 2] = ["onward-apps", "nobody"];
+/// The capability to listen on ports below 1024, which apps keep where the server has it.
+const NET_BIND_SERVICE: u64 = 1 << 10;
+/// Puts the file `$0` in the place of the machine's names, and runs a program.
+const MOUNT: &str = r#"PATH=/usr/bin:/bin mount -n --bind "$0" /etc/hosts && exec "$@""#;
+
+/// Why builds and apps cannot run.
+#[derive(Debug, thiserror::Error)]
+pub enum UserError {
+    #[error("there is no user `{0}`, as which apps are to run: make one, or set `user` in `[apps]`")]
+    Unknown(String),
+    #[error(
+        "apps cannot run as `{user}`: this server may not switch users ({reason}). Start it as root or by the unit of its \
+         package, or set `user` in `[apps]` to the server's own: then apps can read the keys of the cluster"
+    )]
+    NotSwitched { user: String, reason: String },
+    #[error("user `{user}`, as which apps run, cannot enter {}: let others pass through the folders above it (`chmod o+x`)", .folder.display())]
+    Shut { user: String, folder: PathBuf },
+    #[error("looking for the user as which apps run: {0}")]
+    Io(#[from] io::Error),
+}
+
+/// A user to run programs as.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct User {
+    name: String,
+    uid: Uid,
+    gid: Gid,
+    /// The file that its programs see as `/etc/hosts`.
+    hosts: Option<PathBuf>,
+}
+
+impl User {
+    /// The user that this process runs as.
+    pub fn own() -> User {
+        let uid = Uid::effective();
+        let entry = Entry::from_uid(uid).ok().flatten();
+        User {
+            name: entry.map_or_else(|| uid.to_string(), |entry| entry.name),
+            uid,
+            gid: Gid::effective(),
+            hosts: None,
+        }
+    }
+
+    /// A user by ids, which this machine may not know, as with the users of images.
+    pub fn of_ids(name: &str, uid: u32, gid: u32) -> User {
+        User {
+            name: name.to_owned(),
+            uid: Uid::from_raw(uid),
+            gid: Gid::from_raw(gid),
+            hosts: None,
+        }
+    }
+
+    /// The user that is set; else the server's own, or another one where they have to be `apart`.
+    fn choose(set: Option<&str>, apart: bool) -> Result<User, UserError> {
+        let find = |name: &str| -> Result<Option<User>, UserError> {
+            let entry = Entry::from_name(name).map_err(io::Error::from)?;
+            Ok(entry.map(|entry| User {
+                name: entry.name,
+                uid: entry.uid,
+                gid: entry.gid,
+                hosts: None,
+            }))
+        };
+        match set {
+            Some(name) => find(name)?.ok_or_else(|| UserError::Unknown(name.to_owned())),
+            None if !apart => Ok(User::own()),
+            None => {
+                for name in DEFAULTS {
+                    if let Some(user) = find(name)? {
+                        return Ok(user);
+                    }
+                }
+                Err(UserError::Unknown(DEFAULTS[0].to_owned()))
+            }
+        }
+    }
+
+    /// The chosen user, once it can reach `folder`, which is `apps` in the server's directory, and nothing else there.
+    pub fn ready(set: Option<&str>, apart: bool, folder: &Path) -> Result<User, UserError> {
+        let user = User::choose(set, apart)?;
+        if !user.is_own() {
+            permissions::open(folder, user.uid)?;
+            user.check(folder)?;
+        }
+        Ok(user)
+    }
+
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Makes a folder that this user passes through, as well as those between it and `top`, where only this user gets to.
+    pub fn make_way(&self, top: &Path, folder: &Path) -> io::Result<()> {
+        fs::create_dir_all(folder)?;
+        if self.is_own() {
+            return Ok(());
+        }
+        let mut between = folder
+            .ancestors()
+            .take_while(|above| above.starts_with(top) && *above != top);
+        between.try_for_each(|folder| change_mode(folder, |mode| mode | 0o011))
+    }
+
+    /// Lets this user traverse a folder of the server's, in addition to those who already may.
+    pub fn let_pass(&self, folder: &Path) -> io::Result<()> {
+        match self.is_own() {
+            true => Ok(()),
+            false => permissions::let_pass(folder, self.uid),
+        }
+    }
+
+    pub fn is_own(&self) -> bool {
+        self.uid == Uid::effective()
+    }
+
+    /// The same user, whose programs see this file as `/etc/hosts`.
+    pub fn seeing(&self, hosts: PathBuf) -> User {
+        User {
+            hosts: Some(hosts),
+            ..self.clone()
+        }
+    }
+
+    pub fn sees_names(&self) -> bool {
+        self.hosts.is_some()
+    }
+
+    /// Whether programs run as this user is described; if not, why.
+    pub async fn try_out(&self) -> Result<(), String> {
+        let is_kept =
+            self.is_own() && !self.uid.is_root() && inherited_capabilities() & NET_BIND_SERVICE != 0;
+        if is_kept {
+            return Err("they would lose the right to listen on ports below 1024".to_owned());
+        }
+        let mut command = environment::program("env");
+        command
+            .env("PATH", environment::path())
+            .args(self.words())
+            .arg("true");
+        match command.stdin(Stdio::null()).output().await {
+            Ok(output) if output.status.success() => Ok(()),
+            Ok(output) => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    /// The command prefix that runs a command as this user.
+    pub fn words(&self) -> Vec<String> {
+        let Some(hosts) = &self.hosts else {
+            return self.switch();
+        };
+        let words = |words: &[&str]| Vec::from_iter(words.iter().map(|word| (*word).to_owned()));
+        let hosts = hosts.to_string_lossy();
+        let mount = words(&["--mount", "--propagation=slave", "/bin/sh", "-c", MOUNT, &hosts]);
+        match Uid::effective().is_root() {
+            true => [words(&["unshare"]), mount, self.switch()].concat(),
+            // Others may mount only in a namespace of users of their own.
+            false => [
+                self.switch(),
+                words(&["unshare", "--map-current-user", "--keep-caps"]),
+                mount,
+                words(&["setpriv", "--inh-caps=-all", "--ambient-caps=-all"]),
+            ]
+            .concat(),
+        }
+    }
+
+    /// The command prefix that switches to this user, without this process's further privileges.
+    fn switch(&self) -> Vec<String> {
+        let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
+        if !self.is_own() {
+            let mut all: Vec<String> = words(&["setpriv", "--init-groups", "--no-new-privs"]);
+            all.push(format!("--reuid={}", self.uid));
+            all.push(format!("--regid={}", self.gid));
+            all.extend(words(&["--inh-caps=-all", "--ambient-caps=-all"]));
+            return all;
+        }
+        match inherited_capabilities() & !NET_BIND_SERVICE {
+            0 => Vec::new(),
+            _ => words(&[
+                "setpriv",
+                "--inh-caps=-all,+net_bind_service",
+                "--ambient-caps=-all,+net_bind_service",
+            ]),
+        }
+    }
+
+    /// Whether programs can run as this user, in `folder`.
+    fn check(&self, folder: &Path) -> Result<(), UserError> {
+        let words = self.words();
+        let tried = Command::new(&words[0])
+            .args(&words[1..])
+            .args(["test", "-x"])
+            .arg(folder)
+            .stdin(Stdio::null())
+            .output()?;
+        let user = self.name.clone();
+        let reason = String::from_utf8_lossy(&tried.stderr).trim().to_owned();
+        match tried.status.success() {
+            true => Ok(()),
+            false if reason.is_empty() => Err(UserError::Shut {
+                user,
+                folder: folder.to_owned(),
+            }),
+            false => Err(UserError::NotSwitched { user, reason }),
+        }
+    }
+
+    /// As [`User::give`], for a tree that may be large.
+    pub async fn hand_over(&self, folder: &Path) -> io::Result<()> {
+        let (user, folder) = (self.clone(), folder.to_owned());
+        let given = tokio::task::spawn_blocking(move || user.give(&folder));
+        given.await.unwrap_or_else(|error| Err(io::Error::other(error)))
+    }
+
+    /// Gives a folder with all that is in it to this user, unless it has that already.
+    pub fn give(&self, folder: &Path) -> io::Result<()> {
+        if self.is_own() || fs::metadata(folder)?.uid() == self.uid.as_raw() {
+            return Ok(());
+        }
+        self.give_all(Dir::open(folder, FOLDER, Mode::empty())?, 0)
+    }
+
+    fn give_all(&self, mut folder: Dir, depth: usize) -> io::Result<()> {
+        check_depth(depth)?;
+        let (uid, gid) = (Some(self.uid), Some(self.gid));
+        let names: nix::Result<Vec<CString>> = folder
+            .iter()
+            .map(|entry| Ok(entry?.file_name().to_owned()))
+            .collect();
+        for name in names? {
+            if matches!(name.as_bytes(), b"." | b"..") {
+                continue;
+            }
+            match Dir::openat(&folder, name.as_c_str(), FOLDER, Mode::empty()) {
+                Ok(inner) => self.give_all(inner, depth + 1)?,
+                Err(Errno::ENOTDIR | Errno::ELOOP) => {
+                    fchownat(&folder, name.as_c_str(), uid, gid, AtFlags::AT_SYMLINK_NOFOLLOW)?;
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        // Last, so that a folder which has its owner is done.
+        Ok(fchown(&folder, uid, gid)?)
+    }
+
+    /// Lets this user reopen the file behind a descriptor, as programs do with `/dev/stderr`.
+    pub fn give_file(&self, file: impl std::os::fd::AsFd) -> io::Result<()> {
+        match self.is_own() {
+            true => Ok(()),
+            false => Ok(fchown(file, Some(self.uid), Some(self.gid))?),
+        }
+    }
+}
+
+/// Chooses the user of builds and apps: where access is required, one who cannot read the server's files.
+#[derive(Clone)]
+pub struct Users {
+    /// The configured user.
+    set: Option<String>,
+    /// The folder of deployments in the server's directory.
+    folder: PathBuf,
+    /// Whether the cluster currently enforces access control.
+    requires_access: Arc<dyn Fn() -> bool + Send + Sync>,
+}
+
+impl fmt::Debug for Users {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Users")
+            .field("set", &self.set)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Users {
+    pub fn new(
+        set: Option<String>,
+        folder: PathBuf,
+        requires_access: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
+        Users {
+            set,
+            folder,
+            requires_access: Arc::new(requires_access),
+        }
+    }
+
+    /// The user as of now, once programs can run as that.
+    pub async fn ready(&self) -> Result<User, UserError> {
+        // A new cluster requires access before its log says so.
+        let here = self.folder.parent().map(Keys::are_required).transpose();
+        let here = here.map_err(io::Error::other)?.unwrap_or_default();
+        let apart = here || (self.requires_access)();
+        let (set, folder) = (self.set.clone(), self.folder.clone());
+        let found = tokio::task::spawn_blocking(move || User::ready(set.as_deref(), apart, &folder)).await;
+        found.unwrap_or_else(|error| Err(io::Error::other(error).into()))
+    }
+
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// Whether the server's own directory has what git would find at `path`, by links as well.
+    pub fn own_folder_has(&self, path: &Path) -> bool {
+        let own = self.folder.parent().and_then(|own| own.canonicalize().ok());
+        let Some(own) = own else { return false };
+        let suffixed = path.with_added_extension("git");
+        let found = [path.to_owned(), path.join(".git"), suffixed].map(|path| path.canonicalize());
+        // For a path that does not exist, the path itself decides.
+        path.starts_with(&own) || found.iter().flatten().any(|path| path.starts_with(&own))
+    }
+}
+
+/// Opens a folder, and no link to one.
+const FOLDER: OFlag = OFlag::O_RDONLY
+    .union(OFlag::O_DIRECTORY)
+    .union(OFlag::O_NOFOLLOW)
+    .union(OFlag::O_CLOEXEC);
+
+/// The capabilities that every child of this process inherits.
+fn inherited_capabilities() -> u64 {
+    match procfs::process::Process::myself().and_then(|process| process.status()) {
+        Ok(status) => status.capamb.unwrap_or_default(),
+        // Assume that there are privileges to drop, so that no app inherits them by accident.
+        Err(_) => !NET_BIND_SERVICE,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_user_that_is_set_comes_first() {
+        assert_eq!(User::choose(None, false).unwrap(), User::own());
+        let root = User::choose(Some("root"), true).unwrap();
+        assert_eq!((root.uid.as_raw(), root.gid.as_raw()), (0, 0));
+        let apart = User::choose(None, true).unwrap();
+        assert!(DEFAULTS.contains(&apart.name.as_str()), "{apart:?}");
+        let error = User::choose(Some("no such user"), false).unwrap_err();
+        assert!(error.to_string().contains("`no such user`"), "{error}");
+    }
+
+    #[test]
+    fn a_tree_is_handed_over_and_what_links_lead_to_is_not() {
+        if !Uid::effective().is_root() {
+            return;
+        }
+        let scratch = tempfile::tempdir().unwrap();
+        let (tree, other) = (scratch.path().join("tree"), scratch.path().join("key"));
+        fs::create_dir_all(tree.join("a/b")).unwrap();
+        fs::write(tree.join("a/b/file"), "").unwrap();
+        fs::write(&other, "").unwrap();
+        std::os::unix::fs::symlink(&other, tree.join("a/link")).unwrap();
+        std::os::unix::fs::symlink(scratch.path(), tree.join("a/folder")).unwrap();
+        let user = User::choose(Some("nobody"), true).unwrap();
+        user.give(&tree).unwrap();
+        for path in [&tree, &tree.join("a/b/file"), &tree.join("a/link")] {
+            let owner = fs::symlink_metadata(path).unwrap().uid();
+            assert_eq!(owner, user.uid.as_raw(), "{}", path.display());
+        }
+        for path in [scratch.path(), &other] {
+            assert_eq!(fs::metadata(path).unwrap().uid(), 0, "{}", path.display());
+        }
+
+        let ready = || User::ready(Some("nobody"), true, &scratch.path().join("data/apps"));
+        fs::create_dir_all(scratch.path().join("data/apps/git")).unwrap();
+        change_mode(scratch.path(), |_| 0o700).unwrap();
+        let error = ready().unwrap_err().to_string();
+        assert!(error.contains("chmod o+x"), "{error}");
+        change_mode(scratch.path(), |_| 0o711).unwrap();
+        assert_eq!(ready().unwrap(), user);
+    }
+}
