@@ -137,8 +137,8 @@ impl Task {
         self.failed_anew(error);
     }
 
-    /// Records an error; returns whether it differs from the last one, or has not counted as new for [`REPEAT_AFTER`].
-    pub(crate) fn failed_anew(&self, error: impl Display) -> bool {
+    /// Records an error; returns whether it differs from the last one, or has not counted as new for a minute.
+    pub fn failed_anew(&self, error: impl Display) -> bool {
         let text: String = error.to_string().chars().take(ERROR_CHARS_MAX).collect();
         let (mut now, at) = (self.0.now(), (self.0.clock)());
         let is_repeated = now.error.as_ref().is_some_and(|(last, _)| *last == text)

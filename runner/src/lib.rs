@@ -1,1 +1,49 @@
-//! Runs the assignment of one node and reports on it.
+//! Runs the [`Assignment`] of one node and sends [`Report`]s about it.
+//!
+//! A [`Runner`] never decides what should run, and has no access to the replicated state or the log. It reaches the servers through
+//! a [`Link`], which carries only plain data, so its host needs no replica.
+//!
+//! An assignment may be stale. Reports are therefore fenced, and the runner gets a linearizable confirmation before it renews a
+//! lease, stops an instance that is missing from the assignment, or removes or replaces files.
+
+mod artifacts;
+mod assignment;
+mod backup_quota;
+mod backups;
+mod cleanup;
+mod commands;
+mod data;
+mod disk_space;
+mod environment;
+mod failure;
+mod health;
+mod in_flight;
+mod jobs;
+mod lease;
+mod link;
+mod logs;
+mod monitor;
+mod private_names;
+mod programs;
+mod reconcile;
+mod report;
+mod runner;
+mod scratch;
+mod sources;
+mod steps;
+mod stop;
+#[cfg(test)]
+mod tests;
+
+pub use artifacts::source_inputs;
+pub use assignment::{
+    AssignedApp, AssignedRelease, AssignedStep, Assignment, CatalogEntry, DataLocation, DataTask,
+};
+pub use backup_quota::BackupQuota;
+pub use in_flight::InFlight;
+pub use lease::{COMMAND as GUARD, guard};
+pub use link::{Call, InstanceRecord, Link, LocalIngress, Retention};
+pub use logs::request_log;
+pub use monitor::Usage;
+pub use report::{Receipt, Report, StepId};
+pub use runner::{Config, Dependencies, Runner, Settings, instances_directory};

@@ -35,6 +35,7 @@ use onward_servers_boot as boot;
 use onward_servers_console as console;
 use onward_servers_dhcp as dhcp;
 use onward_servers_dns as dns;
+use onward_servers_git::Repositories;
 use onward_servers_ingress::Drain;
 use onward_servers_tftp as tftp;
 use onward_servers_zeo as zeo;
@@ -123,11 +124,19 @@ impl Bound {
         let queries = dns::Queries::new(&own.dns, context())?;
         onward_access::use_ring();
         let controllers = Arc::new(power::Controllers::new(own.bmc.clone(), context()));
+        let apps_config = own.deployments();
+        let apps_directory = apps_config.data_dir.join(deployments::FOLDER);
+        let repositories = Arc::new(Repositories::new(
+            &apps_directory,
+            context().reader,
+            files.clone(),
+        )?);
         let apps = Arc::new(Deployments::new(
-            &own.deployments(),
+            &apps_config,
             context(),
             node.members.clone(),
             files.clone(),
+            repositories.clone(),
         )?);
         let schedule = Arc::new(backups::Service::new(
             context(),
@@ -217,7 +226,7 @@ impl Bound {
             logs: Some(apps.logs()),
             commands: Some(apps.commands()),
             apps: Some(apps.apps()),
-            repositories: Some(apps.repositories()),
+            repositories: Some(repositories),
             https: Some(https),
             controllers: Some(controllers),
             names: Some(Arc::new(queries.clone())),

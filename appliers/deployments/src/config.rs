@@ -1,8 +1,8 @@
 //! The sections `[ingress]`, `[git]` and `[apps]` of a node's settings, and the flags that override them.
 
-use crate::limits::AppLimits;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use onward_access::Networks;
+use onward_runner_host::limits::AppLimits;
 use onward_servers_ingress::published::Permitted;
 use onward_servers_ingress::{Settings, loopback};
 use serde::{Deserialize, Serialize};
@@ -219,11 +219,15 @@ impl Config {
         }
     }
 
-    pub(crate) fn builds_kept(&self) -> usize {
-        self.apps.builds_kept.unwrap_or(BUILDS_KEPT) as usize
+    pub(crate) fn runner_settings(&self) -> onward_runner::Settings {
+        onward_runner::Settings {
+            builds_kept: self.apps.builds_kept.unwrap_or(BUILDS_KEPT) as usize,
+            limits: self.app_limits(),
+            lost_after: self.lost_after(),
+        }
     }
 
-    pub(crate) fn app_limits(&self) -> AppLimits {
+    fn app_limits(&self) -> AppLimits {
         AppLimits {
             memory_mib: self.apps.memory_max_mib,
             pids: self.apps.pids_max.unwrap_or(PIDS_MAX),

@@ -1,62 +1,59 @@
-//! Rolls deployments forward onto processes: git, builds, the process driver, the ingress, and the loop of plan, act
-//! and report that ties them together.
+//! Deployments on a server.
 //!
-//! [`Deployments`] has all of it on one node. It never decides what should run: it reads that from the log,
-//! works towards it and reports. Everything on disk is below `apps` in the node's directory: git caches, built trees, and a
-//! folder for each instance with its handle and log; but for the data of apps, which belong to the machine.
+//! On the leader, the `scheduler` decides what runs where, and `pushes` deploys new commits. On every server, `link` derives the
+//! node's assignment for its [`Runner`] and turns the runner's reports into commands. [`Deployments`] connects these and the ingress.
+//!
+//! Sources, builds and instances are stored below `apps` in the node's directory. The data of apps belong to the machine.
 
-mod archive;
-mod build;
-mod commands;
+mod archives;
 pub mod config;
-mod data;
-mod diagnosis;
-pub mod driver;
-mod elsewhere;
-mod environment;
-mod exchange;
-mod git;
-mod health;
-mod launch;
-mod lease;
-mod limits;
-mod logs;
-mod passage;
-mod private;
-mod procfile;
+mod link;
+mod local_apps;
 mod pushes;
-mod report;
-mod rollout;
-mod snapshot;
+mod request_logs;
+mod scheduler;
+mod schedules;
+mod state;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
 mod tests;
-mod user;
-mod vitals;
 
-use config::DriverKind;
 pub use config::{Config, FOLDER};
-use driver::container::{ContainerDriver, Engine, Images};
-use driver::process::ProcessDriver;
-use driver::site::SiteDriver;
-use driver::{Driver, DriverError, Drivers};
-use exchange::Exchange;
-use git::{GitError, Logins, Ssh};
-pub use lease::{COMMAND as GUARD, guard};
+pub use onward_runner::{GUARD, guard};
+
+use archives::ArchiveCleanup;
+use config::DriverKind;
+use link::ReplicaLink;
+use local_apps::{LocalApps, LocalCommands};
 use onward_node::applier::drive;
-use onward_node::{Apps, Commands, Files, Listener, Live, Logs, Members, NodeContext, Repositories, Secrets};
+use onward_node::{Apps, Commands, Files, Listener, Live, Logs, Members, NodeContext, Secrets};
+use onward_runner::{Dependencies, LocalIngress, Runner, Settings, instances_directory};
+use onward_runner_builds::Images;
+use onward_runner_drivers::container::{ContainerDriver, Engine};
+use onward_runner_drivers::process::ProcessDriver;
+use onward_runner_drivers::site::SiteDriver;
+use onward_runner_drivers::{DriverError, InstanceId, Registry};
+use onward_runner_git::{self as git, Git, GitError, HostedRepositories, Logins, Ssh};
+use onward_runner_host::data::Store;
+use onward_runner_host::permissions;
+use onward_runner_host::user::Users;
 use onward_servers_ingress::published::{Permitted, Published};
 use onward_servers_ingress::reach::Reach;
-use onward_servers_ingress::{Drain, Ingress};
-use onward_statemachine::Actor;
-pub use passage::close;
+use onward_servers_ingress::{Drain, HEADERS_MAX, Ingress};
+use onward_statemachine::{Revision, access};
+use pushes::Pushes;
+use scheduler::{LostAfter, Scheduler};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+
+/// The author of the scheduler's commands and of a runner's reports.
+const ACTOR: &str = "applier:deployments@{node}";
+const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Why deployments could not be started on this node.
 #[derive(Debug, thiserror::Error)]
@@ -82,31 +79,111 @@ pub fn check(config: &Config) -> Result<(), StartError> {
     Ok(())
 }
 
+/// Restricts the directories of the node and its apps to the users that need them.
+pub fn close(config: &Config) -> std::io::Result<()> {
+    permissions::close(
+        &config.data_dir,
+        &config::folder(&config.data_dir),
+        &config.apps_data_dir(),
+    )
+}
+
 /// Deployments on this node.
 pub struct Deployments {
     context: NodeContext,
-    worker: Arc<rollout::Worker>,
+    directory: PathBuf,
+    local: Arc<LocalApps>,
+    git: Arc<Git>,
     containers: ContainerDriver,
+    registry_logins: Live<Option<Logins>>,
+    settings: Live<Settings>,
+    lost_after: LostAfter,
     permitted: Live<Permitted>,
-    report: report::Report,
 }
 
 impl Deployments {
-    /// Prepares the folders and drivers. Nothing runs yet.
+    /// Prepares the directories and drivers. Nothing runs yet.
     pub fn new(
         config: &Config,
         context: NodeContext,
         members: Arc<dyn Members>,
         files: Arc<dyn Files>,
+        repositories: Arc<dyn HostedRepositories>,
     ) -> Result<Self, StartError> {
-        let (worker, containers) = worker(config, &context, members, files)?;
-        let permitted = Live::new(config.published_ports());
+        let directory = config::folder(&config.data_dir);
+        let directory = std::path::absolute(&directory).map_err(unusable(&directory))?;
+        std::fs::create_dir_all(&directory).map_err(unusable(&directory))?;
+        let data = config.apps_data_dir();
+        let store = Store::new(std::path::absolute(&data).map_err(unusable(&data))?);
+        let status = context.cluster.status();
+
+        let kind = config.apps.driver.unwrap_or_default();
+        let engine = match kind {
+            DriverKind::Process => Engine::none(),
+            DriverKind::Auto | DriverKind::Docker => Engine::new(config.apps.docker_host.clone()),
+        };
+        let instances = instances_directory(&directory);
+        let scope = format!("{}/{}/", status.cluster_id, status.node);
+        let listen = config.instance_address();
+        let containers =
+            ContainerDriver::new(engine.clone(), instances.clone(), store.clone(), scope.clone());
+        let processes = ProcessDriver::new(instances.clone(), store.clone(), listen, scope)
+            .available(kind != DriverKind::Docker);
+        let sites = SiteDriver::new(instances.clone(), listen, HEADERS_MAX);
+        let drivers = Registry::new(
+            instances,
+            vec![Arc::new(processes), Arc::new(containers.clone()), Arc::new(sites)],
+        );
+
+        let reader = Arc::clone(&context.reader);
+        let users = Users::new(config.apps.user.clone(), directory.clone(), move || {
+            reader.read(|view| access::is_required(view))
+        });
+        let git = Git::new(directory.join(git::DIRECTORY));
+        let git = Arc::new(git.read_by(users.clone()).with_hosted(repositories));
+        let images = Images::new(engine, status.cluster_id);
+        let registry_logins = images.logins.clone();
+        let reach = Reach::new(status.node, Arc::clone(&members), Arc::clone(&context.reader));
+        let ingress = Ingress::new(config.ingress_settings(), Arc::clone(&context.reader), reach);
+        let settings = Live::new(config.runner_settings());
+        let runner = Runner::new(
+            onward_runner::Config {
+                cluster: status.cluster_id,
+                node: status.node,
+                directory: directory.clone(),
+                zone: config.zone.clone(),
+                exposes_instances: config.ingress.instance_address.is_some(),
+                guard: config.guard.clone(),
+            },
+            Dependencies {
+                link: Arc::new(ReplicaLink::new(status.node, &context)),
+                settings: settings.clone(),
+                drivers: Arc::new(drivers),
+                git: Arc::clone(&git),
+                ingress: Arc::new(ServerIngress(ingress.clone())),
+                images,
+                users,
+                store,
+                files,
+                members,
+            },
+        );
         let deployments = Deployments {
-            report: report::Report::new(Arc::clone(&worker)),
+            local: Arc::new(LocalApps {
+                runner: Arc::new(runner),
+                ingress,
+                ingress_address: Live::default(),
+                published: Live::default(),
+                port_errors: Live::default(),
+            }),
+            lost_after: LostAfter::new(config.lost_after()),
+            permitted: Live::new(config.published_ports()),
             context,
-            worker,
+            directory,
+            git,
             containers,
-            permitted,
+            registry_logins,
+            settings,
         };
         deployments.configure(config)?;
         Ok(deployments)
@@ -124,43 +201,37 @@ impl Deployments {
                 secrets: secrets.clone().ok_or(StartError::NoSecrets)?,
             }),
         };
-        self.worker.git.log_in_with(logins, ssh);
-        self.worker.images.logins.set(registries);
-        self.worker.builds_kept.set(config.builds_kept());
-        self.worker.limits.set(config.app_limits());
-        self.worker.leases.set_lost_after(config.lost_after());
-        self.worker.ingress.configure(config.ingress_settings());
+        self.git.log_in_with(logins, ssh);
+        self.registry_logins.set(registries);
+        self.lost_after.set(config.lost_after());
+        self.settings.set(config.runner_settings());
+        self.local.ingress.configure(config.ingress_settings());
         self.permitted.set(config.published_ports());
         Ok(())
     }
 
     /// The output of the instances and builds of this node.
     pub fn logs(&self) -> Arc<dyn Logs> {
-        Arc::new(logs::LocalLogs {
-            driver: Arc::clone(&self.worker.driver),
-            builds: builds(&self.worker.folder, &self.context),
-            folder: self.worker.folder.clone(),
-        })
+        self.local.runner.logs()
     }
 
     /// Runs commands in the apps of this node.
     pub fn commands(&self) -> Arc<dyn Commands> {
-        Arc::new(commands::Starter(Arc::clone(&self.worker)))
+        Arc::new(LocalCommands {
+            node: self.context.cluster.status().node,
+            reader: Arc::clone(&self.context.reader),
+            runner: Arc::clone(&self.local.runner),
+        })
     }
 
     /// What this node knows of apps beyond the log.
     pub fn apps(&self) -> Arc<dyn Apps> {
-        Arc::new(self.report.clone())
-    }
-
-    /// The repositories that the cluster keeps.
-    pub fn repositories(&self) -> Arc<dyn Repositories> {
-        self.worker.clone()
+        self.local.clone()
     }
 
     /// The ingress of this node.
     pub fn ingress(&self) -> &Ingress {
-        &self.worker.ingress
+        &self.local.ingress
     }
 
     /// Starts the ingress and the loops, which end at `stop`; instances go on running. The ingress is to be drained before.
@@ -170,136 +241,71 @@ impl Deployments {
         drain: Drain,
         stop: CancellationToken,
     ) -> [JoinHandle<()>; 2] {
-        let (context, worker, containers) = (
-            self.context.clone(),
-            Arc::clone(&self.worker),
-            self.containers.clone(),
-        );
+        let context = self.context.clone();
+        let local = Arc::clone(&self.local);
+        let directory = self.directory.clone();
         let published = Published {
             permitted: self.permitted.clone(),
-            private: worker.names.address,
-            gateways: containers.gateways(),
-            listening: self.report.published.clone(),
-            errors: self.report.port_errors.clone(),
+            private: local.runner.private_address(),
+            gateways: self.containers.gateways(),
+            listening: local.published.clone(),
+            errors: local.port_errors.clone(),
             cluster: context.cluster.status().cluster_id.to_string(),
             reader: Arc::clone(&context.reader),
-            reach: worker.ingress.reach(),
+            reach: local.ingress.reach(),
         };
-        self.report.ingress.set(Some(ingress.address()));
-        let vitals = vitals::Vitals::new(Arc::clone(&worker), self.report.usage.clone());
+        local.ingress_address.set(Some(ingress.address()));
+        let scheduler = Scheduler::new(Arc::clone(&context.reader), self.lost_after.clone());
+        let pushes = Pushes::new(
+            Arc::clone(&self.git),
+            Arc::clone(&context.reader),
+            Arc::clone(&context.proposer),
+        );
         let serves = context.tasks.add_server(
             "ingress",
             [ingress.address()]
                 .into_iter()
-                .chain(worker.ingress.tls_listens())
+                .chain(local.ingress.tls_listens())
                 .collect(),
         );
         let publishes = context.tasks.add("published ports", Vec::new());
         [
-            tokio::spawn(worker.ingress.clone().serve(ingress, drain, serves, stop.clone())),
+            tokio::spawn(local.ingress.clone().serve(ingress, drain, serves, stop.clone())),
             tokio::spawn(async move {
+                local
+                    .runner
+                    .adopt_build_logs(&context.reader.read(state::build_inputs));
                 tokio::select! {
+                    // The runner comes first: it removes unfinished git fetches before `pushes` starts new ones.
+                    biased;
                     () = stop.cancelled() => {}
-                    () = drive(rollout::Rollouts::new(Arc::clone(&worker)), context.clone()) => {}
-                    () = worker.leases.keep(&worker) => {}
-                    () = containers.watch() => {}
-                    () = drive(vitals, context.clone()) => {}
-                    () = Box::pin(drive(pushes::Pushes::new(Arc::clone(&worker)), context.clone())) => {}
-                    () = logs::keep_time(&worker) => {}
+                    () = local.runner.run(&context.tasks) => {}
+                    () = drive(scheduler, context.clone()) => {}
+                    () = Box::pin(drive(pushes, context.clone())) => {}
+                    () = drive(ArchiveCleanup::new(), context.clone()) => {}
+                    () = request_logs::write(&*context.reader, &local.ingress, &directory) => {}
                     () = published.run(publishes) => {}
-                    () = drive(rollout::Cleanup::new(Arc::clone(&worker)), context) => {}
                 }
             }),
         ]
     }
 }
 
-/// The builds of this node, below the folder of deployments.
-fn builds(folder: &Path, context: &NodeContext) -> build::Builds {
-    let status = context.cluster.status();
-    build::Builds::new(
-        folder.join("builds"),
-        format!("{}/{}", status.cluster_id, status.node),
-    )
+struct ServerIngress(Ingress);
+
+impl LocalIngress for ServerIngress {
+    fn domain(&self) -> Option<String> {
+        self.0.domain()
+    }
+
+    fn has_drained(&self, id: &InstanceId, revision: Revision) -> bool {
+        self.0.revision() >= revision && self.0.in_flight(&id.app, id.ordinal) == 0
+    }
 }
 
 fn unusable(folder: &Path) -> impl FnOnce(std::io::Error) -> StartError + use<> {
     let folder = folder.to_owned();
     move |error| StartError::Folder { folder, error }
-}
-
-/// Puts together what carries out the actions of this node, and its driver of containers.
-fn worker(
-    config: &Config,
-    context: &NodeContext,
-    members: Arc<dyn Members>,
-    files: Arc<dyn Files>,
-) -> Result<(Arc<rollout::Worker>, ContainerDriver), StartError> {
-    let folder = config::folder(&config.data_dir);
-    let folder = std::path::absolute(&folder).map_err(unusable(&folder))?;
-    std::fs::create_dir_all(&folder).map_err(unusable(&folder))?;
-    let data = config.apps_data_dir();
-    let data = data::Store::new(std::path::absolute(&data).map_err(unusable(&data))?);
-    let status = context.cluster.status();
-    let (cluster_id, node) = (status.cluster_id, status.node);
-    let runs = config.apps.driver.unwrap_or_default();
-    let engine = match runs {
-        DriverKind::Process => Engine::none(),
-        DriverKind::Auto | DriverKind::Docker => Engine::new(config.apps.docker_host.clone()),
-    };
-    let (instances, scope) = (instances_folder(&folder), format!("{cluster_id}/{node}/"));
-    let containers = ContainerDriver::new(engine.clone(), instances.clone(), data.clone(), scope);
-    let listen = config.instance_address();
-    let driver: Arc<dyn Driver> = Arc::new(Drivers {
-        processes: ProcessDriver::new(instances, data.clone(), listen, cluster_id, node),
-        containers: containers.clone(),
-        sites: SiteDriver::new(instances_folder(&folder), listen),
-    });
-    let images = Images::new(engine, cluster_id);
-    let exchange = Exchange::new(Arc::clone(&members), builds(&folder, context), images.clone());
-    let reach = Reach::new(node, members, Arc::clone(&context.reader));
-    let router = Ingress::new(config.ingress_settings(), Arc::clone(&context.reader), reach);
-    let users = user::Users::new(
-        config.apps.user.clone(),
-        folder.clone(),
-        Arc::clone(&context.reader),
-    );
-    let worker = rollout::Worker {
-        node,
-        actor: Actor::new(&format!("applier:deployments@{node}")),
-        git: git::Git::new(folder.join("git"))
-            .read_by(users.clone())
-            .mirroring(git::Mirrors {
-                folder: folder.join(git::MIRRORS),
-                reader: context.reader.clone(),
-                files: files.clone(),
-            }),
-        builds: builds(&folder, context),
-        images,
-        exchange,
-        driver,
-        data,
-        shown: config.ingress.instance_address.is_some(),
-        runs,
-        leases: lease::Leases::new(folder.clone(), config.lost_after(), config.guard.clone()),
-        users,
-        names: private::Names::new(
-            &instances_folder(&folder),
-            &format!("{cluster_id}/{node}"),
-            &config.zone,
-        ),
-        frozen: Default::default(),
-        builds_kept: Live::new(config.builds_kept()),
-        limits: Live::new(config.app_limits()),
-        folder,
-        ingress: router,
-        proposer: context.proposer.clone(),
-        reader: context.reader.clone(),
-        cluster: context.cluster.clone(),
-        files,
-        secrets: context.secrets.clone(),
-    };
-    Ok((Arc::new(worker), containers))
 }
 
 /// Where git finds logins for https, and keys for ssh.
@@ -327,12 +333,8 @@ fn git_credentials(
     Ok((logins, ssh))
 }
 
-fn instances_folder(folder: &Path) -> PathBuf {
-    folder.join("instances")
-}
-
 /// Ends every instance that a node which has stopped left running on this machine: for clusters whose end is the end
 /// of all that they ran. `data_dir` is the node's directory.
 pub async fn stop_instances(data_dir: &Path, grace: Duration) -> Result<(), DriverError> {
-    driver::process::stop_all(&instances_folder(&config::folder(data_dir)), grace).await
+    onward_runner_drivers::stop_all(&instances_directory(&config::folder(data_dir)), grace).await
 }

@@ -1,19 +1,19 @@
 //! Shared helpers for the tests of this crate.
 
-use crate::driver::procfs;
-use crate::rollout::Worker;
 use crate::{Config, Deployments, Drain, config};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper_util::rt::TokioIo;
-use onward_node::applier::{Applier, Pass};
 use onward_node::membership::{Change, ChangeError, Changed};
 use onward_node::testing::{Alone, SingleNode};
 use onward_node::{
     BoxFuture, Cluster, ClusterStatus, Files, FilesError, Metric, NodeContext, Proposal, ProposeError,
     Proposer, Reader, Tasks,
 };
-use onward_statemachine::deployments::apps::{self, Health, Name, Probe, Route, Source, SourceId, Spec};
+pub(crate) use onward_runner_git::testing::Repository;
+use onward_runner_host::processes;
+use onward_servers_git::Repositories;
+use onward_statemachine::deployments::apps::{self, Health, Name, Probe, Route, Source, Spec};
 use onward_statemachine::deployments::instances::{
     self, Instance, Reply as InstancesReply, Rollout, RolloutNumber, Serving, Step,
 };
@@ -268,7 +268,7 @@ impl Bed {
         }
     }
 
-    fn context(&self) -> NodeContext {
+    pub(crate) fn context(&self) -> NodeContext {
         NodeContext {
             proposer: Arc::new(BedProposer(Arc::clone(&self.log))),
             reader: self.reader(),
@@ -278,25 +278,26 @@ impl Bed {
         }
     }
 
-    /// The worker of a node on which nothing runs by itself.
-    pub(crate) fn worker(&self) -> Arc<Worker> {
-        crate::worker(&self.config(), &self.context(), Arc::new(Alone), self.files())
-            .unwrap()
-            .0
-    }
-
-    /// A pass for an applier, on a node that leads.
-    pub(crate) fn pass<A: Applier>(&self) -> Pass {
-        let mut pass = Arc::new(SingleNode::new()).pass::<A>();
-        (pass.context, pass.status) = (self.context(), self.log.status());
-        pass
+    /// A node that is not started yet.
+    pub(crate) fn deployments(&self) -> Deployments {
+        let repositories = Repositories::new(&self.path("node/apps"), self.reader(), self.files()).unwrap();
+        Deployments::new(
+            &self.config(),
+            self.context(),
+            Arc::new(Alone),
+            self.files(),
+            Arc::new(repositories),
+        )
+        .unwrap()
     }
 
     pub(crate) async fn start(&self) -> Node {
+        self.start_with(&self.deployments()).await
+    }
+
+    pub(crate) async fn start_with(&self, deployments: &Deployments) -> Node {
         let ingress = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let ingress_addr = ingress.local_addr().unwrap();
-        let deployments =
-            Deployments::new(&self.config(), self.context(), Arc::new(Alone), self.files()).unwrap();
         let ingress = onward_node::Listener::of(ingress_addr, ingress);
         let tasks = deployments.start(ingress, Drain::default(), CancellationToken::new());
         Node { ingress_addr, tasks }
@@ -398,13 +399,13 @@ impl Bed {
     }
 
     /// Every living process of this bed's instances.
-    pub(crate) fn processes(&self) -> Vec<procfs::Pid> {
-        let marked = procfs::marked(&format!("ONWARD_INSTANCE={}/", self.log.cluster_id));
+    pub(crate) fn processes(&self) -> Vec<processes::Pid> {
+        let marked = processes::marked(&format!("ONWARD_INSTANCE={}/", self.log.cluster_id));
         marked.iter().map(|process| process.process).collect()
     }
 
     pub(crate) fn instances_running(&self) -> usize {
-        let marked = procfs::marked(&format!("ONWARD_INSTANCE={}/", self.log.cluster_id));
+        let marked = processes::marked(&format!("ONWARD_INSTANCE={}/", self.log.cluster_id));
         marked.iter().filter(|process| process.leads()).count()
     }
 
@@ -453,52 +454,9 @@ impl Bed {
 impl Drop for Bed {
     /// Ends whatever a failed test leaves running.
     fn drop(&mut self) {
-        for left in procfs::marked(&format!("ONWARD_INSTANCE={}/", self.log.cluster_id)) {
+        for left in processes::marked(&format!("ONWARD_INSTANCE={}/", self.log.cluster_id)) {
             let group = nix::unistd::Pid::from_raw(left.group.cast_signed());
             let _ = nix::sys::signal::killpg(group, nix::sys::signal::Signal::SIGKILL);
         }
-    }
-}
-
-/// A git repository with a work tree.
-pub(crate) struct Repository {
-    folder: PathBuf,
-}
-
-impl Repository {
-    pub(crate) fn new(folder: PathBuf) -> Self {
-        std::fs::create_dir_all(&folder).unwrap();
-        let repository = Repository { folder };
-        repository.git(&["init", "--quiet", "--initial-branch=main"]);
-        repository
-    }
-
-    pub(crate) fn url(&self) -> String {
-        format!("file://{}", self.folder.display())
-    }
-
-    pub(crate) fn git(&self, arguments: &[&str]) -> String {
-        let output = std::process::Command::new("git")
-            .args(["-c", "user.name=test", "-c", "user.email=test@example.org"])
-            .args(arguments)
-            .current_dir(&self.folder)
-            .env("GIT_CONFIG_GLOBAL", "/dev/null")
-            .env("GIT_CONFIG_NOSYSTEM", "1")
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "git {arguments:?}: {output:?}");
-        String::from_utf8(output.stdout).unwrap().trim().to_owned()
-    }
-
-    /// Writes files and commits them.
-    pub(crate) fn commit(&self, files: &[(&str, &str)]) -> SourceId {
-        for (name, content) in files {
-            let path = self.folder.join(name);
-            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-            std::fs::write(path, content).unwrap();
-        }
-        self.git(&["add", "--all"]);
-        self.git(&["commit", "--quiet", "--message", "change"]);
-        SourceId::parse(&self.git(&["rev-parse", "HEAD"])).unwrap()
     }
 }

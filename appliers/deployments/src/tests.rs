@@ -1,9 +1,9 @@
 //! All of it at work: a real repository, real processes, real requests, and one node's log in memory.
 
-use crate::build::Builds;
-use crate::rollout::needed;
+use crate::link::queries::needed_builds;
 use crate::testing::{Bed, Repository, SERVER, get, spec};
 use onward_node::testing::Alone;
+use onward_runner_builds::Builds;
 use onward_servers_ingress::reach::Reach;
 use onward_servers_ingress::{Ingress, Settings};
 use onward_statemachine::NodeId;
@@ -283,7 +283,9 @@ async fn instances_outlive_the_node_and_are_found_again() {
     let trees = || std::fs::read_dir(bed.path("node/apps/builds")).unwrap().count();
     let tidy = async || {
         let builds = Builds::new(bed.path("node/apps/builds"), "test".to_owned());
-        builds.keep_only(|| bed.read(|view| needed(view, 5))).await;
+        builds
+            .keep_only(|| async { Some(bed.read(|view| needed_builds(view, 5))) })
+            .await;
     };
     tidy().await;
     assert_eq!(trees(), 1);
@@ -387,4 +389,39 @@ async fn a_crash_at_any_report_changes_nothing() {
             }
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn passes_deploy_an_app_and_remove_its_source_once_it_is_deleted() {
+    let bed = Bed::new();
+    let repository = bed.repository();
+    repository.commit(&[("server.py", SERVER), ("version", "one")]);
+    bed.declare("web", spec(&repository)).await;
+    let deployments = bed.deployments();
+    let node = bed.start_with(&deployments).await;
+    let number = bed.deploy("web").await;
+    bed.until_step("web", number, Step::Done).await;
+    assert_eq!(bed.instances_running(), 1);
+
+    let caches_after_cleanup = async || {
+        deployments.local.runner.remove_unneeded().await.unwrap();
+        let entries = std::fs::read_dir(bed.path("node/apps/git")).unwrap().flatten();
+        entries
+            .filter(|entry| entry.path().extension().is_some_and(|end| end == "git"))
+            .count()
+    };
+    assert_eq!(caches_after_cleanup().await, 1);
+    let name = apps::Name("web".into());
+    bed.apps(apps::Command::Delete {
+        name: name.clone(),
+        expect: None,
+    })
+    .await;
+    bed.until("the app is forgotten", || {
+        bed.read(|view| apps::get(view, &name)).is_none()
+    })
+    .await;
+    assert_eq!((bed.instances_running(), caches_after_cleanup().await), (0, 0));
+    drop(deployments);
+    bed.crash(node).await;
 }

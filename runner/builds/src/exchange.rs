@@ -33,13 +33,13 @@ pub struct Exchange {
 }
 
 struct BuildServer {
-    builds: Builds,
+    builds: Arc<Builds>,
     images: Images,
 }
 
 impl Exchange {
     /// Also serves this node's builds to the other nodes.
-    pub fn new(members: Arc<dyn Members>, builds: Builds, images: Images) -> Self {
+    pub fn new(members: Arc<dyn Members>, builds: Arc<Builds>, images: Images) -> Self {
         let server = Arc::new(BuildServer { builds, images });
         members.serve(
             SERVICE,

@@ -1,0 +1,162 @@
+//! Releases the source archives that no release needs, and the backups that have expired.
+
+use onward_node::Freshness;
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_statemachine::deployments::{apps, data, instances, releases};
+use onward_statemachine::files::{self, Digest};
+use onward_statemachine::{Command, Fault, View};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::Instant;
+
+pub(crate) struct ArchiveCleanup {
+    first_due: Instant,
+}
+
+impl ArchiveCleanup {
+    pub(crate) fn new() -> Self {
+        ArchiveCleanup {
+            first_due: Instant::now() + Self::INTERVAL,
+        }
+    }
+}
+
+impl Applier for ArchiveCleanup {
+    const NAME: &'static str = "archive cleanup";
+    const ACTOR: &'static str = crate::ACTOR;
+    const SCOPE: Scope = Scope::Leader;
+    const INTERVAL: Duration = Duration::from_secs(600);
+    const PROPOSE_DEADLINE: Duration = crate::PROPOSE_DEADLINE;
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        if Instant::now() >= self.first_due {
+            release(pass)
+                .await
+                .map_err(|error| format!("archives that nothing needs stay until the next look: {error}"))?;
+        }
+        Ok(Next::new("waits"))
+    }
+}
+
+async fn release(pass: &Pass) -> Result<(), PassError> {
+    pass.context.reader.barrier(Freshness::Linearizable).await?;
+    for holder in pass.read(unneeded) {
+        pass.propose(Command::Files(files::Command::Release { holder }))
+            .await?;
+    }
+    Ok(())
+}
+
+/// The holders of archives that no release has. An app with a rollout under way keeps all: it may be about to need one.
+fn unneeded(view: &dyn View) -> Result<Vec<String>, Fault> {
+    let mut needed = BTreeSet::new();
+    let mut busy = BTreeSet::new();
+    for (app, _) in apps::list(view, None, usize::MAX)?.items {
+        if instances::serving(view, &app)?.is_some_and(|serving| serving.rollout.is_some()) {
+            busy.insert(format!("{}{app}/", apps::ARCHIVE_HOLDERS));
+            continue;
+        }
+        for (_, release) in releases::list(view, &app, None, usize::MAX)?.items {
+            let digest = release.commit.as_str().parse::<Digest>();
+            needed.extend(digest.map(|digest| apps::archive_holder(&app, digest)));
+        }
+    }
+    let mut holders = files::holders(view, apps::ARCHIVE_HOLDERS)?;
+    holders.retain(|holder| {
+        let (app, _) = holder.split_at(holder.rfind('/').map_or(0, |slash| slash + 1));
+        !needed.contains(holder) && !busy.contains(app)
+    });
+    let mut dropped = files::holders(view, data::HOLDERS)?;
+    for (app, backups) in data::all_backups(view)? {
+        // A backup that is being made may have the content of one that was dropped.
+        let prefix = format!("{}{app}/", data::HOLDERS);
+        dropped.retain(|holder| !(backups.asked.is_some() && holder.starts_with(&prefix)));
+        dropped.retain(|holder| {
+            backups
+                .kept
+                .iter()
+                .all(|backup| data::holder(&app, backup.digest) != *holder)
+        });
+    }
+    Ok([holders, dropped].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{Bed, SERVER, spec};
+    use onward_statemachine::deployments::FEATURE_LEVEL;
+    use onward_statemachine::deployments::apps::{Name, Source};
+    use onward_statemachine::deployments::instances::Step;
+    use onward_statemachine::system;
+
+    /// Puts a source that says `version` where the app has it.
+    async fn put(bed: &Bed, version: &str) -> Digest {
+        let path = bed.path("archive");
+        let mut archive = tar::Builder::new(std::fs::File::create(&path).unwrap());
+        for (name, text) in [("server.py", SERVER), ("version", version)] {
+            let mut header = tar::Header::new_gnu();
+            header.set_size(text.len() as u64);
+            header.set_mode(0o644);
+            archive.append_data(&mut header, name, text.as_bytes()).unwrap();
+        }
+        archive.finish().unwrap();
+        let (digest, size) = bed.files().add(&path).await.unwrap();
+        let put = files::Command::Put {
+            name: "web.tar".into(),
+            digest,
+            size,
+            expect: None,
+            quota: None,
+        };
+        bed.propose(Command::Files(put)).await;
+        digest
+    }
+
+    #[tokio::test]
+    async fn archives_stay_for_as_long_as_a_release_has_them() {
+        let bed = Bed::new();
+        let level = system::Command::RaiseFeatureLevel { level: FEATURE_LEVEL };
+        bed.propose(Command::System(level)).await;
+        let node = bed.start().await;
+        let mut spec = spec(&bed.repository());
+        spec.source = Source::of_archive("web.tar");
+        bed.declare("web", spec).await;
+        let mut archives = Vec::new();
+        for version in ["one", "two"] {
+            archives.push(put(&bed, version).await);
+            let rollout = bed.deploy("web").await;
+            bed.until_step("web", rollout, Step::Done).await;
+            bed.until_get(&node, "web.test", (200, version)).await;
+        }
+        let web = Name("web".into());
+        let holders = || bed.read(|view| files::holders(view, apps::ARCHIVE_HOLDERS)).len();
+        assert_eq!((holders(), bed.read(unneeded)), (2, Vec::new()));
+
+        // The archives of a failed deploy, and of a deleted app.
+        let mut left = Vec::new();
+        for app in ["web", "gone"] {
+            let (holder, digest) = (format!("app/{app}/{}", Digest([7; 32])), archives[0]);
+            let size = bed.read(|view| files::content(view, &digest)).unwrap().size;
+            let hold = files::Command::Hold {
+                holder: holder.clone(),
+                digest,
+                size,
+                quota: None,
+            };
+            bed.propose(Command::Files(hold)).await;
+            left.push(holder);
+        }
+        left.sort();
+        assert_eq!(bed.read(unneeded), left);
+
+        let name = web.clone();
+        bed.apps(apps::Command::Delete { name, expect: None }).await;
+        bed.until("the app is forgotten", || {
+            bed.read(|view| apps::get(view, &web)).is_none()
+        })
+        .await;
+        assert_eq!(bed.read(unneeded).len(), holders());
+        bed.crash(node).await;
+    }
+}

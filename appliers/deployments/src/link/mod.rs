@@ -1,0 +1,200 @@
+//! The server's end of a runner's link: assignments come from the replica, and reports go into the log.
+
+pub(crate) mod assignment;
+pub(crate) mod queries;
+mod reports;
+#[cfg(test)]
+mod tests;
+
+use crate::{ACTOR, PROPOSE_DEADLINE};
+use onward_node::{
+    BoxFuture, CallError, Freshness, NodeContext, Proposal, Proposer, ReadError, Reader, Secrets, Unsealed,
+};
+use onward_runner::{Assignment, BackupQuota, Call, InstanceRecord, Link, Receipt, Report, Retention};
+use onward_runner_drivers::InstanceId;
+use onward_servers_ingress::POLL_INTERVAL;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::{self, builds, releases};
+use onward_statemachine::files::Digest;
+use onward_statemachine::{Actor, Command, Fault, Millis, NodeId, Outcome, Reply, Revision, View, system};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+pub(crate) struct ReplicaLink {
+    /// The runner's node.
+    node: NodeId,
+    reader: Arc<dyn Reader>,
+    proposer: Arc<dyn Proposer>,
+    secrets: Option<Arc<dyn Secrets>>,
+    latest: Mutex<Arc<Assignment>>,
+}
+
+impl ReplicaLink {
+    pub(crate) fn new(node: NodeId, context: &NodeContext) -> Self {
+        ReplicaLink {
+            node,
+            reader: Arc::clone(&context.reader),
+            proposer: Arc::clone(&context.proposer),
+            secrets: context.secrets.clone(),
+            latest: Mutex::new(Arc::new(context.reader.read(|view| assignment::read(view, node)))),
+        }
+    }
+
+    /// The assignment, and the revision of the replica at which it is still current.
+    fn refresh(&self) -> (Arc<Assignment>, Revision) {
+        // Locked before the view is opened, so that an older assignment never replaces a newer one.
+        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        self.reader.read(|view| {
+            if deployments::changed(view)? > latest.revision
+                || system::gate(view)?.feature_level != latest.feature_level
+            {
+                *latest = Arc::new(assignment::read(view, self.node)?);
+            }
+            Ok((Arc::clone(&latest), system::clock(view)?.revision))
+        })
+    }
+
+    async fn read_confirmed<T>(
+        &self,
+        read: impl FnOnce(&dyn View) -> Result<T, Fault>,
+    ) -> Result<T, CallError> {
+        self.reader.barrier(Freshness::Linearizable).await?;
+        let (value, revision) = self
+            .reader
+            .read(|view| Ok((read(view)?, system::clock(view)?.revision)));
+        self.reader.confirm_state(revision).await?;
+        Ok(value)
+    }
+
+    async fn propose(&self, command: Command) -> Result<Receipt, CallError> {
+        let actor = Actor::new(&ACTOR.replace("{node}", &self.node.to_string()));
+        let deadline_ms = PROPOSE_DEADLINE.as_millis() as u64;
+        let outcome = self
+            .proposer
+            .propose(Proposal::new(actor, command), deadline_ms)
+            .await?;
+        self.applied(outcome.revision()).await?;
+        Ok(match outcome {
+            Outcome::Accepted { reply, .. } => match reply {
+                Reply::Builds(builds::Reply::Number(build)) => Receipt::Build(build),
+                Reply::Releases(releases::Reply::Number(release)) => Receipt::Release(release),
+                _ => Receipt::Accepted,
+            },
+            Outcome::Refused { refusal, .. } => {
+                tracing::debug!(%refusal, "a report was overtaken");
+                Receipt::Refused(refusal.to_string())
+            }
+        })
+    }
+
+    /// Waits for the replica. Unlike a barrier, this does not fail when clients overload the node with reads.
+    async fn applied(&self, wanted: Revision) -> Result<(), ReadError> {
+        let reached = self.reader.changed(Revision(wanted.0.saturating_sub(1)));
+        match tokio::time::timeout(PROPOSE_DEADLINE, reached).await {
+            Ok(_) => Ok(()),
+            Err(_) => Err(ReadError::NotApplied {
+                wanted,
+                applied: self.reader.stamp().applied,
+            }),
+        }
+    }
+
+    fn build_attempt(&self, app: &Name, build: builds::Number) -> Receipt {
+        match self.reader.read(|view| builds::get(view, app, build)) {
+            Some(row) if row.state == (builds::State::Running { node: self.node }) => {
+                Receipt::BuildAttempt(row.attempt)
+            }
+            _ => Receipt::Refused(format!("build {build} no longer runs on node {}", self.node)),
+        }
+    }
+}
+
+impl Link for ReplicaLink {
+    fn assignment(&self) -> Arc<Assignment> {
+        self.refresh().0
+    }
+
+    fn changed(&self, seen: Revision) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut applied = self.reader.stamp().applied;
+            if self.assignment().revision > seen {
+                return;
+            }
+            loop {
+                applied = self.reader.changed(applied).await;
+                if self.assignment().revision > seen {
+                    return;
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        })
+    }
+
+    fn confirmed_assignment(&self) -> Call<'_, Arc<Assignment>> {
+        Box::pin(async move {
+            self.reader.barrier(Freshness::Linearizable).await?;
+            let (assignment, revision) = self.refresh();
+            self.reader.confirm_state(revision).await?;
+            Ok(assignment)
+        })
+    }
+
+    fn report(&self, report: Report) -> Call<'_, Receipt> {
+        Box::pin(async move {
+            let mut receipt = Receipt::Accepted;
+            for command in self
+                .reader
+                .read(|view| reports::commands(view, self.node, report.clone()))
+            {
+                receipt = self.propose(command).await?;
+            }
+            Ok(match (report, receipt) {
+                (Report::BuildStarted { app, build }, Receipt::Accepted) => self.build_attempt(&app, build),
+                (_, receipt) => receipt,
+            })
+        })
+    }
+
+    fn now(&self) -> Millis {
+        self.proposer.now()
+    }
+
+    fn secrets(&self, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>> {
+        match &self.secrets {
+            Some(secrets) => secrets.read(names, reader),
+            None => Box::pin(async {
+                Err(CallError::permanent(
+                    "this server has no keys to open secrets with",
+                ))
+            }),
+        }
+    }
+
+    fn instance_records(&self, ids: Vec<InstanceId>) -> Call<'_, Vec<InstanceRecord>> {
+        Box::pin(self.read_confirmed(move |view| {
+            ids.iter()
+                .map(|id| queries::instance_record(view, self.node, id))
+                .collect()
+        }))
+    }
+
+    fn retention(&self, builds_kept: usize) -> Call<'_, Retention> {
+        Box::pin(self.read_confirmed(move |view| queries::retention(view, builds_kept)))
+    }
+
+    fn archive(&self, app: Name, file: String, reference: String) -> Call<'_, Option<(Digest, u64)>> {
+        Box::pin(async move {
+            Ok(self
+                .reader
+                .read(|view| queries::archive(view, &app, &file, &reference)))
+        })
+    }
+
+    fn backup_quota(&self, app: Name, app_quota: Option<u64>) -> Call<'_, BackupQuota> {
+        Box::pin(async move {
+            Ok(self
+                .reader
+                .read(|view| queries::backup_quota(view, &app, app_quota)))
+        })
+    }
+}

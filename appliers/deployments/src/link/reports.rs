@@ -1,0 +1,159 @@
+//! Turns the reports of a node into commands.
+
+use super::queries::files_quota;
+use onward_runner::{Report, StepId};
+use onward_statemachine::deployments::apps::{self, Findings, Name};
+use onward_statemachine::deployments::data::{self, BackupCommand};
+use onward_statemachine::deployments::instances::{self, Ending, Fence};
+use onward_statemachine::deployments::{builds, jobs, nodes, releases};
+use onward_statemachine::{Command, Fault, NodeId, View, files};
+
+/// The commands to propose, in order.
+pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<Vec<Command>, Fault> {
+    let fence = |id: StepId| Fence {
+        app: id.app,
+        rollout: id.rollout,
+        step: id.step,
+        attempt: id.attempt,
+        node,
+    };
+    let backups = |app, command| Command::AppData(data::Command::Backups { app, command });
+    let command = match report {
+        Report::Offer(offer) => Command::Nodes(nodes::Command::ReportOffer { node, offer }),
+        Report::StepDone { step, progress } => Command::Instances(instances::Command::Advance {
+            fence: fence(step),
+            progress,
+        }),
+        Report::StepFailed {
+            step,
+            reason,
+            permanent,
+        } => Command::Instances(instances::Command::Fail {
+            fence: fence(step),
+            reason,
+            permanent,
+        }),
+        Report::ArchiveUsed { app, digest, size } => Command::Files(files::Command::Hold {
+            holder: apps::archive_holder(&app, digest),
+            digest,
+            size,
+            quota: None,
+        }),
+        Report::SourceFetched { app, inputs } => Command::Builds(builds::Command::Queue { app, inputs }),
+        Report::BuildStarted { app, build: number } => {
+            Command::Builds(builds::Command::Start { app, number, node })
+        }
+        Report::BuildFinished {
+            app,
+            build: number,
+            attempt,
+            failure,
+        } => Command::Builds(builds::Command::Finish {
+            app,
+            number,
+            node,
+            attempt,
+            failure,
+        }),
+        // Earlier feature levels have only `Create`.
+        Report::ReleasePrepared {
+            app,
+            rollout,
+            findings,
+        } => Command::Releases(if findings == Findings::default() {
+            releases::Command::Create { app, rollout }
+        } else {
+            releases::Command::CreateWith {
+                app,
+                rollout,
+                findings,
+            }
+        }),
+        Report::InstanceEnded { id, crashed, reason } => {
+            Command::Instances(instances::Command::ReportEnded {
+                app: id.app,
+                release: id.release,
+                ordinal: id.ordinal,
+                node,
+                ending: if crashed { Ending::Exited } else { Ending::Stopped },
+                reason,
+            })
+        }
+        Report::InstanceUnhealthy { id, reason } => Command::Instances(instances::Command::ReportUnwell {
+            app: id.app,
+            ordinal: id.ordinal,
+            reason,
+        }),
+        Report::DrainLingers { app, rollout } => {
+            Command::Instances(instances::Command::Finish { app, rollout })
+        }
+        Report::JobFinished {
+            app,
+            run: number,
+            failure,
+        } => Command::Jobs(jobs::Command::Finish { app, number, failure }),
+        Report::DataFound { app, store, path } => Command::AppData(data::Command::Found {
+            app,
+            store,
+            node,
+            path,
+        }),
+        Report::DataGone { app, store } => Command::AppData(data::Command::Gone { app, store }),
+        Report::BackupStarted { app } => return release_expired_backups(view, &app),
+        Report::BackupTaken {
+            app,
+            requested: asked,
+            digest,
+            size,
+            is_dump,
+        } => {
+            let hold = files::Command::Hold {
+                holder: data::holder(&app, digest),
+                digest,
+                size,
+                quota: files_quota(view)?,
+            };
+            let made = BackupCommand::Made {
+                asked,
+                digest,
+                size,
+                is_dump,
+            };
+            Command::Batch(vec![Command::Files(hold), backups(app, made)])
+        }
+        Report::BackupRestored {
+            app,
+            requested: since,
+            store,
+            path,
+        } => backups(
+            app,
+            BackupCommand::Loaded {
+                since,
+                store,
+                node,
+                path,
+            },
+        ),
+        Report::DataTaskFailed {
+            app,
+            requested: asked,
+            reason,
+        } => backups(app, BackupCommand::Fail { asked, reason }),
+    };
+    Ok(vec![command])
+}
+
+/// The periodic cleanup is too slow for frequent backups.
+fn release_expired_backups(view: &dyn View, app: &Name) -> Result<Vec<Command>, Fault> {
+    let kept = data::backups(view, app)?.kept;
+    let holders = files::holders(view, &format!("{}{app}/", data::HOLDERS))?;
+    Ok(holders
+        .into_iter()
+        .filter(|holder| {
+            kept.iter()
+                .all(|backup| data::holder(app, backup.digest) != *holder)
+        })
+        .map(|holder| Command::Files(files::Command::Release { holder }))
+        .collect())
+}

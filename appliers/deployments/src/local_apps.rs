@@ -1,0 +1,132 @@
+//! Serves the API's requests about the apps on this node, from the runner and the ingress.
+
+use crate::link::assignment::assigned_release;
+use onward_node::{
+    Address, AppCommand, AppFigures, Apps, BoxFuture, CallError, CommandEvent, Commands, Input, Live, Reader,
+    RunningCommand, Stream, Within,
+};
+use onward_runner::Runner;
+use onward_runner_host::pipe::{Ends, pipe};
+use onward_servers_ingress::Ingress;
+use onward_statemachine::NodeId;
+use onward_statemachine::deployments::apps::Name;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+const PIECE_BYTES: usize = 64 << 10;
+
+pub(crate) struct LocalCommands {
+    pub(crate) node: NodeId,
+    pub(crate) reader: Arc<dyn Reader>,
+    pub(crate) runner: Arc<Runner>,
+}
+
+impl Commands for LocalCommands {
+    fn start(&self, command: AppCommand) -> BoxFuture<'_, Result<RunningCommand, CallError>> {
+        let release = match command.within {
+            Within::Release(number) => self
+                .reader
+                .read(|view| assigned_release(view, self.node, &command.app, number)),
+            Within::Instance { .. } => None,
+        };
+        Box::pin(async move { self.runner.exec(command, release.as_ref()).await })
+    }
+}
+
+pub(crate) struct LocalApps {
+    pub(crate) runner: Arc<Runner>,
+    pub(crate) ingress: Ingress,
+    pub(crate) ingress_address: Live<Option<Address>>,
+    pub(crate) published: Live<BTreeMap<Name, Vec<SocketAddr>>>,
+    pub(crate) port_errors: Live<BTreeMap<(Name, u16), String>>,
+}
+
+impl Apps for LocalApps {
+    fn figures(&self) -> BTreeMap<Name, AppFigures> {
+        let mut all: BTreeMap<Name, AppFigures> = BTreeMap::new();
+        for (app, requests, errors) in self.ingress.traffic().counts() {
+            all.insert(
+                app,
+                AppFigures {
+                    requests,
+                    errors,
+                    ..AppFigures::default()
+                },
+            );
+        }
+        for (app, used) in self.runner.usage().iter() {
+            let figures = all.entry(app.clone()).or_default();
+            (figures.memory_bytes, figures.cpu_ms) = (used.memory_bytes, used.cpu_ms);
+        }
+        for (app, addresses) in self.published.get().iter() {
+            all.entry(app.clone())
+                .or_default()
+                .published
+                .clone_from(addresses);
+        }
+        all
+    }
+
+    fn port_errors(&self, app: &Name) -> Vec<String> {
+        let all = self.port_errors.get();
+        let own = all.iter().filter(|((owner, _), _)| owner == app);
+        own.map(|(_, error)| error.clone()).collect()
+    }
+
+    fn ingress(&self) -> (Option<SocketAddr>, Option<String>) {
+        let address = self.ingress_address.get();
+        (
+            Option::as_ref(&address).and_then(|address| *address.get()),
+            self.ingress.domain(),
+        )
+    }
+
+    fn ingress_tls(&self) -> Option<SocketAddr> {
+        self.ingress.tls_address()
+    }
+
+    fn connect(&self, app: Name, port: Option<u16>) -> BoxFuture<'_, Result<RunningCommand, CallError>> {
+        Box::pin(async move {
+            let connected = self.ingress.reach().connect_any(&app, port).await;
+            let (stream, counted) = connected
+                .map_err(|error| CallError::Transient(format!("app `{app}` takes no connection: {error}")))?;
+            let (command, ends) = pipe();
+            tokio::spawn(async move {
+                carry(stream, ends).await;
+                drop(counted);
+            });
+            Ok(command)
+        })
+    }
+}
+
+/// Copies both ways, until the app or the client is gone.
+async fn carry(stream: Stream, Ends { mut input, events }: Ends) {
+    let (mut reader, mut writer) = tokio::io::split(stream);
+    let sends = async {
+        while let Some(Input::Bytes(bytes)) = input.recv().await {
+            writer.write_all(&bytes).await?;
+            writer.flush().await?;
+        }
+        writer.shutdown().await
+    };
+    let receives = async {
+        let mut piece = vec![0; PIECE_BYTES];
+        while let count @ 1.. = reader.read(&mut piece).await? {
+            let _ = events.send(CommandEvent::Output(piece[..count].to_vec())).await;
+        }
+        io::Result::Ok(())
+    };
+    // An app answers after its client has said all.
+    let waits = async {
+        let _ = sends.await;
+        events.closed().await;
+    };
+    tokio::select! {
+        received = receives => drop(events.send(CommandEvent::Ended(received.is_err().into())).await),
+        () = waits => {}
+    }
+}

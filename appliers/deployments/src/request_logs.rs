@@ -1,0 +1,50 @@
+//! Writes the request logs of the ingress.
+
+use onward_node::Reader;
+use onward_runner::request_log;
+use onward_runner_host::logs::{MARK_INTERVAL, append, mark};
+use onward_servers_ingress::{Ingress, deployments_changed};
+use onward_statemachine::deployments::{self, apps};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// Appends and timestamps the lines for as long as it is polled.
+pub(crate) async fn write(reader: &dyn Reader, ingress: &Ingress, directory: &Path) {
+    let mut lengths: BTreeMap<PathBuf, u64> = BTreeMap::new();
+    loop {
+        let stamp = reader.stamp().applied;
+        let (seen, declared) = reader.read(|view| {
+            let declared = apps::list(view, None, usize::MAX)?.items.into_iter();
+            let declared: BTreeMap<_, _> = declared.map(|(app, row)| (app, row.spec.log_requests)).collect();
+            Ok((deployments::changed(view)?, declared))
+        });
+        ingress.traffic().keep(&declared);
+        let logged = declared.iter().filter(|(_, is_logged)| **is_logged);
+        let logs = logged.map(|(app, _)| request_log(directory, app));
+
+        lengths = logs
+            .map(|log| (log.clone(), lengths.get(&log).copied().unwrap_or(0)))
+            .collect();
+        let mut changed = std::pin::pin!(deployments_changed(reader, stamp, Some(seen)));
+        let mut is_over = false;
+        while !is_over {
+            is_over = tokio::select! {
+                () = &mut changed => true,
+                () = tokio::time::sleep(MARK_INTERVAL), if !lengths.is_empty() => false,
+            };
+            let lines = ingress.traffic().take_lines();
+            let directory = directory.to_owned();
+            let looked = tokio::task::spawn_blocking(move || {
+                // A full disk ends no request, and no app.
+                for (app, lines) in lines {
+                    let _ = append(&request_log(&directory, &app), &lines);
+                }
+                for (log, known) in &mut lengths {
+                    let _ = mark(log, known);
+                }
+                lengths
+            });
+            lengths = looked.await.unwrap_or_default();
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! Plans the backups of an app's data, and their way back.
+
+use super::placement::best;
+use super::plan::Observed;
+use crate::state::{App, Desired};
+use onward_statemachine::deployments::data::BackupCommand;
+
+/// How long a failover that has failed waits for its next try, in ms.
+const AGAIN_MS: u64 = 60_000;
+
+/// The leader's next decision.
+pub(super) fn next(desired: &Desired, observed: &Observed, app: &App) -> Option<BackupCommand> {
+    let home = app
+        .data
+        .as_ref()
+        .map(|data| data.node)
+        .filter(|node| observed.in_contact(*node));
+    if let Some(asked) = app.backups.asked {
+        let reason =
+            "making a backup: the node that has the data is out of contact, or they are gone".to_owned();
+        return home.is_none().then_some(BackupCommand::Fail { asked, reason });
+    }
+    let restore = |backup| {
+        let node = Some(home.or_else(|| best(desired, observed, app))?);
+        Some(BackupCommand::Restore { backup, node })
+    };
+    let failed = app.backups.failure.as_ref().map(|(at, _)| *at);
+    match &app.backups.restoring {
+        Some(restoring) if !restoring.node.is_some_and(|node| observed.in_contact(node)) => {
+            restore(restoring.backup)
+        }
+        Some(restoring) => {
+            let is_to_start = app.running && app.serving.release.is_some() && app.serving.active.is_empty();
+            (restoring.is_loaded && !is_to_start).then_some(BackupCommand::Resumed)
+        }
+        None if home.is_none() => {
+            let waits_ms = observed.now.since(app.data.as_ref()?.waiting_since?);
+            let is_due = waits_ms >= observed.lost_after_ms
+                && failed.is_none_or(|at| observed.now.since(at) >= AGAIN_MS);
+            let may = app.running && app.backup.failover && !app.backups.kept.is_empty();
+            restore(None).filter(|_| may && is_due)
+        }
+        None => {
+            let every_ms = u64::from(app.backup.every_s?) * 1000;
+            let last = app.backups.kept.last().map(|backup| backup.at).max(failed);
+            let is_due = last.is_none_or(|at| observed.now.since(at) >= every_ms);
+            (is_due && !app.serving.active.is_empty()).then_some(BackupCommand::Ask)
+        }
+    }
+}

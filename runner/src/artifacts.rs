@@ -1,0 +1,249 @@
+//! The results of builds: found on this node, fetched from another node, or built.
+
+use crate::disk_space::DiskSpace;
+use crate::environment::Environment;
+use crate::failure::Failure;
+use crate::scratch::Scratch;
+use crate::sources::{Code, Sources};
+use onward_runner_builds::{BuildError, Builds, Dockerfile, Exchange, ImageOrder, Images, Origin};
+use onward_runner_host::user::User;
+use onward_statemachine::deployments::apps::{self, Name, Site, Source};
+use onward_statemachine::deployments::builds::{Inputs, Recipe};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// The variables that lead the tools of a build to its cache folder, each with a folder in it.
+const CACHED: [(&str, &str); 3] = [
+    ("CACHE_DIR", ""),
+    ("XDG_CACHE_HOME", ""),
+    ("npm_config_cache", "/npm"),
+];
+
+/// The result of a build.
+#[derive(Clone)]
+pub(crate) enum Artifact {
+    Tree(PathBuf),
+    /// The id of an image.
+    Image(String),
+}
+
+/// The inputs of the source tree as it is.
+pub fn source_inputs(inputs: &Inputs) -> Inputs {
+    Inputs {
+        commit: inputs.commit.clone(),
+        recipe: Recipe::Tree,
+        env: BTreeMap::new(),
+    }
+}
+
+pub(crate) struct Artifacts {
+    pub(crate) sources: Arc<Sources>,
+    pub(crate) builds: Arc<Builds>,
+    pub(crate) images: Images,
+    pub(crate) exchange: Exchange,
+    pub(crate) environment: Arc<Environment>,
+    pub(crate) disk_space: Arc<DiskSpace>,
+    pub(crate) scratch: Scratch,
+    /// The directory of the build caches.
+    pub(crate) caches: PathBuf,
+}
+
+impl Artifacts {
+    /// Removes the unfinished work of an earlier process of this node.
+    pub(crate) fn clean(&self) {
+        self.scratch.clean();
+        self.sources.git.clean();
+        self.builds.clean();
+    }
+
+    /// Builds these inputs, unless the result is here.
+    pub(crate) async fn make(&self, code: Code<'_>, inputs: &Inputs) -> Result<Artifact, Failure> {
+        if matches!(inputs.recipe, Recipe::Tree | Recipe::Shell(_)) {
+            return Ok(Artifact::Tree(self.make_tree(code, inputs).await?));
+        }
+        let (build, log) = (Builds::name(inputs), self.builds.log_file(code.app, inputs));
+        if let Some(id) = self.images.of_build(&build).await.map_err(BuildError::from)? {
+            return Ok(Artifact::Image(id));
+        }
+        self.disk_space.reclaim().await;
+        if let Some(id) = self.fetch_image(code, &build).await {
+            return Ok(Artifact::Image(id));
+        }
+        let mut env = inputs.env.clone();
+        env.remove(apps::REBUILT);
+        env.remove(apps::BUILD_OWNER);
+        let dockerfile = match &inputs.recipe {
+            Recipe::Dockerfile { path } => Dockerfile::At(path.clone()),
+            Recipe::Within { image, command } => Dockerfile::within(image, command.as_deref(), &env),
+            Recipe::Pull { image } => {
+                return Ok(Artifact::Image(
+                    self.images.fetch(image, &inputs.commit, &build, &log).await?,
+                ));
+            }
+            recipe => {
+                return Err(Failure {
+                    reason: format!("`{recipe}` makes no image"),
+                    permanent: true,
+                });
+            }
+        };
+        let tree = self.make_tree(code, &source_inputs(inputs)).await?;
+        let values = self
+            .environment
+            .unsealed(&env, format!("build of app/{}", code.of))
+            .await?;
+        let (secrets, arguments) = values
+            .into_iter()
+            .partition(|(name, _)| env[name].secret().is_some());
+        let order = ImageOrder {
+            app: code.of,
+            tree: &tree,
+            dockerfile: &dockerfile,
+            arguments,
+            secrets,
+            build: &build,
+            anew: code.no_cache,
+            log: &log,
+            scratch: &self.scratch.directory,
+        };
+        Ok(Artifact::Image(self.images.make(order).await?))
+    }
+
+    pub(crate) async fn make_tree(&self, code: Code<'_>, inputs: &Inputs) -> Result<PathBuf, Failure> {
+        if self.builds.has(inputs) {
+            return Ok(self.builds.tree(inputs));
+        }
+        self.disk_space.reclaim().await;
+        if inputs.recipe != Recipe::Tree
+            && let Some(tree) = self.fetch_tree(code, inputs).await
+        {
+            return Ok(tree);
+        }
+        let Code {
+            app,
+            source,
+            reference,
+            ..
+        } = code;
+        let archive;
+        let origin = match source {
+            Source::Repository { url, .. } => {
+                self.sources.git.fetch(url, &inputs.commit, reference).await?;
+                Origin::Repository(&self.sources.git, url)
+            }
+            Source::Archive { file, .. } => {
+                archive = self.sources.archive(app, file, &inputs.commit).await?;
+                Origin::Archive(&archive)
+            }
+            Source::Image { name, .. } => {
+                return Err(Failure {
+                    reason: format!("image `{name}` has no source tree"),
+                    permanent: true,
+                });
+            }
+        };
+        let user = self.environment.user().await?;
+        let mut env = self
+            .environment
+            .unsealed(&inputs.env, format!("build of app/{}", code.of))
+            .await?;
+        if matches!(inputs.recipe, Recipe::Shell(_)) {
+            let cache = self
+                .cache(code, &user)
+                .await
+                .map_err(BuildError::io("making the cache folder of its builds"))?;
+            for (variable, folder) in CACHED {
+                env.entry(variable.to_owned())
+                    .or_insert_with(|| format!("{}{folder}", cache.display()));
+            }
+        }
+        Ok(self.builds.make(app, origin, inputs, &env, &user).await?)
+    }
+
+    /// The folder that the builds of an app keep on this node.
+    async fn cache(&self, code: Code<'_>, user: &User) -> std::io::Result<PathBuf> {
+        let folder = self.caches.join(&code.of.0);
+        if code.no_cache && folder.exists() {
+            tokio::fs::remove_dir_all(&folder).await?;
+        }
+        std::fs::create_dir_all(&folder)?;
+        user.give(&folder)?;
+        Ok(folder)
+    }
+
+    /// Takes the tree from the node that built it. Where that fails, it is built here.
+    async fn fetch_tree(&self, code: Code<'_>, inputs: &Inputs) -> Option<PathBuf> {
+        let app = code.app;
+        let node = code.built_on?;
+        let (name, archive) = (Builds::name(inputs), self.scratch.path());
+        let fetched = async {
+            let tree = self.builds.tree(inputs);
+            let fetched = self.exchange.tree(node, &name, &tree, &archive).await;
+            fetched.map_err(BuildError::io("fetching it"))?;
+            let (user, env) = (self.environment.user().await?, BTreeMap::new());
+            let made = self
+                .builds
+                .make(app, Origin::Built(&archive), inputs, &env, &user);
+            Ok::<_, Failure>(made.await?)
+        };
+        let fetched = fetched.await;
+        let _ = tokio::fs::remove_file(&archive).await;
+        let log = |failure: &Failure| {
+            tracing::info!(%app, %node, reason = failure.reason, "an app is built here, and not taken from the node that built it");
+        };
+        fetched.inspect_err(log).ok()
+    }
+
+    /// Takes the image from the node that built or fetched it; answers with its id.
+    async fn fetch_image(&self, code: Code<'_>, build: &str) -> Option<String> {
+        let app = code.app;
+        let node = code.built_on?;
+        let archive = self.scratch.path();
+        let fetched = async {
+            let fetched = self.exchange.image(node, build, &archive).await;
+            fetched.map_err(BuildError::io("fetching it"))?;
+            self.images.load(build, &archive).await
+        };
+        let fetched = fetched.await;
+        let _ = tokio::fs::remove_file(&archive).await;
+        let log = |error: &BuildError| {
+            tracing::info!(%app, %node, %error, "an image is not taken from the node that has it");
+        };
+        fetched.inspect_err(log).ok().flatten()
+    }
+
+    /// Takes the files of a site out of the image that a Dockerfile made; answers with a tree and the folder within.
+    pub(crate) async fn make_site_tree(
+        &self,
+        app: &Name,
+        image: &str,
+        site: &Site,
+        inputs: &Inputs,
+    ) -> Result<(PathBuf, String), Failure> {
+        let name = site.folder.trim_end_matches(['/', '.']).rsplit('/').next();
+        let folder = name.filter(|name| !name.is_empty()).unwrap_or(".").to_owned();
+        if self.builds.has(inputs) {
+            return Ok((self.builds.tree(inputs), folder));
+        }
+        let archive = self.scratch.path();
+        let exported = self.images.export(image, &site.folder, &archive).await;
+        let made = match exported {
+            Ok(()) => {
+                let (env, user) = (BTreeMap::new(), self.environment.user().await);
+                match user {
+                    Ok(user) => {
+                        let made = self
+                            .builds
+                            .make(app, Origin::Built(&archive), inputs, &env, &user);
+                        made.await.map_err(Failure::from)
+                    }
+                    Err(failure) => Err(failure),
+                }
+            }
+            Err(error) => Err(error.into()),
+        };
+        let _ = tokio::fs::remove_file(&archive).await;
+        Ok((made?, folder))
+    }
+}

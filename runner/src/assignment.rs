@@ -1,0 +1,146 @@
+//! What one node is to run.
+
+use crate::StepId;
+use onward_runner_drivers::InstanceId;
+use onward_statemachine::deployments::apps::{Name, Spec};
+use onward_statemachine::deployments::builds::{self, Build};
+use onward_statemachine::deployments::data::{Backup, Data};
+use onward_statemachine::deployments::instances::{Instance, Ordinal, Rollout, RolloutNumber, Step};
+use onward_statemachine::deployments::jobs;
+use onward_statemachine::deployments::nodes::Offer;
+use onward_statemachine::deployments::releases::{self, Release};
+use onward_statemachine::{NodeId, Revision};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The work of one node as of one revision.
+///
+/// Routes and the names of secrets are part of the releases. The values of secrets are not: every use is audited, so the runner
+/// requests them with [`Link::secrets`](crate::Link::secrets).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Assignment {
+    pub revision: Revision,
+    pub feature_level: u32,
+    /// The offer that the node reported last.
+    pub offer: Option<Offer>,
+    /// The apps that have work on this node.
+    pub apps: BTreeMap<Name, AssignedApp>,
+    /// The little that a node has to know about every app of the site.
+    pub catalog: BTreeMap<Name, CatalogEntry>,
+}
+
+/// Any app can be reached by its private name, and may have left a data directory on this machine.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CatalogEntry {
+    pub private_port: Option<u16>,
+    pub data: DataLocation,
+    /// Whether a restore is replacing the data directory.
+    pub is_restoring: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DataLocation {
+    /// No node has reported any data.
+    #[default]
+    Nowhere,
+    Here(Data),
+    /// On a lost node, which may have been this machine before it rejoined.
+    Lost(Data),
+    OtherNode,
+}
+
+/// The part of an app that concerns one node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AssignedApp {
+    /// The current declaration. Some of its fields override those of the releases.
+    pub declared: Spec,
+    /// The releases that the instances, the step and the jobs refer to.
+    pub releases: BTreeMap<releases::Number, AssignedRelease>,
+    /// The instances on this node that have not ended.
+    pub instances: BTreeMap<InstanceId, Instance>,
+    /// The rollout in progress, on any node.
+    pub rollout: Option<(RolloutNumber, Step)>,
+    pub step: Option<AssignedStep>,
+    /// A build, with its attempt, that is recorded as running here although no rollout waits for it.
+    pub abandoned_build: Option<(builds::Number, u32)>,
+    pub jobs: BTreeMap<jobs::Number, jobs::Run>,
+    pub data_task: Option<DataTask>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AssignedRelease {
+    pub release: Release,
+    /// Another node from which the build can be fetched.
+    pub built_on: Option<NodeId>,
+}
+
+/// The step of a rollout that this node is to perform.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AssignedStep {
+    pub number: RolloutNumber,
+    pub rollout: Rollout,
+    pub build: Option<Build>,
+    /// Another node from which that build can be fetched.
+    pub built_on: Option<NodeId>,
+    pub serving_release: Option<releases::Number>,
+    /// Whether a `web` replica serves, on any node.
+    pub serves_web: bool,
+    /// The number that a new release will get.
+    pub next_release: releases::Number,
+}
+
+/// Work on an app's data directory, identified by the revision that requested it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DataTask {
+    Backup {
+        requested: Revision,
+        /// The instance in which `backup.run` runs.
+        instance: Option<Ordinal>,
+    },
+    Restore {
+        requested: Revision,
+        backup: Backup,
+    },
+}
+
+impl Assignment {
+    pub(crate) fn instance(&self, id: &InstanceId) -> Option<(&AssignedApp, &Instance)> {
+        let app = self.apps.get(&id.app)?;
+        Some((app, app.instances.get(id)?))
+    }
+
+    pub(crate) fn data(&self, app: &Name) -> &DataLocation {
+        self.catalog
+            .get(app)
+            .map_or(&DataLocation::Nowhere, |entry| &entry.data)
+    }
+}
+
+impl AssignedStep {
+    pub(crate) fn id(&self, app: &Name) -> StepId {
+        StepId {
+            app: app.clone(),
+            rollout: self.number,
+            step: self.rollout.step,
+            attempt: self.rollout.attempt,
+        }
+    }
+}
+
+impl AssignedApp {
+    pub(crate) fn release(&self, number: releases::Number) -> Option<&Release> {
+        self.releases.get(&number).map(|assigned| &assigned.release)
+    }
+
+    /// The spec of a release, with the fields that take effect without a deploy.
+    pub(crate) fn running_as(&self, number: releases::Number) -> Spec {
+        match self.release(number) {
+            Some(release) => release.spec.as_declared(&self.declared),
+            None => self.declared.clone(),
+        }
+    }
+
+    pub(crate) fn instance(&self, ordinal: Ordinal) -> Option<(&InstanceId, &Instance)> {
+        self.instances.iter().find(|(id, _)| id.ordinal == ordinal)
+    }
+}

@@ -1,0 +1,342 @@
+//! Backs up and restores the data directories of apps.
+
+use crate::commands::Commands;
+use crate::data::AppData;
+use crate::environment::Environment;
+use crate::failure::Failure;
+use crate::scratch::Scratch;
+use crate::{AssignedApp, DataTask, Link, Receipt, Report, Settings};
+use onward_node::{CallError, Files, Live};
+use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Paused, Registry};
+use onward_runner_host::limits::check_depth;
+use onward_runner_host::logs::quoted;
+use onward_runner_host::snapshot;
+use onward_statemachine::Revision;
+use onward_statemachine::deployments::apps::{Name, Spec};
+use onward_statemachine::deployments::data;
+use onward_statemachine::deployments::instances::Ordinal;
+use std::collections::BTreeSet;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// The folder in `$DATA_DIR` that the commands of an app write its backup to, and read it from.
+const DUMP: &str = "backup";
+/// How long such a command may take.
+const COMMAND_TIME: Duration = Duration::from_secs(12 * 3600);
+/// Runs the command `$1` so that a pipeline fails if any part of it fails; `$2` has more options for the shell. The `/bin/sh` of
+/// Debian 12 and Ubuntu 24.04 has no `pipefail`. Without any shell that has it, only commands without a pipe can be trusted.
+const PIPEFAIL: &str = r#"
+for shell in /bin/sh '/bin/bash --posix' '/bin/busybox sh'; do
+    if $shell -c 'set -o pipefail' 2>/dev/null; then exec $shell $2 -o pipefail -c "$1"; fi
+done
+case $1 in *[!\|]\|[!\|]*)
+    echo 'cannot detect failures in a pipeline: no shell supports pipefail; install bash, or remove the pipe' >&2
+    exit 1
+esac
+exec /bin/sh $2 -c "$1"
+"#;
+
+/// The apps that stand still for a backup.
+#[derive(Clone, Default)]
+pub(crate) struct Frozen(Arc<Mutex<BTreeSet<Name>>>);
+
+/// Resumes an app when it is dropped.
+struct Thaw {
+    frozen: Frozen,
+    app: Name,
+    paused: Option<Paused>,
+}
+
+impl Frozen {
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<Name>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn get(&self) -> BTreeSet<Name> {
+        self.lock().clone()
+    }
+
+    async fn freeze(&self, app: &Name, drivers: &Registry, instances: &[Handle]) -> io::Result<Thaw> {
+        self.lock().insert(app.clone());
+        let mut thaw = Thaw {
+            frozen: self.clone(),
+            app: app.clone(),
+            paused: None,
+        };
+        thaw.paused = Some(drivers.pause(instances).await.map_err(io::Error::other)?);
+        Ok(thaw)
+    }
+}
+
+impl Drop for Thaw {
+    fn drop(&mut self) {
+        // Resumed first, or the monitor would take the pause for a hang.
+        drop(self.paused.take());
+        self.frozen.lock().remove(&self.app);
+    }
+}
+
+/// The time of the latest change to a file below `directory`. Empty files do not count: a redirection leaves one behind if the dump
+/// wrote nothing.
+fn latest_change(directory: &Path, depth: usize) -> io::Result<Option<(i64, i64)>> {
+    check_depth(depth)?;
+    let mut latest = None;
+    for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
+        let Ok(metadata) = entry.metadata() else { continue };
+        if metadata.is_dir() {
+            latest = latest.max(latest_change(&entry.path(), depth + 1)?);
+        } else if metadata.len() > 0 {
+            // Unlike the modification time, `cp -p` and `mv` cannot preserve this one.
+            latest = latest.max(Some((metadata.ctime(), metadata.ctime_nsec())));
+        }
+    }
+    Ok(latest)
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Result<T, String> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or_else(|error| Err(io::Error::other(error)))
+        .map_err(|error| error.to_string())
+}
+
+pub(crate) struct Backups {
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) data: Arc<AppData>,
+    pub(crate) files: Arc<dyn Files>,
+    pub(crate) drivers: Arc<Registry>,
+    pub(crate) commands: Arc<Commands>,
+    pub(crate) environment: Arc<Environment>,
+    pub(crate) settings: Live<Settings>,
+    pub(crate) scratch: Scratch,
+    pub(crate) frozen: Frozen,
+}
+
+impl Backups {
+    /// Takes the backup that was requested at this revision, and reports it.
+    pub(crate) async fn take(&self, app: &Name, revision: Revision) -> Result<(), CallError> {
+        // An earlier report whose outcome is unknown may have completed the task.
+        let assignment = self.link.confirmed_assignment().await?;
+        let Some(assigned) = assignment.apps.get(app) else {
+            return Ok(());
+        };
+        let instance = match assigned.data_task {
+            Some(DataTask::Backup { requested, instance }) if requested == revision => instance,
+            _ => return Ok(()),
+        };
+        self.link
+            .report(Report::BackupStarted { app: app.clone() })
+            .await?;
+        let why = match self.upload(app, assigned, instance, revision).await {
+            Ok(report) => match self.link.report(report).await? {
+                Receipt::Refused(why) => why,
+                _ => return Ok(()),
+            },
+            Err(why) => why,
+        };
+        let report = Report::DataTaskFailed {
+            app: app.clone(),
+            requested: revision,
+            reason: format!("making a backup: {why}"),
+        };
+        self.link.report(report).await.map(drop)
+    }
+
+    /// Adds a backup to the cluster's files, and returns the report that retains it.
+    async fn upload(
+        &self,
+        app: &Name,
+        assigned: &AssignedApp,
+        instance: Option<Ordinal>,
+        requested: Revision,
+    ) -> Result<Report, String> {
+        if let Some(reason) = self.data.missing(app) {
+            return Err(reason);
+        }
+        let mut running: Vec<Handle> = assigned
+            .instances
+            .iter()
+            .filter_map(|(id, row)| Some(Handle::from_stored(id.clone(), row.process.clone()?)))
+            .collect();
+        let instance = instance.and_then(|ordinal| assigned.instance(ordinal));
+        let command = assigned.declared.backup.run.as_ref().zip(instance);
+        if let Some((command, (id, _))) = command {
+            let text = format!("command -p mkdir -p \"$DATA_DIR/{DUMP}\"\n{command}");
+            let changed_at = || {
+                let directory = self.data.store.of(app).join(DUMP);
+                blocking(move || latest_change(&directory, 0))
+            };
+            let earlier = changed_at().await?;
+            let ran = self.run_beside(id, &text, "-e").await;
+            let output = ran.map_err(|failure| format!("`backup.run` failed: {}", failure.reason))?;
+            // The leftovers of an earlier run, which may have failed, are not a new backup.
+            if changed_at().await? <= earlier {
+                let output = output
+                    .map(|lines| format!("; its last output:\n{lines}"))
+                    .unwrap_or_default();
+                return Err(format!(
+                    "`backup.run` wrote nothing into $DATA_DIR/{DUMP}, or only empty files{output}"
+                ));
+            }
+            running.clear();
+        }
+        let is_dump = command.is_some() || self.data.store.has_dump(app);
+        let name = app.clone();
+        let folder = self.data.store.of(app);
+        let frozen = self.frozen.clone();
+        let drivers = Arc::clone(&self.drivers);
+        let runtime = tokio::runtime::Handle::current();
+        let archive = self.scratch.file();
+        let quota = self
+            .link
+            .backup_quota(app.clone(), self.settings.get().limits.backup_bytes);
+        let quota = quota.await.map_err(|error| error.to_string())?;
+        let archive = blocking(move || {
+            snapshot::pack(
+                &folder,
+                is_dump.then_some(DUMP),
+                &archive.0,
+                &|bytes| quota.check(bytes),
+                || runtime.block_on(frozen.freeze(&name, &drivers, &running)),
+            )?;
+            Ok(archive)
+        });
+        let archive = archive.await?;
+        let (digest, size) = self
+            .files
+            .add(&archive.0)
+            .await
+            .map_err(|error| error.to_string())?;
+        Ok(Report::BackupTaken {
+            app: app.clone(),
+            requested,
+            digest,
+            size,
+            is_dump,
+        })
+    }
+
+    /// Replaces an app's data with the backup that was requested at this revision, and reports that.
+    pub(crate) async fn restore(&self, app: &Name, since: Revision) -> Result<(), CallError> {
+        // A stale task would overwrite what the app has written since.
+        let assignment = self.link.confirmed_assignment().await?;
+        let Some(assigned) = assignment.apps.get(app) else {
+            return Ok(());
+        };
+        let backup = match &assigned.data_task {
+            Some(DataTask::Restore { requested, backup }) if *requested == since => backup,
+            _ => return Ok(()),
+        };
+        let loaded = async {
+            if !self.data.store.is_restored(app, since) {
+                self.unpack(app, &assigned.declared, backup, since).await?;
+            }
+            self.data.store.id().map_err(|error| error.to_string())
+        };
+        let report = match loaded.await {
+            Ok(store) => {
+                let path = self.data.store.of(app).to_string_lossy().into_owned();
+                Report::BackupRestored {
+                    app: app.clone(),
+                    requested: since,
+                    store,
+                    path,
+                }
+            }
+            Err(why) => {
+                let reason = format!(
+                    "restoring backup {} on node {}: {why}",
+                    backup.number, self.data.node
+                );
+                Report::DataTaskFailed {
+                    app: app.clone(),
+                    requested: since,
+                    reason,
+                }
+            }
+        };
+        self.link.report(report).await.map(drop)
+    }
+
+    async fn unpack(
+        &self,
+        app: &Name,
+        declared: &Spec,
+        backup: &data::Backup,
+        since: Revision,
+    ) -> Result<(), String> {
+        let archive = self
+            .files
+            .path(backup.digest)
+            .await
+            .map_err(|error| error.to_string())?;
+        let new = self.data.store.scratch(app, &format!("restore.{since}"));
+
+        let put = async {
+            let folder = new.clone();
+            blocking(move || snapshot::unpack(&archive, &folder)).await?;
+            // The user of apps may have another number here; those of an image have the same.
+            if !declared.is_contained() {
+                let user = self.environment.user().await.map_err(|failure| failure.reason)?;
+                user.hand_over(&new).await.map_err(|error| error.to_string())?;
+            }
+            self.data
+                .store
+                .replace(app, &new, since, backup.is_dump)
+                .map_err(|error| error.to_string())
+        };
+        let put = put.await;
+        if put.is_err() {
+            let _ = tokio::fs::remove_dir_all(&new).await;
+        }
+        put
+    }
+
+    /// Has an instance read the backup that its own command once wrote, before anybody reaches it.
+    pub(crate) async fn restore_dump(&self, id: &InstanceId, declared: &Spec) -> Result<(), Failure> {
+        if !self.data.store.has_dump(&id.app) {
+            return Ok(());
+        }
+
+        if let Some(command) = &declared.backup.restore {
+            let ran = self.run_beside(id, command, "+e").await;
+            ran.map_err(|failed| Failure::transient(format!("`backup.restore` failed: {}", failed.reason)))?;
+        }
+        self.data
+            .store
+            .forget_dump(&id.app)
+            .map_err(|error| Failure::transient(format!("noting that its data are restored: {error}")))
+    }
+
+    /// Runs a backup or restore command in a shell with this option and `pipefail`. Returns its last output, which is also added
+    /// to the log of the instance.
+    async fn run_beside(&self, id: &InstanceId, text: &str, option: &str) -> Result<Option<String>, Failure> {
+        let output = self.scratch.file();
+        let ran = self.commands.run(
+            ExecTarget::Beside(id.clone()),
+            self.environment.app_user().await?,
+            ["/bin/sh", "-c", PIPEFAIL, "sh", text, option]
+                .map(str::to_owned)
+                .to_vec(),
+            &output.0,
+        );
+        let ran = tokio::time::timeout(COMMAND_TIME, ran).await;
+        let last_lines = quoted(&output.0);
+        if let Some(lines) = &last_lines {
+            let text: String = lines
+                .lines()
+                .map(|line| ["[backup] ", line, "\n"].concat())
+                .collect();
+            self.drivers.append_log(id, &text).await;
+        }
+        ran.map_err(|_| Failure {
+            reason: "it ran for 12 hours, and was ended".to_owned(),
+            permanent: true,
+        })??;
+        Ok(last_lines)
+    }
+}

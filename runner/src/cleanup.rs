@@ -1,0 +1,113 @@
+//! Rotates large logs, and removes the sources, builds and data that nothing needs.
+
+use crate::disk_space::DiskSpace;
+use crate::failure::show_error;
+use crate::jobs::remove_old_runs;
+use crate::logs::REQUESTS;
+use crate::{Link, Settings};
+use onward_node::{CallError, Live, Tasks};
+use onward_runner_drivers::Registry;
+use onward_runner_git::Git;
+use onward_runner_host::data::Store;
+use onward_runner_host::permissions::CACHES;
+use onward_statemachine::deployments::apps::Name;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const NAME: &str = "cleanup";
+/// How often logs are checked.
+const LOGS: Duration = Duration::from_secs(30);
+/// How often sources and builds are checked.
+const FILES: Duration = Duration::from_secs(600);
+
+pub(crate) struct Cleanup {
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) drivers: Arc<Registry>,
+    pub(crate) git: Arc<Git>,
+    pub(crate) disk_space: Arc<DiskSpace>,
+    pub(crate) store: Store,
+    pub(crate) settings: Live<Settings>,
+    pub(crate) directory: PathBuf,
+}
+
+impl Cleanup {
+    pub(crate) async fn run(&self, tasks: &Tasks) {
+        let task = tasks.add(NAME, Vec::new());
+        let mut remove_at = Instant::now() + FILES;
+        loop {
+            task.set("rotates large logs");
+            self.drivers.maintain().await;
+            task.set_alarms("disks", self.disk_space.reclaim_or_alarm().await.into_iter());
+            if let Err(error) = self.remove_preview_data().await {
+                let error = format!("the data of a preview that is gone stay until the next look: {error}");
+                show_error(&task, NAME, error);
+            }
+            if Instant::now() >= remove_at {
+                remove_at = Instant::now() + FILES;
+                task.set("removes sources and builds that nothing needs");
+                if let Err(error) = self.remove_unneeded().await {
+                    show_error(&task, NAME, error);
+                }
+            }
+            task.set("waits");
+            tokio::time::sleep(LOGS).await;
+        }
+    }
+
+    pub(crate) async fn remove_unneeded(&self) -> Result<(), CallError> {
+        let kept = self.settings.get().builds_kept;
+        let retention = self.link.retention(kept).await.map_err(|error| {
+            CallError::Transient(format!("sources and builds stay until the next look: {error}"))
+        })?;
+        // First, because a job that starts meanwhile is not in the list.
+        remove_old_runs(&self.directory, &retention).await;
+        for name in [CACHES, REQUESTS] {
+            retain_apps(&self.directory.join(name), &retention.apps).await;
+        }
+        self.git.keep_only(&retention.repositories).await;
+        self.disk_space.remove_builds(kept).await.map_err(|error| {
+            CallError::Transient(format!(
+                "images that nothing needs stay until the next look: {error}"
+            ))
+        })?;
+        Ok(())
+    }
+
+    async fn remove_preview_data(&self) -> Result<(), CallError> {
+        for app in self.store.previews() {
+            // A stale assignment may not show that the preview exists again.
+            if self.link.assignment().catalog.contains_key(&app)
+                || self.link.confirmed_assignment().await?.catalog.contains_key(&app)
+            {
+                continue;
+            }
+            let store = self.store.clone();
+            let removed = tokio::task::spawn_blocking(move || store.remove_preview(&app)).await;
+            removed
+                .map_err(CallError::transient)?
+                .map_err(CallError::transient)?;
+        }
+        Ok(())
+    }
+}
+
+/// Removes the entries of a folder that are named after none of these apps.
+async fn retain_apps(folder: &Path, apps: &BTreeSet<Name>) {
+    for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        let path = entry.path();
+        if !path
+            .file_stem()
+            .is_some_and(|app| apps.contains(&Name(app.to_string_lossy().into_owned())))
+        {
+            // A failed removal is retried later.
+            let _ = if path.is_dir() {
+                tokio::fs::remove_dir_all(path).await
+            } else {
+                tokio::fs::remove_file(path).await
+            };
+        }
+    }
+}

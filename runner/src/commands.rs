@@ -1,0 +1,209 @@
+//! Runs commands in the environment of an app: for users, jobs, releases, backups and health checks.
+
+use crate::AssignedRelease;
+use crate::environment::Environment;
+use crate::failure::Failure;
+use crate::programs::Programs;
+use onward_node::{AppCommand, CallError, CommandEvent, RunningCommand, Within};
+use onward_runner_drivers::{DriverError, Exec, ExecTarget, InstanceId, Program, Registry, Status};
+use onward_runner_host::logs::{LOG_BYTES_MAX, rotate, with_output};
+use onward_runner_host::processes::exit;
+use onward_runner_host::user::User;
+use onward_statemachine::deployments::apps::{Name, Spec};
+use onward_statemachine::deployments::releases;
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How much is written to a log before its size is looked at.
+const LOOK_BYTES: u64 = 1 << 20;
+
+/// How long the command before a release may run. Until it exits, the app cannot be deployed.
+const BEFORE_TIME: Duration = Duration::from_secs(3600);
+
+pub(crate) struct Commands {
+    pub(crate) drivers: Arc<Registry>,
+    pub(crate) programs: Arc<Programs>,
+    pub(crate) environment: Arc<Environment>,
+}
+
+impl Commands {
+    /// Starts a command with an attached client.
+    pub(crate) async fn attach(
+        &self,
+        command: AppCommand,
+        release: Option<&AssignedRelease>,
+    ) -> Result<RunningCommand, CallError> {
+        let app = command.app;
+        let (target, user) = match command.within {
+            Within::Instance {
+                release,
+                ordinal,
+                created,
+            } => {
+                let id = InstanceId {
+                    app,
+                    release,
+                    ordinal,
+                    created,
+                };
+                match self.drivers.status(&id).await {
+                    Status::Running(_) => (ExecTarget::Beside(id), self.environment.app_user().await?),
+                    Status::Exited { reason } => {
+                        return Err(CallError::Permanent(format!(
+                            "instance {ordinal} has ended: {reason}"
+                        )));
+                    }
+                    Status::Absent => {
+                        return Err(CallError::Permanent(format!(
+                            "instance {ordinal} does not run here"
+                        )));
+                    }
+                }
+            }
+            Within::Release(number) => {
+                let assigned = release.ok_or_else(|| Failure::release_gone(number))?;
+                let program = self.programs.of_release(&app, assigned).await?;
+                self.standalone(&app, number, &assigned.release.spec, program)
+                    .await?
+            }
+        };
+        let exec = Exec {
+            target,
+            words: command.words,
+            terminal: command.terminal,
+            user,
+        };
+        self.drivers.exec(exec).await.map_err(|error| match error {
+            DriverError::Gone { .. } | DriverError::NoProcess => CallError::permanent(error),
+            _ => CallError::transient(error),
+        })
+    }
+
+    /// A private copy of what a new instance of a release would have.
+    async fn standalone(
+        &self,
+        app: &Name,
+        release: releases::Number,
+        spec: &Spec,
+        program: Program,
+    ) -> Result<(ExecTarget, User), Failure> {
+        let reader = format!("app/{app}/{release}");
+        let (env, user) = self.environment.of_program(spec, &program, reader, None).await?;
+        Ok((
+            ExecTarget::Alone {
+                app: app.clone(),
+                release,
+                program,
+                env,
+            },
+            user,
+        ))
+    }
+
+    /// Runs shell text with all that an instance of a release has. Its output is added to `output`.
+    pub(crate) async fn run_in_release(
+        &self,
+        app: &Name,
+        number: releases::Number,
+        assigned: &AssignedRelease,
+        text: &str,
+        output: &Path,
+    ) -> Result<(), Failure> {
+        let program = self.programs.of_release(app, assigned).await?;
+        self.run_once(app, number, &assigned.release.spec, program, text, output)
+            .await
+    }
+
+    /// Runs the app's command that precedes the first instance of a new release.
+    pub(crate) async fn run_release_command(
+        &self,
+        app: &Name,
+        number: releases::Number,
+        spec: &Spec,
+        program: Program,
+        output: &Path,
+    ) -> Result<(), Failure> {
+        let Some(text) = spec.before() else { return Ok(()) };
+
+        // A full disk fails no deploy here.
+        let log = OpenOptions::new().create(true).append(true).open(output);
+        let _ = log.and_then(|mut log| log.write_all(b"running the release command\n"));
+        let running = self.run_once(app, number, spec, program, text, output);
+        let ran = tokio::time::timeout(BEFORE_TIME, running)
+            .await
+            .unwrap_or_else(|_| {
+                let how = format!("it ran longer than {} minutes", BEFORE_TIME.as_secs() / 60);
+                Err(Failure {
+                    reason: with_output(&how, output),
+                    permanent: true,
+                })
+            });
+        ran.map_err(|failure| Failure {
+            reason: format!("the command before the release failed: {}", failure.reason),
+            ..failure
+        })
+    }
+
+    async fn run_once(
+        &self,
+        app: &Name,
+        number: releases::Number,
+        spec: &Spec,
+        program: Program,
+        text: &str,
+        output: &Path,
+    ) -> Result<(), Failure> {
+        let (target, user) = self.standalone(app, number, spec, program).await?;
+        let words = ["/bin/sh", "-c", text].map(str::to_owned).to_vec();
+        self.run(target, user, words, output).await
+    }
+
+    /// Runs a command to its end, and appends what it prints to `output`.
+    pub(crate) async fn run(
+        &self,
+        target: ExecTarget,
+        user: User,
+        words: Vec<String>,
+        output: &Path,
+    ) -> Result<(), Failure> {
+        let exec = Exec {
+            target,
+            words,
+            terminal: None,
+            user,
+        };
+        let running = self.drivers.exec(exec).await.map_err(Failure::transient)?;
+        match keep(running, output).await {
+            0 => Ok(()),
+            status => Err(Failure {
+                reason: with_output(&exit(status), output),
+                permanent: true,
+            }),
+        }
+    }
+}
+
+/// Keeps the output of a command, of which the last part counts; answers with its exit status.
+async fn keep(mut running: RunningCommand, output: &Path) -> i32 {
+    // A job gets no input.
+    drop(running.input);
+    let mut log = OpenOptions::new().create(true).append(true).open(output);
+    let mut written = 0;
+    while let Some(event) = running.output.next().await {
+        let bytes = match event {
+            CommandEvent::Output(bytes) | CommandEvent::Errors(bytes) => bytes,
+            CommandEvent::Ended(status) => return status,
+        };
+        // A full disk ends no job.
+        let _ = log.as_mut().map(|log| log.write_all(&bytes));
+        written += bytes.len() as u64;
+        if written > LOOK_BYTES {
+            written = 0;
+            let _ = rotate(output, LOG_BYTES_MAX);
+        }
+    }
+    -1
+}

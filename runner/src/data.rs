@@ -1,0 +1,77 @@
+//! Compares the data directories on this machine with the assignment, and reports the differences.
+
+use crate::{Assignment, DataLocation, Link, Report};
+use onward_node::CallError;
+use onward_runner_host::data::{DataReport, Store};
+use onward_statemachine::NodeId;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub(crate) struct AppData {
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) node: NodeId,
+    pub(crate) store: Store,
+}
+
+impl AppData {
+    pub(crate) fn changes(&self, assignment: &Assignment) -> BTreeMap<Name, DataReport> {
+        if assignment.feature_level < data::FEATURE_LEVEL {
+            return BTreeMap::new();
+        }
+        let settled = assignment.catalog.iter().filter(|(_, entry)| !entry.is_restoring);
+        let recorded = settled.filter_map(|(app, entry)| match &entry.data {
+            DataLocation::Nowhere => Some((app, None)),
+            DataLocation::Here(data) | DataLocation::Lost(data) => Some((app, Some(data))),
+            DataLocation::OtherNode => None,
+        });
+        self.store.reports(self.node, recorded)
+    }
+
+    pub(crate) async fn report(&self, app: &Name, change: DataReport) -> Result<(), CallError> {
+        let store = self.store.id().map_err(|error| {
+            CallError::Transient(format!(
+                "reading the id of the folder for the data of apps: {error}"
+            ))
+        })?;
+        let app = app.clone();
+        let report = match change {
+            DataReport::Gone => Report::DataGone { app, store },
+            DataReport::Found => Report::DataFound {
+                store,
+                path: self.store.of(&app).to_string_lossy().into_owned(),
+                app,
+            },
+        };
+        self.link.report(report).await.map(drop)
+    }
+
+    /// Reports an app's data if there are any and no node has reported them yet.
+    pub(crate) async fn report_first(&self, app: &Name) -> Result<(), CallError> {
+        let assignment = self.link.assignment();
+        if assignment.feature_level >= data::FEATURE_LEVEL
+            && *assignment.data(app) == DataLocation::Nowhere
+            && self.store.holds(app).unwrap_or(false)
+        {
+            self.report(app, DataReport::Found).await?;
+        }
+        Ok(())
+    }
+
+    /// Why an app must not be started here: its data are said to be on this node, and are not where it looks for them.
+    pub(crate) fn missing(&self, app: &Name) -> Option<String> {
+        let assignment = self.link.assignment();
+        let DataLocation::Here(data) = assignment.data(app) else {
+            return None;
+        };
+        let here = self.store.id().is_ok_and(|id| id == data.store);
+        (!here).then(|| {
+            format!(
+                "its data are said to be in {} on this node, and are not there: is a disk not mounted, or `data_dir` in \
+                 `[apps]` another one? `onward app start {app} --without-data` starts it without them",
+                data.path
+            )
+        })
+    }
+}

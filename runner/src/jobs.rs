@@ -1,0 +1,127 @@
+//! Runs jobs.
+//!
+//! A run has two files: its output, which exists from the start, and its result. After a restart, the node therefore reports what
+//! happened and runs nothing twice.
+
+use crate::commands::Commands;
+use crate::{Link, Report, Retention};
+use onward_node::CallError;
+use onward_runner_host::files::write_durably;
+use onward_runner_host::logs::with_output;
+use onward_statemachine::Revision;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::jobs;
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Where the runs of this node are kept.
+pub(crate) fn output_of(folder: &Path, app: &Name, number: jobs::Number, created: Revision) -> PathBuf {
+    folder
+        .join("jobs")
+        .join(&app.0)
+        .join(format!("{number}@{created}.log"))
+}
+
+fn end_of(output: &Path) -> PathBuf {
+    output.with_extension("end")
+}
+
+pub(crate) struct Jobs {
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) commands: Arc<Commands>,
+    pub(crate) directory: PathBuf,
+}
+
+impl Jobs {
+    /// Runs a job, or finds that it ran, and reports how it ended.
+    pub(crate) async fn run(&self, app: &Name, number: jobs::Number) -> Result<(), CallError> {
+        let assignment = self.link.assignment();
+        let found = assignment.apps.get(app).and_then(|assigned| {
+            let run = assigned.jobs.get(&number)?;
+            Some((run, assigned.releases.get(&run.release)?))
+        });
+        let Some((run, assigned)) = found else {
+            return Ok(());
+        };
+        let output = output_of(&self.directory, app, number, run.created);
+        let end = end_of(&output);
+        let failure = match fs::read_to_string(&end) {
+            Ok(reason) => Some(reason).filter(|reason| !reason.is_empty()),
+            Err(_) => {
+                let failure = match begin(&output) {
+                    Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                        Some(with_output("its node was started anew while it ran", &output))
+                    }
+                    Err(error) => Some(format!("writing {}: {error}", output.display())),
+                    Ok(()) => match assigned.release.spec.jobs.get(&run.job) {
+                        Some(job) => {
+                            let limit = job
+                                .timeout_s
+                                .map_or(Duration::MAX, |s| Duration::from_secs(s.into()));
+                            let ran =
+                                self.commands
+                                    .run_in_release(app, run.release, assigned, &job.run, &output);
+                            match tokio::time::timeout(limit, ran).await {
+                                Ok(ran) => ran.err().map(|failure| failure.reason),
+                                // The run ended with the process that watched it.
+                                Err(_) => {
+                                    let how =
+                                        format!("it ran longer than {} s, and was ended", limit.as_secs());
+                                    Some(with_output(&how, &output))
+                                }
+                            }
+                        }
+                        None => Some("its release has no such job".to_owned()),
+                    },
+                };
+                let written = write_durably(&end, failure.as_deref().unwrap_or_default().as_bytes());
+                if let Err(error) = written {
+                    tracing::warn!(%error, file = %end.display(), "how a job ended cannot be kept");
+                }
+                failure
+            }
+        };
+        let report = Report::JobFinished {
+            app: app.clone(),
+            run: number,
+            failure,
+        };
+        self.link.report(report).await.map(drop)
+    }
+}
+
+/// Removes the files of runs that are no longer retained.
+pub(crate) async fn remove_old_runs(directory: &Path, retention: &Retention) {
+    let kept: BTreeSet<_> = retention
+        .runs
+        .iter()
+        .map(|(app, number, created)| output_of(directory, app, *number, *created))
+        .collect();
+    let folder = directory.join("jobs");
+    let removed = tokio::task::spawn_blocking(move || {
+        let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
+        for app in entries(&folder) {
+            for file in entries(&app.path()) {
+                if !kept.contains(&file.path().with_extension("log")) {
+                    // A failed removal is retried later.
+                    let _ = fs::remove_file(file.path());
+                }
+            }
+            // The app's folder is removed with its last file.
+            let _ = fs::remove_dir(app.path());
+        }
+    });
+    let _ = removed.await;
+}
+
+/// Begins the output of a run, which no other run has.
+fn begin(output: &Path) -> io::Result<()> {
+    if let Some(folder) = output.parent() {
+        fs::create_dir_all(folder)?;
+    }
+    File::create_new(output)?.sync_all()
+}

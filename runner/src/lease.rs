@@ -1,0 +1,277 @@
+//! Leases of instances that must never run twice.
+//!
+//! This node renews them in a file while it is in contact with the leader. A separate process, the guard, reads that
+//! file and ends instances whose leases have expired: so an instance ends before another node starts it, also when this
+//! node's process was killed.
+//!
+//! A lease holds for half of the time after which a silent node is given up, counted from before the leader confirmed that the
+//! instance is to run. From the moment on when the log has it stop, no lease of it is renewed; the leader waits for the whole of
+//! that time until it counts the instance as lost.
+
+use crate::{Assignment, DataLocation, Link, Settings, instances_directory};
+use onward_node::{CallError, Live};
+use onward_runner_drivers::{InstanceId, Registry, Status, stop_kept};
+use onward_statemachine::Revision;
+use onward_statemachine::deployments::instances::State;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs::{self, File, TryLockError};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::task::JoinHandle;
+
+/// The command of the program that runs [`guard`], with the folder of deployments.
+pub const COMMAND: &str = "guard-apps";
+const FILE: &str = "leases.json";
+/// Held by the guard for as long as it runs.
+const LOCK: &str = "guard.lock";
+/// How often the guard checks the leases.
+const LOOK: Duration = Duration::from_millis(100);
+/// How long the guard stays when there is nothing to guard.
+const IDLE: Duration = Duration::from_secs(10);
+/// How long the guard waits after it could not end an instance.
+const AGAIN: Duration = Duration::from_secs(1);
+
+/// Why an instance that must not run twice does not start.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LeaseError {
+    #[error("its lease cannot be confirmed: {0}")]
+    Link(#[from] CallError),
+    #[error("its lease cannot be written: {0}")]
+    Io(#[from] std::io::Error),
+}
+
+/// The lease file that the guard reads.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct LeaseRecord {
+    /// The time that an instance may take to end, in ms.
+    grace_ms: u64,
+    /// When each instance ends, in ms since the machine was booted.
+    until: BTreeMap<String, u64>,
+}
+
+/// The leases that this node holds.
+pub(crate) struct Leases {
+    link: Arc<dyn Link>,
+    drivers: Arc<Registry>,
+    folder: PathBuf,
+    settings: Live<Settings>,
+    /// The program that has [`COMMAND`]; without it there is no guard.
+    program: Option<PathBuf>,
+    /// Held while the file is written; the last assignment in which there was nothing to lease.
+    idle: Mutex<Option<Revision>>,
+}
+
+/// The lease state of an instance of this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Claim {
+    /// It is to run.
+    Runs,
+    /// It is to end, by this node or by the guard.
+    Ends,
+    /// It needs no lease: it may run twice, or has data that keep it here.
+    Free,
+}
+
+impl Leases {
+    pub(crate) fn new(
+        link: Arc<dyn Link>,
+        drivers: Arc<Registry>,
+        folder: PathBuf,
+        settings: Live<Settings>,
+        program: Option<PathBuf>,
+    ) -> Self {
+        Leases {
+            link,
+            drivers,
+            folder,
+            settings,
+            program,
+            idle: Mutex::default(),
+        }
+    }
+
+    /// Renews leases for as long as it is polled.
+    pub(crate) async fn keep(&self) {
+        loop {
+            let span = self.settings.get().lost_after;
+            if let Err(error) = self.renew().await {
+                tracing::debug!(%error, "leases were not renewed");
+            }
+            // Four times in the term of a lease.
+            let _ = tokio::time::timeout(span / 8, self.settings.until(|now| now.lost_after != span)).await;
+        }
+    }
+
+    /// Renews the leases of all instances that are to run here.
+    pub(crate) async fn renew(&self) -> Result<(), LeaseError> {
+        let mut idle = self.idle.lock().await;
+        let latest = self.link.assignment();
+        if *idle == Some(latest.revision) {
+            return Ok(());
+        }
+        let before = read(&self.folder).until;
+        let leased: Vec<InstanceId> = before.keys().filter_map(|id| InstanceId::parse(id)).collect();
+        if claims(&latest, &leased).is_empty() {
+            *idle = Some(latest.revision);
+            return Ok(());
+        }
+        let term_ms = self.settings.get().lost_after.as_millis() as u64 / 2;
+        let until = since_boot_ms() + term_ms;
+        let confirmed = self.link.confirmed_assignment().await?;
+        let mut held = LeaseRecord {
+            grace_ms: term_ms / 2,
+            until: BTreeMap::new(),
+        };
+        for (id, claim) in claims(&confirmed, &leased) {
+            let text = id.to_string();
+            let until = match claim {
+                Claim::Runs => Some(until),
+                Claim::Ends if matches!(self.drivers.status(&id).await, Status::Running(_)) => {
+                    before.get(&text).copied()
+                }
+                Claim::Ends | Claim::Free => None,
+            };
+            held.until.extend(until.map(|until| (text, until)));
+        }
+        self.write(&held)?;
+        if !held.until.is_empty() {
+            self.ensure_guard()?;
+        }
+        Ok(())
+    }
+
+    fn write(&self, held: &LeaseRecord) -> std::io::Result<()> {
+        // Lost with the machine, as the instances are: it need not be on the disk.
+        let (path, new) = (self.folder.join(FILE), self.folder.join("leases.new"));
+        let text = serde_json::to_vec(held).expect("leases have nothing that JSON refuses");
+        fs::write(&new, text)?;
+        fs::rename(new, path)
+    }
+
+    /// Starts the guard, unless it runs. It outlives this process.
+    fn ensure_guard(&self) -> std::io::Result<()> {
+        let Some(program) = &self.program else {
+            return Ok(());
+        };
+        if lock(&self.folder)?.is_none() {
+            return Ok(());
+        }
+        let mut guard = tokio::process::Command::new(program)
+            .args([OsStr::new(COMMAND), self.folder.as_os_str()])
+            .current_dir("/")
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .process_group(0)
+            .spawn()?;
+        // A child that is not waited for stays a zombie.
+        tokio::spawn(async move { guard.wait().await });
+        Ok(())
+    }
+}
+
+/// The lease states of a node's instances that must not run twice, and of those that have a lease.
+fn claims(assignment: &Assignment, leased: &[InstanceId]) -> BTreeMap<InstanceId, Claim> {
+    let single = assignment.apps.values().filter(|app| {
+        app.declared.is_single() || app.declared.workers.values().any(|worker| worker.is_single())
+    });
+    single
+        .flat_map(|app| app.instances.keys())
+        .chain(leased)
+        .map(|id| (id.clone(), claim(assignment, id)))
+        .collect()
+}
+
+fn claim(assignment: &Assignment, id: &InstanceId) -> Claim {
+    let Some((app, row)) = assignment
+        .instance(id)
+        .filter(|(_, row)| row.state != State::Draining)
+    else {
+        return Claim::Ends;
+    };
+    let spec = app.running_as(id.release);
+    let may_move = spec.backup.failover || *assignment.data(&id.app) == DataLocation::Nowhere;
+    if spec.process(&row.process_name).is_single() && may_move {
+        Claim::Runs
+    } else {
+        Claim::Free
+    }
+}
+
+fn read(folder: &Path) -> LeaseRecord {
+    let text = fs::read(folder.join(FILE)).unwrap_or_default();
+    serde_json::from_slice(&text).unwrap_or_default()
+}
+
+/// The lock of the guard, if it is free.
+fn lock(folder: &Path) -> std::io::Result<Option<File>> {
+    let file = File::create(folder.join(LOCK))?;
+    match file.try_lock() {
+        Ok(()) => Ok(Some(file)),
+        Err(TryLockError::WouldBlock) => Ok(None),
+        Err(TryLockError::Error(error)) => Err(error),
+    }
+}
+
+/// The time since the machine was booted, in ms; it goes on while the machine sleeps.
+fn since_boot_ms() -> u64 {
+    let text = fs::read_to_string("/proc/uptime").unwrap_or_default();
+    let seconds: f64 = text
+        .split(' ')
+        .next()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(0.0);
+    (seconds * 1000.0) as u64
+}
+
+/// Ends instances whose leases are over, until there are none to look after. `folder` is that of deployments.
+pub async fn guard(folder: &Path) -> std::io::Result<()> {
+    let Some(mut held) = lock(folder)? else {
+        return Ok(());
+    };
+    let mut ending: BTreeMap<String, JoinHandle<()>> = BTreeMap::new();
+    let mut idle = Duration::ZERO;
+    loop {
+        let leases = read(folder);
+        let (now, grace) = (since_boot_ms(), Duration::from_millis(leases.grace_ms));
+        let over = leases.until.iter().filter(|(_, until)| **until <= now);
+        for id in over.map(|(id, _)| id) {
+            if let Some(instance) = InstanceId::parse(id).filter(|_| !ending.contains_key(id)) {
+                let end = end(instances_directory(folder), instance, grace);
+                ending.insert(id.clone(), tokio::spawn(end));
+            }
+        }
+        let ended = |id: &String| ending.get(id).is_some_and(JoinHandle::is_finished);
+        let busy = !leases.until.keys().all(ended);
+        idle = if busy { Duration::ZERO } else { idle + LOOK };
+        if idle > IDLE || !folder.join(FILE).exists() {
+            // A node that writes now finds either this guard or none.
+            drop(held);
+            match lock(folder) {
+                Ok(Some(lock)) if read(folder) != leases => held = lock,
+                _ => return Ok(()),
+            }
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+}
+
+/// Ends an instance, and says why in its log.
+async fn end(instances: PathBuf, id: InstanceId, grace: Duration) {
+    let log = File::options().append(true).open(id.home(&instances).join("log"));
+    if let Ok(mut log) = log {
+        let _ = writeln!(
+            log,
+            "onward: this node had no contact with the cluster, and this app never runs twice (`single`): it ends here"
+        );
+    }
+    while stop_kept(&instances, vec![id.clone()], grace).await.is_err() {
+        tokio::time::sleep(AGAIN).await;
+    }
+}

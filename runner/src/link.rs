@@ -1,0 +1,79 @@
+//! What a runner requires of its host.
+
+use crate::{Assignment, BackupQuota, Receipt, Report};
+use onward_node::{BoxFuture, CallError, Unsealed};
+use onward_runner_builds::NeededBuilds;
+use onward_runner_drivers::InstanceId;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::jobs;
+use onward_statemachine::files::Digest;
+use onward_statemachine::{Millis, Revision};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// A request to the servers.
+pub type Call<'a, T> = BoxFuture<'a, Result<T, CallError>>;
+
+/// A runner's connection to the servers. All arguments and results are plain data.
+pub trait Link: Send + Sync + 'static {
+    /// The latest assignment that has arrived. It may be stale, but is never older than one that this link returned before.
+    fn assignment(&self) -> Arc<Assignment>;
+
+    /// Resolves once the assignment is newer than `seen`.
+    fn changed(&self, seen: Revision) -> BoxFuture<'_, ()>;
+
+    /// A linearizable assignment: it includes every change that was committed before the call.
+    fn confirmed_assignment(&self) -> Call<'_, Arc<Assignment>>;
+
+    /// When this succeeds, [`Link::assignment`] includes the effect of the report. After an error the outcome is unknown.
+    fn report(&self, report: Report) -> Call<'_, Receipt>;
+
+    /// The cluster's clock, to which the times in an assignment refer.
+    fn now(&self) -> Millis;
+
+    /// The values of secrets. The audit log first records that `reader` gets them.
+    fn secrets(&self, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>>;
+
+    /// The record of each of these instances, in order. Linearizable.
+    fn instance_records(&self, ids: Vec<InstanceId>) -> Call<'_, Vec<InstanceRecord>>;
+
+    /// What must stay on disk if the last `builds_kept` builds of each app do. Linearizable.
+    fn retention(&self, builds_kept: usize) -> Call<'_, Retention>;
+
+    /// The digest and size of the content that a reference of an app's source archive means now.
+    fn archive(&self, app: Name, file: String, reference: String) -> Call<'_, Option<(Digest, u64)>>;
+
+    /// The space for the next backup of an app, given `apps.backup_quota_mib` in bytes.
+    fn backup_quota(&self, app: Name, app_quota: Option<u64>) -> Call<'_, BackupQuota>;
+}
+
+/// What the servers know about an instance that a node has found on its machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum InstanceRecord {
+    /// It is in the assignment.
+    Live,
+    /// It has ended, and its log is retained.
+    Ended,
+    Unknown,
+}
+
+/// What a cleanup must not remove.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Retention {
+    pub apps: BTreeSet<Name>,
+    /// The URLs of repositories.
+    pub repositories: BTreeSet<String>,
+    /// Job runs, each with the revision that created it.
+    pub runs: Vec<(Name, jobs::Number, Revision)>,
+    pub builds: NeededBuilds,
+}
+
+/// The ingress on the runner's node.
+pub trait LocalIngress: Send + Sync + 'static {
+    /// The domain below which every app has a name.
+    fn domain(&self) -> Option<String>;
+
+    /// Whether the ingress routes by `revision` or a later one, and has no request in flight to the instance.
+    fn has_drained(&self, id: &InstanceId, revision: Revision) -> bool;
+}

@@ -1,0 +1,264 @@
+//! Monitors the replicas on this node: what they use, and whether they hang.
+//!
+//! A replica hangs if its health check fails, or if it uses no CPU time while it is paused or has a backlog of connections. Only
+//! apps with `health.http_path` are probed: others may treat an empty connection as an attack.
+
+use crate::backups::Frozen;
+use crate::failure::show_error;
+use crate::private_names::PrivateNames;
+use crate::{Assignment, Link, LocalIngress, Report, Settings, health};
+use onward_node::{CallError, Live, Task, Tasks};
+use onward_runner_drivers::{Handle, InstanceId, Registry, Stats};
+use onward_statemachine::deployments;
+use onward_statemachine::deployments::apps::{Name, Probe, Spec};
+use onward_statemachine::deployments::instances::{Instance, State};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const NAME: &str = "health of apps";
+const INTERVAL: Duration = Duration::from_secs(2);
+/// How long a process may be paused.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The time between two successful health checks.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// What an app uses on this node.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Usage {
+    pub memory_bytes: u64,
+    /// Since the node started.
+    pub cpu_ms: u64,
+}
+
+/// A started instance during one pass.
+struct Replica<'a> {
+    handle: Handle,
+    row: &'a Instance,
+    spec: Spec,
+    in_rollout: bool,
+}
+
+/// What earlier passes saw of an instance.
+struct History {
+    cpu_ms: u64,
+    /// Whether it used no CPU time between the last two passes.
+    is_idle: bool,
+    healthy_at: Instant,
+    probed_at: Instant,
+}
+
+/// What is wrong with an instance, and for how long that is tolerated.
+type Symptom = (String, Duration);
+
+impl Replica<'_> {
+    fn hang_timeout(&self) -> Option<Duration> {
+        (self.spec.hung_after_s > 0).then(|| Duration::from_secs(self.spec.hung_after_s.into()))
+    }
+
+    /// No replica is probed during a rollout: if all are overloaded, they must not be taken out together.
+    async fn probe(&self, domain: Option<&str>) -> Option<Symptom> {
+        if !self.row.process_name.is_web() || self.spec.health.probe == Probe::Tcp || self.in_rollout {
+            return None;
+        }
+        let timeout = self.hang_timeout()?;
+        let target = health::Target::new(
+            &self.handle.id().app,
+            self.row.process.as_ref()?,
+            &self.spec,
+            domain,
+        );
+        let unhealthy = health::ask(&target, &self.spec.health).await.err()?;
+        Some((format!("hangs: {}", unhealthy.reason), timeout))
+    }
+}
+
+fn replicas(assignment: &Assignment) -> Vec<Replica<'_>> {
+    let mut replicas = Vec::new();
+    for app in assignment.apps.values() {
+        for (id, row) in &app.instances {
+            if let Some(process) = &row.process {
+                replicas.push(Replica {
+                    handle: Handle::from_stored(id.clone(), process.clone()),
+                    row,
+                    spec: app.running_as(id.release),
+                    in_rollout: app.rollout.is_some(),
+                });
+            }
+        }
+    }
+    replicas
+}
+
+pub(crate) struct Monitor {
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) drivers: Arc<Registry>,
+    pub(crate) ingress: Arc<dyn LocalIngress>,
+    pub(crate) names: Arc<PrivateNames>,
+    pub(crate) settings: Live<Settings>,
+    pub(crate) frozen: Frozen,
+    pub(crate) usage: Live<BTreeMap<Name, Usage>>,
+}
+
+impl Monitor {
+    pub(crate) async fn run(&self, tasks: &Tasks) {
+        let task = tasks.add(NAME, Vec::new());
+        let mut histories = BTreeMap::new();
+        loop {
+            match self.pass(&task, &mut histories).await {
+                Ok(()) if histories.is_empty() => task.set("has no copies to watch"),
+                Ok(()) => task.set(format!("watches {} copies", histories.len())),
+                Err(error) => {
+                    show_error(&task, NAME, error);
+                    task.set("waits to try again");
+                }
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
+    async fn pass(
+        &self,
+        task: &Task,
+        histories: &mut BTreeMap<InstanceId, History>,
+    ) -> Result<(), CallError> {
+        let assignment = self.link.assignment();
+        let replicas = replicas(&assignment);
+        if replicas.is_empty() {
+            self.account(&assignment, &BTreeMap::new(), histories);
+            return Ok(());
+        }
+        if let Err(error) = self.names.refresh(&assignment) {
+            show_error(task, NAME, format!("writing the private names of apps: {error}"));
+        }
+        let frozen = self.frozen.get();
+        let mut handles: Vec<Handle> = replicas.iter().map(|it| it.handle.clone()).collect();
+        let stats = self.drivers.stats(&handles).await;
+        self.account(&assignment, &stats, histories);
+        handles.retain(|handle| histories[handle.id()].is_idle);
+        let connections = self.drivers.connections(&handles).await;
+        let domain = self.ingress.domain();
+        let mut checks = Vec::new();
+        for replica in &replicas {
+            let id = replica.handle.id();
+            let history = &histories[id];
+            let mut symptom = None;
+            let mut is_probed = false;
+            if assignment.feature_level >= deployments::PROCESSES_FEATURE_LEVEL
+                && replica.row.state == State::Active
+                && stats[id].process_count > 0
+                && !frozen.contains(&id.app)
+            {
+                let has_backlog = connections.get(id).is_some_and(|it| it.has_backlog);
+                symptom = self
+                    .symptom(replica, &stats[id], history.is_idle, has_backlog)
+                    .await;
+                is_probed = symptom.is_none()
+                    && (history.probed_at > history.healthy_at
+                        || history.probed_at.elapsed() >= PROBE_INTERVAL);
+            }
+            let domain = domain.as_deref();
+            checks.push(async move {
+                if is_probed {
+                    symptom = replica.probe(domain).await;
+                }
+                (replica, is_probed, symptom)
+            });
+        }
+        for (replica, was_probed, symptom) in futures::future::join_all(checks).await {
+            let id = replica.handle.id().clone();
+            let history = histories.get_mut(&id).expect("every replica has stats");
+            let now = Instant::now();
+            if was_probed {
+                history.probed_at = now;
+            }
+            match symptom {
+                None => history.healthy_at = now,
+                Some((why, tolerated)) if now - history.healthy_at >= tolerated => {
+                    history.healthy_at = now;
+                    // The last replica stays in service while its replacement starts.
+                    if !(replica.in_rollout && replica.row.reason.is_some()) {
+                        let reason = format!("instance {} ({}) {why}", id.ordinal, replica.row.process_name);
+                        self.link.report(Report::InstanceUnhealthy { id, reason }).await?;
+                    }
+                }
+                Some(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds up what the instances use, and updates their histories.
+    fn account(
+        &self,
+        assignment: &Assignment,
+        stats: &BTreeMap<InstanceId, Stats>,
+        histories: &mut BTreeMap<InstanceId, History>,
+    ) {
+        let mut usage = BTreeMap::clone(&self.usage.get());
+        usage.retain(|app, _| assignment.catalog.contains_key(app));
+        for sum in usage.values_mut() {
+            sum.memory_bytes = 0;
+        }
+        histories.retain(|id, _| stats.contains_key(id));
+        let now = Instant::now();
+        for (id, stats) in stats {
+            let history = histories.entry(id.clone()).or_insert(History {
+                cpu_ms: 0,
+                is_idle: false,
+                healthy_at: now,
+                probed_at: now,
+            });
+            let sum = usage.entry(id.app.clone()).or_default();
+            sum.memory_bytes += stats.memory_bytes;
+            sum.cpu_ms += stats.cpu_ms.saturating_sub(history.cpu_ms);
+            history.is_idle = stats.cpu_ms == history.cpu_ms;
+            history.cpu_ms = stats.cpu_ms;
+        }
+        self.usage.set(usage);
+    }
+
+    /// What is visible without a probe.
+    async fn symptom(
+        &self,
+        replica: &Replica<'_>,
+        stats: &Stats,
+        is_idle: bool,
+        has_backlog: bool,
+    ) -> Option<Symptom> {
+        let Replica {
+            handle, row, spec, ..
+        } = replica;
+        let limits = self.settings.get().limits;
+        let declared_mib = spec.process(&row.process_name).memory_mib;
+        if let Some(why) = self
+            .drivers
+            .exceeded_limit(handle, stats, limits, declared_mib)
+            .await
+        {
+            return Some((why, Duration::ZERO));
+        }
+        let timeout = replica.hang_timeout()?;
+        if is_idle && stats.is_paused {
+            return Some((
+                "hangs: a signal has stopped it".to_owned(),
+                PAUSE_MAX.min(timeout),
+            ));
+        }
+        if replica.in_rollout {
+            return None;
+        }
+        if is_idle && has_backlog {
+            return Some((
+                "hangs: it accepts no connection, and does nothing".to_owned(),
+                timeout,
+            ));
+        }
+        // An image's HEALTHCHECK has its own retries.
+        let fails_image_check = row.process_name.is_web()
+            && spec.health.probe == Probe::Tcp
+            && self.drivers.is_unhealthy(handle.id()).await;
+        fails_image_check.then(|| ("fails the HEALTHCHECK of its image".to_owned(), Duration::ZERO))
+    }
+}

@@ -1,0 +1,118 @@
+//! Turns the result of a build into the program that a driver runs.
+
+use crate::artifacts::{Artifact, Artifacts};
+use crate::failure::Failure;
+use crate::private_names::PrivateNames;
+use crate::sources::Code;
+use crate::{AssignedRelease, Link, Settings};
+use onward_node::Live;
+use onward_runner_builds::Builds;
+use onward_runner_drivers::Program;
+use onward_runner_drivers::container::Contained;
+use onward_runner_drivers::site::folder_in;
+use onward_runner_host::data::Store;
+use onward_statemachine::deployments;
+use onward_statemachine::deployments::apps::{Name, Protocol, Site, Spec};
+use onward_statemachine::deployments::builds::Inputs;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+pub(crate) struct Programs {
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) artifacts: Arc<Artifacts>,
+    pub(crate) names: Arc<PrivateNames>,
+    pub(crate) store: Store,
+    pub(crate) settings: Live<Settings>,
+    /// Whether a setting specifies where instances listen, so that clients can reach them directly.
+    pub(crate) exposes_instances: bool,
+}
+
+impl Programs {
+    /// Where an instance listens that clients reach through the ingress alone. Nodes of earlier releases connect to it themselves.
+    fn local_address(&self, protocol: Protocol) -> Option<IpAddr> {
+        let level = self.link.assignment().feature_level;
+        let hidden =
+            protocol == Protocol::Http && level >= deployments::FEATURE_LEVEL && !self.exposes_instances;
+        hidden.then_some(Ipv4Addr::LOCALHOST.into())
+    }
+
+    /// The program of a release, which is rebuilt if it is missing.
+    pub(crate) async fn of_release(
+        &self,
+        app: &Name,
+        assigned: &AssignedRelease,
+    ) -> Result<Program, Failure> {
+        let release = &assigned.release;
+        let inputs = release.inputs();
+        let made = self
+            .artifacts
+            .make(Code::of_release(app, assigned), &inputs)
+            .await?;
+        let program = self.of_artifact(app, &release.spec, &inputs, made).await?;
+        let is_preview = release
+            .spec
+            .delivery
+            .parent
+            .as_ref()
+            .is_some_and(|parent| parent.branch.is_some());
+        if let Err(error) = self.store.note_preview(app, is_preview) {
+            tracing::warn!(%app, %error, "it is not noted whether the data of the app go with it");
+        }
+        Ok(program)
+    }
+
+    /// The program that runs a build's result.
+    pub(crate) async fn of_artifact(
+        &self,
+        app: &Name,
+        spec: &Spec,
+        inputs: &Inputs,
+        made: Artifact,
+    ) -> Result<Program, Failure> {
+        let (run, address) = (spec.run.clone(), self.local_address(spec.protocol));
+        Ok(match (&spec.site, made) {
+            (Some(site), Artifact::Tree(tree)) => self.site((spec, site), inputs, tree, &site.folder)?,
+            (Some(site), Artifact::Image(id)) => {
+                let inputs = site.inputs(inputs);
+                let (tree, folder) = self.artifacts.make_site_tree(app, &id, site, &inputs).await?;
+                self.site((spec, site), &inputs, tree, &folder)?
+            }
+            (None, Artifact::Tree(tree)) => Program::Tree { run, tree, address },
+            (None, Artifact::Image(id)) => Program::Image(Contained {
+                image: id,
+                run,
+                container: spec.container.clone(),
+                hosts: self.names.all(&self.link.assignment()),
+                heeds_image: spec.lineage.heeds_source,
+                fills_data: spec.lineage.findings.fills_data,
+                limits: self.settings.get().limits,
+            }),
+        })
+    }
+
+    /// The files of a static site, which lie in `folder` of a tree.
+    fn site(
+        &self,
+        (spec, site): (&Spec, &Site),
+        inputs: &Inputs,
+        tree: PathBuf,
+        folder: &str,
+    ) -> Result<Program, Failure> {
+        let found = folder_in(&tree, folder).ok_or_else(|| Failure {
+            reason: format!(
+                "what was built has no folder `{}`, which `static` names",
+                site.folder
+            ),
+            permanent: true,
+        })?;
+        let site = onward_runner_drivers::site::Site {
+            folder: found,
+            build: Builds::name(inputs),
+            spa: site.spa,
+            heeds_rules: spec.lineage.heeds_source,
+        };
+        let address = self.local_address(Protocol::Http);
+        Ok(Program::Site { site, tree, address })
+    }
+}

@@ -1,0 +1,158 @@
+//! The runner's main loop: observe, plan and act, whenever the assignment or the machine changes.
+//!
+//! The loop keeps no state that matters, so a node that was killed at any point resumes from there. Every action may run twice:
+//! reports are fenced, and a driver starts an instance at most once.
+
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use crate::backups::Backups;
+use crate::data::AppData;
+use crate::failure::show_error;
+use crate::jobs::Jobs;
+use crate::steps::Steps;
+use crate::stop::Stopper;
+use crate::{Assignment, InFlight, InstanceRecord, Link, Report};
+use futures::StreamExt;
+use onward_node::{CallError, Tasks};
+use onward_runner_drivers::{InstanceId, ProgramKind, Registry, Status};
+use onward_runner_host::processes::memory_total_bytes;
+use onward_statemachine::deployments;
+use onward_statemachine::deployments::instances::State;
+use onward_statemachine::deployments::nodes::Offer;
+use plan::{Action, Observed};
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const NAME: &str = "rollouts";
+/// The maximum time between two passes.
+const TICK: Duration = Duration::from_millis(500);
+/// How often the machine is searched for stray instances.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a search waits for the servers to confirm its findings.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often the data directories are checked.
+const DATA_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) struct Reconciler {
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) drivers: Arc<Registry>,
+    pub(crate) steps: Steps,
+    pub(crate) stopper: Stopper,
+    pub(crate) jobs: Jobs,
+    pub(crate) backups: Arc<Backups>,
+    pub(crate) data: Arc<AppData>,
+}
+
+impl Reconciler {
+    pub(crate) async fn run(self: &Arc<Self>, tasks: &Tasks) {
+        let task = tasks.add(NAME, Vec::new());
+        let mut actions = InFlight::default();
+        let mut exits = self.drivers.exits();
+        let mut search_at = Instant::now();
+        let mut check_data_at = Instant::now();
+        loop {
+            let mut observed = Observed::default();
+            if Instant::now() >= search_at
+                && let Some(found) = self.search().await
+            {
+                search_at = Instant::now() + SEARCH_INTERVAL;
+                observed.found = found;
+            }
+            let assignment = self.link.assignment();
+            if Instant::now() >= check_data_at {
+                check_data_at = Instant::now() + DATA_INTERVAL;
+                observed.data_changes = self.data.changes(&assignment);
+            }
+            observed.statuses = self.statuses(&assignment).await;
+            observed.offer = (assignment.feature_level >= deployments::FEATURE_LEVEL).then(|| self.offer());
+            observed.now = self.link.now();
+            let plan = plan::plan(&assignment, &observed);
+            self.launch(&mut actions, &plan.actions);
+            task.set(actions.summary());
+            let delay_ms = plan.wake_at.map_or(u64::MAX, |at| at.since(observed.now).max(1));
+            tokio::select! {
+                () = tokio::time::sleep(TICK.min(Duration::from_millis(delay_ms))) => {}
+                () = actions.finished() => {}
+                () = self.link.changed(assignment.revision) => {}
+                Some(_) = exits.next() => {}
+            }
+            for error in actions.take_errors() {
+                show_error(&task, NAME, error);
+            }
+        }
+    }
+
+    /// Lists the instances on the machine. They are never compared with the assignment, which may be stale: a node that was
+    /// offline may not yet know about instances that it started itself.
+    async fn search(&self) -> Option<Vec<(InstanceId, InstanceRecord, Status)>> {
+        let ids = self.drivers.instances().await;
+        let mut found = Vec::new();
+        if !ids.is_empty() {
+            let records = tokio::time::timeout(CONFIRM_TIMEOUT, self.link.instance_records(ids.clone()));
+            for (id, record) in ids.into_iter().zip(records.await.ok()?.ok()?) {
+                let status = self.drivers.status(&id).await;
+                found.push((id, record, status));
+            }
+        }
+        Some(found)
+    }
+
+    async fn statuses(&self, assignment: &Assignment) -> BTreeMap<InstanceId, Status> {
+        let mut statuses = BTreeMap::new();
+        for app in assignment.apps.values() {
+            for (id, instance) in &app.instances {
+                if instance.state == State::Active {
+                    statuses.insert(id.clone(), self.drivers.status(id).await);
+                }
+            }
+        }
+        statuses
+    }
+
+    fn offer(&self) -> Offer {
+        Offer {
+            containers: self.drivers.can_run(ProgramKind::Image),
+            processes: self.drivers.can_run(ProgramKind::Tree),
+            memory_mib: u32::try_from(memory_total_bytes() >> 20).unwrap_or(u32::MAX),
+        }
+    }
+
+    fn launch(self: &Arc<Self>, actions: &mut InFlight<Action>, planned: &[Action]) {
+        let wanted: HashSet<&Action> = planned.iter().collect();
+        // These two result from checks that not every pass makes.
+        actions.retain(|action| {
+            matches!(action, Action::Remove { .. } | Action::ReportData { .. }) || wanted.contains(action)
+        });
+        for action in planned {
+            actions.start(action.clone(), action, Arc::clone(self).act(action.clone()));
+        }
+    }
+
+    async fn act(self: Arc<Self>, action: Action) -> Result<(), CallError> {
+        match action {
+            Action::RunStep(id) => self.steps.run(&id).await,
+            Action::RunJob { app, run } => Box::pin(self.jobs.run(&app, run)).await,
+            Action::EndBuild { app, build, attempt } => {
+                let failure = Some("it was cancelled, or another rollout took its place".to_owned());
+                let report = Report::BuildFinished {
+                    app,
+                    build,
+                    attempt,
+                    failure,
+                };
+                self.link.report(report).await.map(drop)
+            }
+            Action::TakeBackup { app, requested } => self.backups.take(&app, requested).await,
+            Action::RestoreBackup { app, requested } => self.backups.restore(&app, requested).await,
+            Action::Drain { id } => self.stopper.drain(&id).await,
+            Action::Reap { id, reason } => self.stopper.reap(&id, &reason).await,
+            Action::Remove { id, forget } => self.stopper.remove_stray(&id, forget).await,
+            Action::ReportOffer { offer } => self.link.report(Report::Offer(offer)).await.map(drop),
+            Action::ReportData { app, change } => self.data.report(&app, change).await,
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! What a node reports about its work.
+
+use onward_runner_drivers::InstanceId;
+use onward_statemachine::Revision;
+use onward_statemachine::deployments::apps::{Findings, Name};
+use onward_statemachine::deployments::instances::{Progress, RolloutNumber, Step};
+use onward_statemachine::deployments::nodes::Offer;
+use onward_statemachine::deployments::{builds, jobs, releases};
+use onward_statemachine::files::Digest;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+/// One attempt at one step of a rollout. A report about it is refused once the rollout has moved on.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct StepId {
+    pub app: Name,
+    pub rollout: RolloutNumber,
+    pub step: Step,
+    pub attempt: u32,
+}
+
+/// A fact that a node has observed. It names no node: the link knows who reports.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Report {
+    Offer(Offer),
+    StepDone {
+        step: StepId,
+        progress: Progress,
+    },
+    StepFailed {
+        step: StepId,
+        reason: String,
+        permanent: bool,
+    },
+    /// A release of the app will need this source archive.
+    ArchiveUsed {
+        app: Name,
+        digest: Digest,
+        size: u64,
+    },
+    /// Acknowledged with [`Receipt::Build`].
+    SourceFetched {
+        app: Name,
+        inputs: builds::Inputs,
+    },
+    /// Acknowledged with [`Receipt::BuildAttempt`].
+    BuildStarted {
+        app: Name,
+        build: builds::Number,
+    },
+    BuildFinished {
+        app: Name,
+        build: builds::Number,
+        attempt: u32,
+        failure: Option<String>,
+    },
+    /// The build is inspected and the release command has run. Acknowledged with [`Receipt::Release`].
+    ReleasePrepared {
+        app: Name,
+        rollout: RolloutNumber,
+        findings: Findings,
+    },
+    InstanceEnded {
+        id: InstanceId,
+        crashed: bool,
+        reason: String,
+    },
+    InstanceUnhealthy {
+        id: InstanceId,
+        reason: String,
+    },
+    /// A replaced instance has long-lived connections, for which its rollout should not wait.
+    DrainLingers {
+        app: Name,
+        rollout: RolloutNumber,
+    },
+    JobFinished {
+        app: Name,
+        run: jobs::Number,
+        failure: Option<String>,
+    },
+    DataFound {
+        app: Name,
+        store: Uuid,
+        path: String,
+    },
+    DataGone {
+        app: Name,
+        store: Uuid,
+    },
+    /// Frees the quota that the app's expired backups use.
+    BackupStarted {
+        app: Name,
+    },
+    BackupTaken {
+        app: Name,
+        requested: Revision,
+        digest: Digest,
+        size: u64,
+        is_dump: bool,
+    },
+    BackupRestored {
+        app: Name,
+        requested: Revision,
+        store: Uuid,
+        path: String,
+    },
+    DataTaskFailed {
+        app: Name,
+        requested: Revision,
+        reason: String,
+    },
+}
+
+/// The response to a [`Report`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Receipt {
+    Accepted,
+    Build(builds::Number),
+    BuildAttempt(u32),
+    Release(releases::Number),
+    /// Usually another change came first, which the next assignment shows.
+    Refused(String),
+}

@@ -1,0 +1,311 @@
+//! Assembles the components of a runner.
+
+use crate::artifacts::Artifacts;
+use crate::backups::{Backups, Frozen};
+use crate::cleanup::Cleanup;
+use crate::commands::Commands;
+use crate::data::AppData;
+use crate::disk_space::DiskSpace;
+use crate::environment::Environment;
+use crate::jobs::Jobs;
+use crate::lease::Leases;
+use crate::logs::LocalLogs;
+use crate::monitor::{Monitor, Usage};
+use crate::private_names::PrivateNames;
+use crate::programs::Programs;
+use crate::reconcile::Reconciler;
+use crate::scratch::Scratch;
+use crate::sources::Sources;
+use crate::steps::{Checker, Explainer, Releaser, Starter, Steps};
+use crate::stop::Stopper;
+use crate::{AssignedRelease, Link, LocalIngress};
+use onward_node::{AppCommand, CallError, Files, Live, Logs, Members, RunningCommand, Tasks};
+use onward_runner_builds::{Builds, Exchange, Images};
+use onward_runner_drivers::Registry;
+use onward_runner_git::Git;
+use onward_runner_host::data::Store;
+use onward_runner_host::limits::AppLimits;
+use onward_runner_host::permissions::CACHES;
+use onward_runner_host::user::Users;
+use onward_statemachine::NodeId;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::builds::Inputs;
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// What is fixed for the lifetime of a runner.
+pub struct Config {
+    pub cluster: uuid::Uuid,
+    pub node: NodeId,
+    /// The absolute path of the directory for sources, builds, instances and logs.
+    pub directory: PathBuf,
+    /// The DNS zone of the site.
+    pub zone: String,
+    /// Whether HTTP instances listen on the drivers' address instead of loopback.
+    pub exposes_instances: bool,
+    /// The program that runs [`guard`](crate::guard) if [`GUARD`](crate::GUARD) is its first argument.
+    pub guard: Option<PathBuf>,
+}
+
+/// The settings that may change while a runner runs.
+#[derive(Debug, Clone, Copy)]
+pub struct Settings {
+    /// How many builds of each app are retained.
+    pub builds_kept: usize,
+    pub limits: AppLimits,
+    /// How long a node may be unresponsive before it counts as lost. A lease lasts half as long.
+    pub lost_after: Duration,
+}
+
+/// What the host provides to a runner.
+pub struct Dependencies {
+    pub link: Arc<dyn Link>,
+    pub settings: Live<Settings>,
+    pub drivers: Arc<Registry>,
+    pub git: Arc<Git>,
+    pub images: Images,
+    pub users: Users,
+    /// The data directories of apps.
+    pub store: Store,
+    pub ingress: Arc<dyn LocalIngress>,
+    /// Transfers source archives and backups.
+    pub files: Arc<dyn Files>,
+    /// Transfers builds between nodes.
+    pub members: Arc<dyn Members>,
+}
+
+/// Runs the assignment of one node.
+pub struct Runner {
+    drivers: Arc<Registry>,
+    reconciler: Arc<Reconciler>,
+    leases: Arc<Leases>,
+    monitor: Monitor,
+    cleanup: Cleanup,
+    artifacts: Arc<Artifacts>,
+    commands: Arc<Commands>,
+    logs: Arc<LocalLogs>,
+}
+
+impl Runner {
+    pub fn new(config: Config, dependencies: Dependencies) -> Self {
+        let Config { node, directory, .. } = config;
+        let Dependencies {
+            link,
+            settings,
+            drivers,
+            git,
+            images,
+            users,
+            store,
+            ingress,
+            files,
+            members,
+        } = dependencies;
+        let scope = format!("{}/{node}", config.cluster);
+        let builds = Arc::new(Builds::new(directory.join("builds"), scope.clone()));
+        let scratch = Scratch {
+            directory: directory.clone(),
+        };
+        let frozen = Frozen::default();
+        let names = Arc::new(PrivateNames::new(
+            &instances_directory(&directory),
+            &scope,
+            &config.zone,
+        ));
+        let environment = Arc::new(Environment {
+            link: link.clone(),
+            names: names.clone(),
+            users,
+        });
+        let sources = Arc::new(Sources {
+            link: link.clone(),
+            git: git.clone(),
+            images: images.clone(),
+            files: files.clone(),
+        });
+        let disk_space = Arc::new(DiskSpace {
+            link: link.clone(),
+            builds: builds.clone(),
+            images: images.clone(),
+            directory: directory.clone(),
+        });
+        let artifacts = Arc::new(Artifacts {
+            sources: sources.clone(),
+            builds: builds.clone(),
+            images: images.clone(),
+            environment: environment.clone(),
+            disk_space: disk_space.clone(),
+            scratch: scratch.clone(),
+            exchange: Exchange::new(members, builds.clone(), images.clone()),
+            caches: directory.join(CACHES),
+        });
+        let programs = Arc::new(Programs {
+            link: link.clone(),
+            artifacts: artifacts.clone(),
+            names: names.clone(),
+            store: store.clone(),
+            settings: settings.clone(),
+            exposes_instances: config.exposes_instances,
+        });
+        let commands = Arc::new(Commands {
+            drivers: drivers.clone(),
+            programs: programs.clone(),
+            environment: environment.clone(),
+        });
+        let data = Arc::new(AppData {
+            link: link.clone(),
+            store: store.clone(),
+            node,
+        });
+        let backups = Arc::new(Backups {
+            link: link.clone(),
+            data: data.clone(),
+            drivers: drivers.clone(),
+            commands: commands.clone(),
+            environment: environment.clone(),
+            settings: settings.clone(),
+            scratch: scratch.clone(),
+            frozen: frozen.clone(),
+            files,
+        });
+        let leases = Arc::new(Leases::new(
+            link.clone(),
+            drivers.clone(),
+            directory.clone(),
+            settings.clone(),
+            config.guard,
+        ));
+        let steps = Steps {
+            link: link.clone(),
+            releaser: Releaser {
+                link: link.clone(),
+                artifacts: artifacts.clone(),
+                programs: programs.clone(),
+                commands: commands.clone(),
+                names: names.clone(),
+                sources,
+            },
+            starter: Starter {
+                link: link.clone(),
+                drivers: drivers.clone(),
+                leases: leases.clone(),
+                data: data.clone(),
+                backups: backups.clone(),
+                programs,
+                environment,
+            },
+            checker: Checker {
+                drivers: drivers.clone(),
+                ingress: ingress.clone(),
+                commands: commands.clone(),
+                settings: settings.clone(),
+                scratch: scratch.clone(),
+            },
+            explainer: Explainer {
+                builds: builds.clone(),
+                images,
+                scratch,
+            },
+        };
+        let reconciler = Arc::new(Reconciler {
+            link: link.clone(),
+            drivers: drivers.clone(),
+            stopper: Stopper {
+                link: link.clone(),
+                drivers: drivers.clone(),
+                ingress: ingress.clone(),
+            },
+            jobs: Jobs {
+                link: link.clone(),
+                commands: commands.clone(),
+                directory: directory.clone(),
+            },
+            steps,
+            backups,
+            data,
+        });
+        Runner {
+            monitor: Monitor {
+                link: link.clone(),
+                drivers: drivers.clone(),
+                settings: settings.clone(),
+                usage: Live::default(),
+                ingress,
+                names,
+                frozen,
+            },
+            cleanup: Cleanup {
+                drivers: drivers.clone(),
+                directory: directory.clone(),
+                link,
+                git,
+                disk_space,
+                store,
+                settings,
+            },
+            logs: Arc::new(LocalLogs {
+                drivers: drivers.clone(),
+                builds,
+                directory,
+            }),
+            drivers,
+            reconciler,
+            leases,
+            artifacts,
+            commands,
+        }
+    }
+
+    /// Works for as long as it is polled. Instances keep running when the future is dropped.
+    pub async fn run(&self, tasks: &Tasks) {
+        self.artifacts.clean();
+        tokio::join!(
+            Box::pin(self.drivers.run()),
+            Box::pin(self.reconciler.run(tasks)),
+            Box::pin(self.leases.keep()),
+            Box::pin(self.monitor.run(tasks)),
+            Box::pin(self.cleanup.run(tasks)),
+        );
+    }
+
+    /// Starts a command with an attached client. For a command in a release, the caller supplies that release if it still exists:
+    /// it need not be in the assignment.
+    pub async fn exec(
+        &self,
+        command: AppCommand,
+        release: Option<&AssignedRelease>,
+    ) -> Result<RunningCommand, CallError> {
+        Box::pin(self.commands.attach(command, release)).await
+    }
+
+    /// Removes unneeded sources and builds now. [`Runner::run`] does that periodically.
+    pub async fn remove_unneeded(&self) -> Result<(), CallError> {
+        self.cleanup.remove_unneeded().await
+    }
+
+    /// See [`Builds::adopt_logs`].
+    pub fn adopt_build_logs(&self, builds: &[(Name, Inputs)]) {
+        self.artifacts.builds.adopt_logs(builds);
+    }
+
+    pub fn logs(&self) -> Arc<dyn Logs> {
+        self.logs.clone()
+    }
+
+    pub fn usage(&self) -> Arc<BTreeMap<Name, Usage>> {
+        self.monitor.usage.get()
+    }
+
+    /// The loopback address to which private names resolve on this node.
+    pub fn private_address(&self) -> Ipv4Addr {
+        self.monitor.names.address
+    }
+}
+
+/// The directory of instances, below the runner's directory.
+pub fn instances_directory(directory: &Path) -> PathBuf {
+    directory.join("instances")
+}

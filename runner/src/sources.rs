@@ -1,0 +1,124 @@
+//! Resolves and fetches the source of an app: a repository, an archive or an image.
+
+use crate::failure::Failure;
+use crate::{AssignedRelease, Link, Report};
+use onward_node::Files;
+use onward_runner_builds::{BuildError, Images};
+use onward_runner_git::Git;
+use onward_statemachine::NodeId;
+use onward_statemachine::deployments::apps::{self, Name, Source, SourceId, Spec};
+use onward_statemachine::files::Digest;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// The code of a release, and where it is had.
+#[derive(Clone, Copy)]
+pub(crate) struct Code<'a> {
+    pub(crate) app: &'a Name,
+    /// The app that it was first built for.
+    pub(crate) of: &'a Name,
+    pub(crate) source: &'a Source,
+    pub(crate) reference: &'a str,
+    /// Whether its build ignores all caches.
+    pub(crate) no_cache: bool,
+    /// Another node that has the build.
+    pub(crate) built_on: Option<NodeId>,
+}
+
+impl<'a> Code<'a> {
+    pub(crate) fn of(app: &'a Name, spec: &'a Spec, reference: &'a str) -> Self {
+        let of = spec.lineage.taken.as_ref().map_or(app, |taken| &taken.app);
+        Code {
+            app,
+            of,
+            source: spec.origin(),
+            reference,
+            no_cache: false,
+            built_on: None,
+        }
+    }
+
+    pub(crate) fn of_release(app: &'a Name, assigned: &'a AssignedRelease) -> Self {
+        Code {
+            built_on: assigned.built_on,
+            ..Code::of(app, &assigned.release.spec, &assigned.release.reference)
+        }
+    }
+}
+
+pub(crate) struct Sources {
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) git: Arc<Git>,
+    pub(crate) images: Images,
+    pub(crate) files: Arc<dyn Files>,
+}
+
+impl Sources {
+    /// The commit or digest that the reference means now.
+    pub(crate) async fn resolve(&self, code: Code<'_>) -> Result<SourceId, Failure> {
+        match code.source {
+            Source::Image { name, .. } => Ok(self.images.resolve(name, code.reference).await?),
+            Source::Archive { file, .. } => {
+                let (digest, _) = self.find_archive(&[code.app], file, code.reference).await?;
+                Ok(apps::archive_id(digest))
+            }
+            Source::Repository { url, .. } => Ok(self.git.resolve(url, code.reference).await?),
+        }
+    }
+
+    /// Makes a commit available. Images are pulled by their build, which has a log.
+    pub(crate) async fn fetch(&self, code: Code<'_>, commit: &SourceId) -> Result<(), Failure> {
+        match code.source {
+            Source::Image { .. } => Ok(()),
+            Source::Archive { file, .. } => self.retain_archive(code, file, commit).await,
+            Source::Repository { url, .. } => Ok(self.git.fetch(url, commit, code.reference).await?),
+        }
+    }
+
+    /// The local path of an archive, which is fetched from another node if necessary.
+    pub(crate) async fn archive(
+        &self,
+        app: &Name,
+        file: &str,
+        commit: &SourceId,
+    ) -> Result<PathBuf, Failure> {
+        let (digest, _) = self.find_archive(&[app], file, commit.as_str()).await?;
+        Ok(self.files.path(digest).await.map_err(BuildError::from)?)
+    }
+
+    /// Keeps an archive for as long as a release may need it, even if its file is replaced.
+    async fn retain_archive(&self, code: Code<'_>, file: &str, commit: &SourceId) -> Result<(), Failure> {
+        let (digest, size) = self
+            .find_archive(&[code.app, code.of], file, commit.as_str())
+            .await?;
+        self.files.keep(digest, size).await.map_err(BuildError::from)?;
+        let app = code.app.clone();
+        match self.link.report(Report::ArchiveUsed { app, digest, size }).await {
+            Ok(_) => Ok(()),
+            Err(error) => Err(Failure::transient(format!(
+                "keeping the archive of the source: {error}"
+            ))),
+        }
+    }
+
+    async fn find_archive(
+        &self,
+        owners: &[&Name],
+        file: &str,
+        reference: &str,
+    ) -> Result<(Digest, u64), Failure> {
+        for &app in owners {
+            let found = self
+                .link
+                .archive(app.clone(), file.to_owned(), reference.to_owned());
+            if let Some(found) = found.await.map_err(Failure::transient)? {
+                return Ok(found);
+            }
+        }
+        Err(BuildError::NoArchive {
+            name: file.to_owned(),
+            reference: reference.to_owned(),
+        }
+        .into())
+    }
+}

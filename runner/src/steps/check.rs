@@ -1,0 +1,146 @@
+//! Whether a new instance may serve: it answers its health check at its assigned address, and has not ended.
+
+use super::{Attempt, StepEnd, early_exit, exit_reason};
+use crate::commands::Commands;
+use crate::failure::Failure;
+use crate::health::{self, Unhealthy};
+use crate::scratch::Scratch;
+use crate::{LocalIngress, Settings};
+use onward_node::Live;
+use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Registry, wrong_address};
+use onward_runner_host::logs::without_output;
+use onward_runner_host::user::User;
+use onward_statemachine::deployments::apps::{Health, Probe};
+use onward_statemachine::deployments::instances::{Kind, Progress};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a worker has to run until it counts as well.
+const WORKER_RUNS: Duration = Duration::from_secs(2);
+/// How often the limits of a starting instance are checked.
+const LIMITS_INTERVAL: Duration = Duration::from_secs(2);
+
+pub(crate) struct Checker {
+    pub(crate) drivers: Arc<Registry>,
+    pub(crate) ingress: Arc<dyn LocalIngress>,
+    pub(crate) commands: Arc<Commands>,
+    pub(crate) settings: Live<Settings>,
+    pub(crate) scratch: Scratch,
+}
+
+impl Checker {
+    /// The step that asks an instance until it is healthy.
+    pub(super) async fn check(&self, attempt: Attempt<'_>) -> StepEnd {
+        let Some((id, instance)) = attempt.instance() else {
+            return StepEnd::Overtaken;
+        };
+        let (Some(process), Some(release)) = (&instance.process, attempt.app.release(id.release)) else {
+            return StepEnd::Overtaken;
+        };
+        let rollout = &attempt.step.rollout;
+        let handle = Handle::from_stored(id.clone(), process.clone());
+        let target = health::Target::new(&id.app, process, &release.spec, self.ingress.domain().as_deref());
+        let healthy = async {
+            self.until_image_is_healthy(id, &release.spec.health).await?;
+            health::until_healthy(&target, &release.spec.health).await
+        };
+        let gone = async { exit_reason(self.drivers.wait(id).await).unwrap_or_default() };
+        if !instance.process_name.is_web() {
+            let _ = tokio::time::timeout(WORKER_RUNS, gone).await;
+            let ended = exit_reason(self.drivers.status(id).await);
+            return ended.map_or(StepEnd::Done(Progress::Checked), early_exit);
+        }
+        let by_what = if release.spec.is_contained() {
+            "`port` of the app says where its image listens".to_owned()
+        } else {
+            format!("HOST={}, PORT={}", process.address, process.port)
+        };
+        let settled_elsewhere = async {
+            // Reported once in a deploy: the next attempt gets its full time, in case the app opens more ports.
+            if rollout.failures > 0 || !matches!(rollout.kind, Kind::Deploy { .. }) {
+                std::future::pending::<()>().await;
+            }
+            wrong_address::settled(&self.drivers, &handle).await
+        };
+        let over_limit = async {
+            loop {
+                tokio::time::sleep(LIMITS_INTERVAL).await;
+                let stats = self.drivers.stats(std::slice::from_ref(&handle)).await;
+                let limits = self.settings.get().limits;
+                let declared_mib = release.spec.process(&instance.process_name).memory_mib;
+                if let Some(why) = self
+                    .drivers
+                    .exceeded_limit(&handle, &stats[id], limits, declared_mib)
+                    .await
+                {
+                    return why;
+                }
+            }
+        };
+        let result = tokio::select! {
+            biased;
+            reason = gone => return early_exit(reason),
+            why = over_limit => return Failure::permanent(format!("it {why}")).into(),
+            result = healthy => result,
+            found = settled_elsewhere => return StepEnd::Failed(Failure {
+                reason: format!("{}: {by_what}", found.reason),
+                permanent: found.right_port,
+            }),
+        };
+        if let Some(reason) = exit_reason(self.drivers.status(id).await) {
+            return early_exit(reason);
+        }
+        let Err(Unhealthy {
+            mut reason,
+            is_lasting,
+        }) = result
+        else {
+            return StepEnd::Done(Progress::Checked);
+        };
+        let activity = self.drivers.activity(id).await;
+        if let Some(found) = wrong_address::detect(process, &activity) {
+            return Failure::permanent(format!("{}: {by_what}; {reason}", found.reason)).into();
+        }
+        if activity.listens.is_empty() {
+            reason += "; it opens no port: one that needs none is a worker (`--process NAME=COMMAND`)";
+        }
+        StepEnd::Failed(Failure {
+            reason: self.drivers.with_output(&reason, id).await,
+            // Each attempt takes the whole time.
+            permanent: is_lasting || rollout.failures > 0,
+        })
+    }
+
+    /// Runs the HEALTHCHECK of an image until it passes, unless the app has a check of its own. The engine would run it for the
+    /// first time after half a minute.
+    async fn until_image_is_healthy(&self, id: &InstanceId, health: &Health) -> Result<(), Unhealthy> {
+        if health.probe != Probe::Tcp {
+            return Ok(());
+        }
+        let Some(check) = self.drivers.health_check(id).await else {
+            return Ok(());
+        };
+        let time = check.start + Duration::from_millis(health.deadline_ms);
+        let give_up = Instant::now() + time;
+        loop {
+            let output = self.scratch.file();
+            let ran = self.commands.run(
+                ExecTarget::Beside(id.clone()),
+                User::own(),
+                check.words.clone(),
+                &output.0,
+            );
+            let why = match tokio::time::timeout(check.timeout, ran).await {
+                Ok(Ok(())) => return Ok(()),
+                Ok(Err(failure)) => without_output(&failure.reason).to_owned(),
+                Err(_) => "it takes too long".to_owned(),
+            };
+            if Instant::now() > give_up {
+                let seconds = time.as_secs();
+                return Err(format!("the HEALTHCHECK of its image fails after {seconds} s: {why} (`--ignore healthcheck` leaves it out)").into());
+            }
+            tokio::time::sleep(Duration::from_millis(health.interval_ms)).await;
+        }
+    }
+}

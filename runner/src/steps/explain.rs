@@ -1,0 +1,105 @@
+//! Completes the reason of a failed step: which process failed, and the likely cause.
+
+use super::Attempt;
+use crate::artifacts::source_inputs;
+use crate::scratch::Scratch;
+use onward_runner_builds::{Builds, Images};
+use onward_runner_drivers::InstanceId;
+use onward_runner_host::diagnosis::{amend, crlf_in_tree, wrapped_archive};
+use onward_statemachine::deployments::apps::{EnvValue, ProcessName, Source, Spec};
+use onward_statemachine::deployments::builds::Inputs;
+use onward_statemachine::deployments::instances::{Kind, Rollout, Step};
+use std::sync::Arc;
+
+pub(crate) struct Explainer {
+    pub(crate) builds: Arc<Builds>,
+    pub(crate) images: Images,
+    pub(crate) scratch: Scratch,
+}
+
+impl Explainer {
+    pub(super) async fn explain(&self, attempt: Attempt<'_>, reason: String) -> String {
+        let explained = match attempt.id.step {
+            Step::Building => self.explain_build(&attempt.step.rollout, &reason),
+            Step::Starting | Step::Checking | Step::Switching => self.explain_start(attempt, &reason).await,
+            _ => None,
+        };
+        explained.unwrap_or(reason)
+    }
+
+    /// [`Builds::make`] explains a failed build command itself, because it removes the tree.
+    fn explain_build(&self, rollout: &Rollout, reason: &str) -> Option<String> {
+        let Kind::Deploy { spec: Some(spec), .. } = &rollout.kind else {
+            return None;
+        };
+        let inputs = spec.inputs(rollout.commit.clone()?);
+        let dockerfile = spec.container.dockerfile.as_deref();
+        let site = spec.site.as_ref().map(|site| site.folder.as_str());
+        let used = [spec.before.as_deref(), dockerfile, site];
+        let used = used.into_iter().flatten().collect::<Vec<_>>().join(" ");
+        let cause = self.cause_in_tree(spec, &inputs, &used)?;
+        Some(amend(reason, "", &format!("; {cause}")))
+    }
+
+    async fn explain_start(&self, attempt: Attempt<'_>, reason: &str) -> Option<String> {
+        let (id, instance) = attempt.instance()?;
+        let app = &id.app;
+        let release = attempt.app.release(id.release)?;
+        let spec = &release.spec;
+        if spec.site.is_some() && instance.process_name.is_web() {
+            return None;
+        }
+        let inputs = release.inputs();
+        let run = spec.process(&instance.process_name).run;
+        let cause = if spec.is_contained() {
+            self.images
+                .crlf_script(&Builds::name(&inputs), &run, &self.scratch.path())
+                .await
+        } else {
+            self.cause_in_tree(spec, &inputs, &run)
+        };
+        let mut advice = cause
+            .or_else(|| unexpanded_path(spec, reason))
+            .map(|cause| format!("; {cause}"))
+            .unwrap_or_default();
+        let name = &instance.process_name;
+        if advice.is_empty() && !name.is_web() {
+            advice = format!(
+                "; if `{name}` is not meant to run permanently, turn it off with `onward app scale {app} {name}=0`"
+            );
+        }
+        Some(amend(reason, &subject(name, id), &advice))
+    }
+
+    fn cause_in_tree(&self, spec: &Spec, inputs: &Inputs, command: &str) -> Option<String> {
+        let inputs = if spec.is_contained() {
+            source_inputs(inputs)
+        } else {
+            inputs.clone()
+        };
+        if !self.builds.has(&inputs) {
+            return None;
+        }
+        let tree = self.builds.tree(&inputs);
+        if matches!(spec.origin(), Source::Archive { .. })
+            && let Some(cause) = wrapped_archive(&tree, command)
+        {
+            return Some(cause);
+        }
+        crlf_in_tree(&tree, command)
+    }
+}
+
+pub(crate) fn subject(process: &ProcessName, id: &InstanceId) -> String {
+    format!("process `{process}` (instance {}): ", id.ordinal)
+}
+
+/// Advice if a command was not found and the app's `PATH` refers to a variable.
+fn unexpanded_path(spec: &Spec, reason: &str) -> Option<String> {
+    let has_variable = matches!(spec.env.get("PATH"), Some(EnvValue::Plain(path)) if path.contains('$'));
+    (has_variable && reason.contains("exited with status 127")).then(|| {
+        "the app's PATH contains `$`, but variables in values are not expanded; list the directories, such as \
+         .venv/bin:/usr/local/bin:/usr/bin:/bin"
+            .to_owned()
+    })
+}

@@ -1,0 +1,129 @@
+//! The steps of a rollout. Each does its work, or finds it done, and is reported under the id of its attempt.
+
+mod check;
+mod explain;
+mod inspect;
+mod release;
+mod start;
+
+pub(crate) use check::Checker;
+pub(crate) use explain::{Explainer, subject};
+pub(crate) use release::Releaser;
+pub(crate) use start::Starter;
+
+use crate::failure::Failure;
+use crate::{AssignedApp, AssignedStep, Assignment, Link, Report, StepId};
+use onward_node::CallError;
+use onward_runner_drivers::{InstanceId, Status};
+use onward_runner_host::logs::without_output;
+use onward_statemachine::deployments::instances::{Instance, Progress, Step};
+use std::sync::Arc;
+
+/// The end of a step: it succeeded, failed, or is no longer wanted.
+enum StepEnd {
+    Done(Progress),
+    Failed(Failure),
+    Overtaken,
+}
+
+impl From<Failure> for StepEnd {
+    fn from(failure: Failure) -> Self {
+        StepEnd::Failed(failure)
+    }
+}
+
+/// The part of an assignment that a step works from.
+#[derive(Clone, Copy)]
+struct Attempt<'a> {
+    id: &'a StepId,
+    app: &'a AssignedApp,
+    step: &'a AssignedStep,
+}
+
+impl<'a> Attempt<'a> {
+    /// `None` if the rollout has moved on.
+    fn find(assignment: &'a Assignment, id: &'a StepId) -> Option<Self> {
+        let app = assignment.apps.get(&id.app)?;
+        let step = app.step.as_ref()?;
+        (step.id(&id.app) == *id).then_some(Attempt { id, app, step })
+    }
+
+    /// The instance that the rollout is bringing up.
+    fn instance(self) -> Option<(&'a InstanceId, &'a Instance)> {
+        self.app.instance(self.step.rollout.instance?)
+    }
+}
+
+pub(crate) struct Steps {
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) releaser: Releaser,
+    pub(crate) starter: Starter,
+    pub(crate) checker: Checker,
+    pub(crate) explainer: Explainer,
+}
+
+impl Steps {
+    pub(crate) async fn run(&self, id: &StepId) -> Result<(), CallError> {
+        let assignment = self.link.assignment();
+        let Some(attempt) = Attempt::find(&assignment, id) else {
+            return Ok(());
+        };
+        let StepId {
+            app, rollout, step, ..
+        } = id;
+        let end = match step {
+            Step::Fetching => Box::pin(self.releaser.fetch(attempt)).await?,
+            Step::Building => Box::pin(self.releaser.build(attempt)).await?,
+            Step::Starting => Box::pin(self.starter.start(attempt))
+                .await
+                .unwrap_or_else(StepEnd::Failed),
+            Step::Checking => Box::pin(self.checker.check(attempt)).await,
+            Step::Switching => Box::pin(self.starter.switch(attempt)).await?,
+            _ => StepEnd::Overtaken,
+        };
+        let report = match end {
+            StepEnd::Overtaken => return Ok(()),
+            StepEnd::Done(progress) => {
+                tracing::info!(%app, %rollout, %step, "step done");
+                Report::StepDone {
+                    step: id.clone(),
+                    progress,
+                }
+            }
+            StepEnd::Failed(Failure { reason, permanent }) => {
+                let reason = Box::pin(self.explainer.explain(attempt, reason)).await;
+                tracing::warn!(%app, %rollout, %step, reason, permanent, "step failed");
+                Report::StepFailed {
+                    step: id.clone(),
+                    reason,
+                    permanent,
+                }
+            }
+        };
+        self.link.report(report).await.map(drop)
+    }
+}
+
+/// Why an instance is not running, if it is not.
+pub(crate) fn exit_reason(status: Status) -> Option<String> {
+    match status {
+        Status::Running(_) => None,
+        Status::Exited { reason } => Some(reason),
+        Status::Absent => Some("its node knows nothing of it any more".to_owned()),
+    }
+}
+
+/// The failure of an instance that ended before it served.
+fn early_exit(reason: String) -> StepEnd {
+    let (how, output) = reason.split_at(without_output(&reason).len());
+    let advice = match how.strip_prefix("it exited with status ") {
+        Some("0") => "; the run command has to go on for as long as the app runs, in the foreground",
+        // The shell did not find the program, or could not run it.
+        Some("126" | "127") => "",
+        _ => return Failure::transient(reason).into(),
+    };
+    StepEnd::Failed(Failure {
+        reason: format!("{how}{advice}{output}"),
+        permanent: true,
+    })
+}

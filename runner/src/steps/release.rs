@@ -1,0 +1,224 @@
+//! The first two steps of a rollout: its commit is fetched, and built unless that was done before.
+
+use super::{Attempt, StepEnd};
+use crate::artifacts::{Artifact, Artifacts};
+use crate::commands::Commands;
+use crate::failure::Failure;
+use crate::private_names::PrivateNames;
+use crate::programs::Programs;
+use crate::sources::{Code, Sources};
+use crate::{AssignedStep, Link, Receipt, Report};
+use onward_node::CallError;
+use onward_runner_drivers::Program;
+use onward_statemachine::deployments::apps::{Findings, Source, SourceId, Spec};
+use onward_statemachine::deployments::builds::{self, Inputs};
+use onward_statemachine::deployments::instances::{Kind, Progress};
+use std::sync::Arc;
+
+pub(crate) struct Releaser {
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) sources: Arc<Sources>,
+    pub(crate) artifacts: Arc<Artifacts>,
+    pub(crate) programs: Arc<Programs>,
+    pub(crate) commands: Arc<Commands>,
+    pub(crate) names: Arc<PrivateNames>,
+}
+
+impl Releaser {
+    pub(super) async fn fetch(&self, attempt: Attempt<'_>) -> Result<StepEnd, CallError> {
+        let app = &attempt.id.app;
+        let rollout = &attempt.step.rollout;
+        if let Some(number) = rollout.release {
+            let Some(release) = attempt.app.release(number) else {
+                return Ok(StepEnd::Overtaken);
+            };
+            if self.artifacts.builds.has(&release.inputs()) {
+                return Ok(StepEnd::Done(Progress::Built { release: number }));
+            }
+            let code = Code::of(app, &release.spec, &release.reference);
+            let commit = release.commit.clone();
+            return Ok(match self.sources.fetch(code, &commit).await {
+                Ok(()) => StepEnd::Done(Progress::Fetched {
+                    commit,
+                    build: release.build,
+                }),
+                Err(failure) => failure.into(),
+            });
+        }
+        let Kind::Deploy {
+            reference,
+            spec: Some(spec),
+        } = &rollout.kind
+        else {
+            return Ok(StepEnd::Overtaken);
+        };
+        let code = Code::of(app, spec, reference);
+        let fetched = async {
+            let commit = match &rollout.commit {
+                Some(commit) => commit.clone(),
+                None => unless_rolled_back(attempt, spec, self.sources.resolve(code).await?)?,
+            };
+            // A change of settings does not wait for a repository: a node that has to build fetches then.
+            let is_known = rollout.commit.is_some() && matches!(code.source, Source::Repository { .. });
+            if !is_known {
+                self.sources.fetch(code, &commit).await?;
+            }
+            Ok::<_, Failure>(commit)
+        };
+        let commit = match fetched.await {
+            Ok(commit) => commit,
+            Err(failure) => return Ok(failure.into()),
+        };
+        let report = Report::SourceFetched {
+            app: app.clone(),
+            inputs: spec.inputs(commit.clone()),
+        };
+        Ok(match self.link.report(report).await? {
+            Receipt::Build(build) => StepEnd::Done(Progress::Fetched { commit, build }),
+            _ => StepEnd::Overtaken,
+        })
+    }
+
+    pub(super) async fn build(&self, attempt: Attempt<'_>) -> Result<StepEnd, CallError> {
+        let app = &attempt.id.app;
+        let rollout = &attempt.step.rollout;
+        if let Some(release) = rollout.release {
+            let Some(assigned) = attempt.app.releases.get(&release) else {
+                return Ok(Failure::release_gone(release).into());
+            };
+            return Ok(match self.programs.of_release(app, assigned).await {
+                Ok(_) => StepEnd::Done(Progress::Built { release }),
+                Err(failure) => failure.into(),
+            });
+        }
+        let (
+            Kind::Deploy {
+                reference,
+                spec: Some(spec),
+            },
+            Some(build),
+        ) = (&rollout.kind, rollout.build)
+        else {
+            return Ok(StepEnd::Overtaken);
+        };
+        let Some(row) = &attempt.step.build else {
+            return Ok(StepEnd::Overtaken);
+        };
+        let code = Code {
+            no_cache: spec.lineage.rebuilt == Some(rollout.created),
+            built_on: attempt.step.built_on,
+            ..Code::of(app, spec, reference)
+        };
+        if !matches!(row.state, builds::State::Succeeded { .. })
+            && let Some(end) = self.first_build(code, build, &row.inputs).await?
+        {
+            return Ok(end);
+        }
+        let report = match self.prepare(attempt.step, code, spec, &row.inputs).await {
+            Ok(findings) => Report::ReleasePrepared {
+                app: app.clone(),
+                rollout: attempt.id.rollout,
+                findings,
+            },
+            Err(failure) => return Ok(failure.into()),
+        };
+        Ok(match self.link.report(report).await? {
+            Receipt::Release(release) => StepEnd::Done(Progress::Built { release }),
+            _ => StepEnd::Overtaken,
+        })
+    }
+
+    /// Does what comes between a build and its release, and returns what the build declares.
+    async fn prepare(
+        &self,
+        step: &AssignedStep,
+        code: Code<'_>,
+        spec: &Spec,
+        inputs: &Inputs,
+    ) -> Result<Findings, Failure> {
+        // It may have been made on another node; here it is found, or made again.
+        let made = self.artifacts.make(code, inputs).await?;
+        let mut spec = spec.clone();
+        spec.lineage.findings = match (&made, &spec.site) {
+            _ if !spec.lineage.heeds_source => Findings::default(),
+            (Artifact::Image(id), None) => {
+                self.artifacts
+                    .images
+                    .examine(id, (code.app, &spec.container), &self.artifacts.scratch.path())
+                    .await?
+            }
+            _ => match self
+                .programs
+                .of_artifact(code.app, &spec, inputs, made.clone())
+                .await?
+            {
+                Program::Site { site, .. } => Findings {
+                    notes: site.notes(),
+                    ..Findings::default()
+                },
+                _ => Findings::default(),
+            },
+        };
+        self.inspect(code, step.serves_web, &mut spec, inputs, &made)
+            .await?;
+        if spec.before().is_some() {
+            let program = self.programs.of_artifact(code.app, &spec, inputs, made).await?;
+            self.commands
+                .run_release_command(
+                    code.app,
+                    step.next_release,
+                    &spec,
+                    program,
+                    &self.artifacts.builds.log_file(code.app, inputs),
+                )
+                .await?;
+        }
+        Ok(spec.lineage.findings)
+    }
+
+    /// Runs a build that has not succeeded before, and reports its start and end. Returns `None` on success.
+    async fn first_build(
+        &self,
+        code: Code<'_>,
+        build: builds::Number,
+        inputs: &Inputs,
+    ) -> Result<Option<StepEnd>, CallError> {
+        let started = Report::BuildStarted {
+            app: code.app.clone(),
+            build,
+        };
+        let Receipt::BuildAttempt(attempt) = self.link.report(started).await? else {
+            return Ok(Some(StepEnd::Overtaken));
+        };
+        let made = self.artifacts.make(code, inputs).await;
+        let finished = Report::BuildFinished {
+            app: code.app.clone(),
+            build,
+            attempt,
+            failure: made.as_ref().err().map(|failure| failure.reason.clone()),
+        };
+        Ok(match (made, self.link.report(finished).await?) {
+            (Err(failure), _) => Some(failure.into()),
+            (Ok(_), Receipt::Refused(_)) => Some(StepEnd::Overtaken),
+            (Ok(_), _) => None,
+        })
+    }
+}
+
+/// The newest commit, unless that was rolled back and is not named: then the one that serves.
+fn unless_rolled_back(attempt: Attempt<'_>, spec: &Spec, newest: SourceId) -> Result<SourceId, Failure> {
+    if !(spec.lineage.avoids && spec.lineage.rolled_back.contains(&newest)) {
+        return Ok(newest);
+    }
+    let serves = attempt
+        .step
+        .serving_release
+        .and_then(|number| attempt.app.release(number));
+    let serves = serves.filter(|release| spec.source.has_commits_of(release.spec.origin()));
+    serves
+        .map(|release| release.commit.clone())
+        .ok_or_else(|| Failure {
+            reason: format!("the newest source, {newest}, was rolled back: `--ref` deploys it all the same"),
+            permanent: true,
+        })
+}

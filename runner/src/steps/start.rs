@@ -1,0 +1,85 @@
+//! Starts an instance, and prepares it for traffic once it is healthy.
+
+use super::{Attempt, StepEnd, early_exit, exit_reason};
+use crate::Link;
+use crate::backups::Backups;
+use crate::data::AppData;
+use crate::environment::Environment;
+use crate::failure::Failure;
+use crate::lease::Leases;
+use crate::programs::Programs;
+use onward_node::CallError;
+use onward_runner_drivers::{Order, ProgramKind, Registry, Status};
+use onward_statemachine::deployments::instances::{Instance, Progress};
+use std::sync::Arc;
+
+pub(crate) struct Starter {
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) drivers: Arc<Registry>,
+    pub(crate) programs: Arc<Programs>,
+    pub(crate) environment: Arc<Environment>,
+    pub(crate) leases: Arc<Leases>,
+    pub(crate) data: Arc<AppData>,
+    pub(crate) backups: Arc<Backups>,
+}
+
+impl Starter {
+    pub(super) async fn start(&self, attempt: Attempt<'_>) -> Result<StepEnd, Failure> {
+        let Some((id, Instance { process_name, .. })) = attempt.instance() else {
+            return Ok(StepEnd::Overtaken);
+        };
+        if let Some(reason) = self.data.missing(&id.app) {
+            return Err(Failure::transient(reason));
+        }
+        let Some(assigned) = attempt.app.releases.get(&id.release) else {
+            return Err(Failure::release_gone(id.release));
+        };
+        let spec = &assigned.release.spec;
+        let program = self.programs.of_release(&id.app, assigned).await?;
+        if program.kind() == ProgramKind::Tree && !self.drivers.can_run(ProgramKind::Tree) {
+            let reason = "its node runs containers alone (`driver` in `[apps]`), and has the data of the app";
+            return Err(Failure::transient(reason));
+        }
+        self.leases.renew().await.map_err(Failure::transient)?;
+        // If the renewal found the step withdrawn, the instance has no lease.
+        if Attempt::find(&self.link.assignment(), attempt.id).is_none() {
+            return Ok(StepEnd::Overtaken);
+        }
+        let reader = format!("app/{}/{}/{}", id.app, id.release, id.ordinal);
+        let unnamed = process_name.is_web().then_some(&id.app);
+        let (mut env, user) = self
+            .environment
+            .of_program(spec, &program, reader, unnamed)
+            .await?;
+        env.insert("ONWARD_PROCESS".to_owned(), process_name.0.clone());
+        let order = Order {
+            id: id.clone(),
+            program: program.of_process(spec.process(process_name)),
+            env,
+            user,
+        };
+        match self.drivers.start(order).await.map_err(Failure::transient)? {
+            Status::Running(handle) => Ok(StepEnd::Done(Progress::Started {
+                process: handle.to_stored(),
+            })),
+            Status::Exited { reason } => Ok(early_exit(reason)),
+            Status::Absent => Err(Failure::transient("its process did not come into being")),
+        }
+    }
+
+    /// The report of this step switches the routes. The app's data are reported first, so that they count as missing if this node
+    /// is lost right afterwards.
+    pub(super) async fn switch(&self, attempt: Attempt<'_>) -> Result<StepEnd, CallError> {
+        let Some((id, _)) = attempt.instance() else {
+            return Ok(StepEnd::Overtaken);
+        };
+        if let Some(reason) = exit_reason(self.drivers.status(id).await) {
+            return Ok(early_exit(reason));
+        }
+        if let Err(failure) = self.backups.restore_dump(id, &attempt.app.declared).await {
+            return Ok(failure.into());
+        }
+        self.data.report_first(&id.app).await?;
+        Ok(StepEnd::Done(Progress::Switched))
+    }
+}

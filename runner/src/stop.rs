@@ -1,0 +1,149 @@
+//! Stops instances: those that drain, those that have exited, and strays.
+
+use crate::steps::subject;
+use crate::{Link, LocalIngress, Report};
+use onward_node::CallError;
+use onward_runner_drivers::{Handle, InstanceId, Registry, Status, WITH_CLUSTER};
+use onward_runner_host::diagnosis::amend;
+use onward_runner_host::logs::without_output;
+use onward_runner_host::processes::exit;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::instances::{Instance, Step};
+use onward_statemachine::deployments::{self, apps};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long an instance that no longer gets requests stays at least, so that every node has the new routes.
+const SETTLE_MS: u64 = 1_000;
+/// How long a rollout waits for the connections of the instance that it has replaced. WebSockets stay open for longer.
+const LINGER_MS: u64 = 3_000;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The grace period of processes that no live instance owns.
+const STRAY_GRACE: Duration = Duration::from_secs(5);
+
+pub(crate) struct Stopper {
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) drivers: Arc<Registry>,
+    pub(crate) ingress: Arc<dyn LocalIngress>,
+}
+
+impl Stopper {
+    /// Lets an instance finish its requests, stops it, and reports that.
+    pub(crate) async fn drain(&self, id: &InstanceId) -> Result<(), CallError> {
+        let assignment = self.link.assignment();
+        let Some((app, instance)) = assignment.instance(id) else {
+            return Ok(());
+        };
+        let spec = app.release(id.release).map(|release| &release.spec);
+        let (drain_ms, grace_ms) = spec.map_or((0, apps::STOP_GRACE_MS_DEFAULT), |spec| {
+            // TCP connections are long-lived, as those to databases, and the next instance waits for the end of this one.
+            let lasts = spec.protocol == apps::Protocol::Tcp && spec.is_single();
+            (if lasts { 0 } else { spec.drain_ms }, spec.stop_grace_ms)
+        });
+        let handle = instance
+            .process
+            .clone()
+            .map(|process| Handle::from_stored(id.clone(), process));
+        // An instance that a signal has paused may still respond to its pending requests.
+        if let Some(handle) = &handle
+            && instance.reason.is_some()
+        {
+            self.drivers.resume(handle).await;
+        }
+        if instance.active_from.is_some() && instance.process_name.is_web() {
+            self.until_idle(id, instance, handle.as_slice(), drain_ms).await?;
+        }
+        // The output of an instance that has exited is already in the report of its failure.
+        let (crashed, reason) = match self.drivers.status(id).await {
+            Status::Exited { reason } => (true, without_output(&reason).to_owned()),
+            Status::Running(_) | Status::Absent => (
+                false,
+                instance
+                    .reason
+                    .clone()
+                    .unwrap_or_else(|| "it was stopped".to_owned()),
+            ),
+        };
+        self.stop(id, Duration::from_millis(grace_ms)).await?;
+        let id = id.clone();
+        self.link
+            .report(Report::InstanceEnded { id, crashed, reason })
+            .await
+            .map(drop)
+    }
+
+    /// Waits until every ingress has had time to learn of the switch and none uses the instance, for at most `drain_ms`.
+    async fn until_idle(
+        &self,
+        id: &InstanceId,
+        instance: &Instance,
+        handles: &[Handle],
+        drain_ms: u64,
+    ) -> Result<(), CallError> {
+        let from = instance.draining_from.unwrap_or_default();
+        loop {
+            let waited_ms = self.link.now().since(from);
+            if waited_ms >= drain_ms || !matches!(self.drivers.status(id).await, Status::Running(_)) {
+                return Ok(());
+            }
+            if waited_ms >= SETTLE_MS && self.ingress.has_drained(id, instance.modified) {
+                let connections = self.drivers.connections(handles).await;
+                if connections.values().all(|it| it.established == 0) {
+                    return Ok(());
+                }
+            }
+            if waited_ms >= LINGER_MS {
+                self.release_rollout(&id.app).await?;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Lets an app's rollout finish if it only waits for the instances that it has replaced.
+    async fn release_rollout(&self, app: &Name) -> Result<(), CallError> {
+        let assignment = self.link.assignment();
+        if let Some((rollout, Step::Draining)) = assignment.apps.get(app).and_then(|app| app.rollout)
+            && assignment.feature_level >= deployments::PROCESSES_FEATURE_LEVEL
+        {
+            let app = app.clone();
+            self.link.report(Report::DrainLingers { app, rollout }).await?;
+        }
+        Ok(())
+    }
+
+    /// Stops the child processes of a serving instance that has exited, and reports the exit.
+    pub(crate) async fn reap(&self, id: &InstanceId, reason: &str) -> Result<(), CallError> {
+        self.stop(id, STRAY_GRACE).await?;
+        let assignment = self.link.assignment();
+        let Some((_, instance)) = assignment.instance(id) else {
+            return Ok(());
+        };
+        // Queue workers exit successfully to release their memory, and expect to be started again.
+        let is_finished_worker = !instance.process_name.is_web() && without_output(reason) == exit(0);
+        let crashed = reason != WITH_CLUSTER && !is_finished_worker;
+        let reason = if crashed {
+            amend(reason, &subject(&instance.process_name, id), "")
+        } else {
+            reason.to_owned()
+        };
+        let id = id.clone();
+        self.link
+            .report(Report::InstanceEnded { id, crashed, reason })
+            .await
+            .map(drop)
+    }
+
+    pub(crate) async fn remove_stray(&self, id: &InstanceId, forget: bool) -> Result<(), CallError> {
+        tracing::info!(instance = %id, "ending an instance that the log does not have");
+        self.stop(id, STRAY_GRACE).await?;
+        if forget {
+            self.drivers.forget(id).await;
+        }
+        Ok(())
+    }
+
+    async fn stop(&self, id: &InstanceId, grace: Duration) -> Result<(), CallError> {
+        self.drivers.stop(id, grace).await.map_err(CallError::transient)
+    }
+}
