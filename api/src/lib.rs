@@ -1,4 +1,5 @@
-//! The HTTP API: routes under `/v1`, wire types, problems, the OpenAPI document, and the client library.
+//! The HTTP API: routes under `/v1`, problems, and the OpenAPI document. [`wire`] and [`client`] are re-exported from
+//! `onward-api-client`.
 //!
 //! Owns how the cluster looks from outside. It turns a request into a [`Command`](onward_statemachine::Command) and an
 //! outcome into an answer, or reads through an area's queries; it decides nothing about the state itself. Log types
@@ -19,16 +20,15 @@ mod access;
 mod areas;
 mod batch;
 mod certificates;
-pub mod client;
 mod cluster;
 mod compat;
+mod convert;
 mod deployments;
-mod dispatch;
 mod dns;
-mod endpoint;
 mod files;
 mod history;
 mod journal;
+mod kinds;
 mod machines;
 mod manifest;
 mod objects;
@@ -38,15 +38,21 @@ mod secrets;
 mod server;
 mod services;
 mod settings;
+mod subjects;
 mod summary;
 mod system;
 #[cfg(test)]
 mod tests;
-pub mod wire;
 
-pub use onward_statemachine::backup;
+pub use onward_api_client::{client, wire};
 pub use router::{boot_files, guard_past_documents, router};
 pub use server::app::{Dependencies, Limits};
 pub use server::hosts::{Hosts, is_browser};
 pub use server::problem;
 pub use server::request::{ForeignCertificate, Peer};
+
+/// The format of backup files.
+pub mod backup {
+    pub use onward_api_client::backup::*;
+    pub use onward_statemachine::backup::Writer;
+}

@@ -5,7 +5,10 @@ use crate::server::app::{App, Dependencies};
 use crate::server::metrics::Metrics;
 use crate::server::problem::{METHOD_NOT_ALLOWED, Problem, ROUTE_NOT_FOUND};
 use crate::server::routes::Routes;
-use crate::{areas, deployments, machines, settings};
+use crate::{
+    access, batch, certificates, cluster, deployments, dns, files, history, journal, machines, manifest,
+    objects, search, secrets, services, settings, summary, system,
+};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
@@ -32,7 +35,7 @@ pub fn router(dependencies: Dependencies) -> Router {
 
 /// The rules of commands that depend on the settings of this node.
 fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
-    settings::check(app, commands)?;
+    settings::check::check(app, commands)?;
     deployments::apps::server_names::check(app, commands)?;
     machines::server_addresses::check(app, commands)?;
     deployments::addresses::check_names(app, commands)
@@ -42,7 +45,7 @@ fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
 pub fn boot_files(dependencies: Dependencies) -> Router {
     let app = App::new(dependencies, Metrics::default(), rules);
     Router::new()
-        .route("/boot/v1/files/{*name}", get(crate::files::for_machines))
+        .route("/boot/v1/files/{*name}", get(crate::files::get::for_machines))
         .with_state(app)
 }
 
@@ -63,7 +66,52 @@ pub fn guard_past_documents(dependencies: Dependencies, documents: Router) -> Ro
 
 /// Every route of the API.
 pub(crate) fn routes() -> Routes {
-    areas::add_routes(Routes::new())
+    let modules = [
+        system::routes,
+        services::kv::routes,
+        services::catalog::routes,
+        machines::registry::routes,
+        machines::ipam::routes,
+        machines::netboot::routes,
+        objects::routes,
+        deployments::apps::routes,
+        deployments::builds::routes,
+        deployments::releases::routes,
+        deployments::instances::routes,
+        access::routes,
+        secrets::routes,
+        machines::boots::routes,
+        files::routes,
+        machines::leases::routes,
+        machines::progress::routes,
+        machines::power::routes,
+        machines::reboots::routes,
+        machines::assets::routes,
+        dns::zones::routes,
+        settings::routes,
+        certificates::routes,
+        deployments::pushes::routes,
+        cluster::backups::routes,
+        cluster::members::routes,
+        cluster::status::routes,
+        document::routes,
+        deployments::addresses::routes,
+        deployments::backups::routes,
+        deployments::commands::routes,
+        deployments::data::routes,
+        deployments::figures::routes,
+        deployments::jobs::routes,
+        deployments::logs::routes,
+        deployments::nodes::routes,
+        batch::routes,
+        history::routes,
+        journal::routes,
+        machines::inventory::routes,
+        manifest::routes,
+        search::routes,
+        summary::routes,
+    ];
+    modules.iter().fold(Routes::new(), |routes, add| add(routes))
 }
 
 async fn no_route(State(app): State<App>, uri: Uri) -> Problem {
@@ -80,4 +128,30 @@ async fn no_method(State(app): State<App>, method: Method, uri: Uri) -> Problem 
     METHOD_NOT_ALLOWED.because(format!(
         "`{path}` does not take {method}; the header `Allow` says what it takes"
     ))
+}
+
+/// The route of the OpenAPI document, which describes all other routes.
+mod document {
+    use crate::server::answer::document;
+    use crate::server::endpoints::endpoints;
+    use axum::response::Response;
+    use bytes::Bytes;
+    use http::StatusCode;
+    use std::sync::LazyLock;
+
+    endpoints! {
+        tag "cluster";
+
+        /// Reads the OpenAPI document
+        OPENAPI => openapi,
+            Anybody, document("application/json");
+    }
+
+    async fn openapi() -> Response {
+        static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| {
+            let document = serde_json::to_vec(&super::routes().openapi());
+            document.expect("the document is JSON").into()
+        });
+        document(StatusCode::OK, "application/json", DOCUMENT.clone())
+    }
 }

@@ -30,7 +30,7 @@ use clap::Subcommand;
 use deployments::{app, deploy, exec, job, logs, node};
 use history::event;
 use machines::{asset, boot};
-use onward_api::client::{self, Client};
+use onward_api_client::client::{self, Client};
 use serde::Serialize;
 use services::{catalog, kv};
 use shell::completion::{self, Completion};

@@ -1,11 +1,12 @@
 //! `/v1/cluster/invitations`, `/v1/cluster/join`: how a new server is given the keys of the cluster.
 
-use super::wire::{Invite, Invited, Join, Joined, hash};
-use crate::endpoint::endpoints;
+use super::convert::hash;
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::problem::{NO_KEYS, Problem, refused};
 use crate::server::request::{Call, Json, Peer};
+use crate::wire::access::{Invite, Invited, Join, Joined};
 use axum::Extension;
 use onward_access::{Keys, Step};
 use onward_node::Member;
@@ -17,11 +18,11 @@ endpoints! {
     tag "cluster";
 
     /// Creates an invitation for one server, from the hash of its secret
-    CLUSTER_INVITE = POST "/v1/cluster/invitations" => invite,
+    CLUSTER_INVITE => invite,
         Only(Write, Invitation), writes, body<Invite>, answer<Invited>;
 
     /// Gives a server the keys of the cluster, for the secret of an invitation
-    CLUSTER_JOIN = POST "/v1/cluster/join" => join,
+    CLUSTER_JOIN => join,
         Anybody, writes, body<Join>, answer<Joined>;
 }
 

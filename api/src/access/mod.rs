@@ -1,25 +1,25 @@
 //! Tokens, roles, and invitations of new servers.
 
-mod client;
+mod convert;
 pub(crate) mod endings;
+pub(crate) mod exposure;
 mod join;
 mod renewal;
 mod routes;
 mod sessions;
-pub mod wire;
 
-use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life, named, shown, whole};
+use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use crate::server::routes::Routes;
+use crate::subjects::{self, AffectedObjects, HistoryObject, Life, Role, Subject, Token, named, whole};
+use crate::wire::access as wire;
 use onward_statemachine::access::{self, Event as Happening};
 use onward_statemachine::{Event as Logged, Fault, View};
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::Event;
 
 codes!(access::Refusal {
     TokenUnknown => 401 "token_unknown",
@@ -49,7 +49,7 @@ impl AffectedObjects for Happening {
     fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         match self {
             Happening::Required => {
-                found.insert(Subject::Settings(crate::system::Settings));
+                found.insert(Subject::Settings(subjects::Settings));
             }
             Happening::RoleSet { name, .. } | Happening::RoleDeleted { name } => {
                 found.insert(Subject::Role(Role(name.clone())));
@@ -66,10 +66,6 @@ impl AffectedObjects for Happening {
         }
     }
 }
-
-/// The name of a role.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Role(String);
 
 impl HistoryObject for Role {
     const FORM: &'static str = "role/NAME";
@@ -95,13 +91,9 @@ impl HistoryObject for Role {
         Ok(access::role(view, &self.0)?.map(|role| whole(role.created, role.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        Ok(access::role(view, &self.0)?.map(|row| shown(&wire::Role::from((self.0.clone(), row)))))
+        Ok(access::role(view, &self.0)?.map(|row| shown(&wire::Role::convert_from((self.0.clone(), row)))))
     }
 }
-
-/// The name of a token.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Token(String);
 
 impl HistoryObject for Token {
     const FORM: &'static str = "token/NAME";
@@ -127,6 +119,6 @@ impl HistoryObject for Token {
         Ok(access::token(view, &self.0)?.map(|token| whole(token.created, token.created)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        Ok(access::token(view, &self.0)?.map(|row| shown(&wire::Token::from((self.0.clone(), row)))))
+        Ok(access::token(view, &self.0)?.map(|row| shown(&wire::Token::convert_from((self.0.clone(), row)))))
     }
 }

@@ -1,19 +1,19 @@
 //! `/v1/cluster/keys`: renews the keys of the cluster, after a disk with them was stolen.
 
-use super::wire::{RenewKeys, RenewedKeys};
-use crate::endpoint::endpoints;
-use crate::secrets::propose;
+use crate::secrets::routes::propose;
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::problem::{KEYS_NOT_RENEWED, NO_KEYS};
 use crate::server::request::{Call, Json};
+use crate::wire::access::{RenewKeys, RenewedKeys};
 use onward_statemachine::NodeId;
 
 endpoints! {
     tag "cluster";
 
     /// Renews the keys of the cluster while it serves: from then on the old ones open nothing
-    CLUSTER_RENEW_KEYS = POST "/v1/cluster/keys" => renew,
+    CLUSTER_RENEW_KEYS => renew,
         Only(Write, Invitation), logs_who, body<RenewKeys>, answer<RenewedKeys>;
 }
 

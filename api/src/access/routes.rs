@@ -1,14 +1,16 @@
 //! `/v1/tokens`, `/v1/roles`, `/v1/whoami`.
 
-use super::wire::{CreateToken, Role, Rules, SetRole, Token, WhoAmI};
-use crate::endpoint::endpoints;
+use super::convert::{built_in_role, token_at};
+use crate::convert::{Convert, ConvertFrom};
 use crate::server::access::{Kind, own_token};
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Now, Read};
 use crate::server::problem::NOT_FOUND;
 use crate::server::request::{Call, Conditional, Json, Params, Path};
+use crate::wire::access::{CreateToken, Role, Rules, SetRole, Token, WhoAmI};
 use onward_statemachine::access::{self, BUILT_IN, Command, Grants, Rule};
 use onward_statemachine::{Command as AnyCommand, Fault, Millis, View};
 use std::convert::identity;
@@ -20,43 +22,43 @@ endpoints! {
     tag "access";
 
     /// Reads the caller's token and permissions
-    WHOAMI = GET "/v1/whoami" => whoami,
+    WHOAMI => whoami,
         Any(Read), query<Now>, answer<WhoAmI>;
 
     /// Lists tokens, without their secrets
-    TOKEN_LIST = GET "/v1/tokens" => tokens,
+    TOKEN_LIST => tokens,
         Some(Read, Token), query<List>, list<Token>;
 
     /// Creates a token from the hash of its secret
-    TOKEN_CREATE = POST "/v1/tokens" => create,
+    TOKEN_CREATE => create,
         Some(Write, Token), writes, body<CreateToken>, done;
 
     /// Reads a token, without its secret
-    TOKEN_GET = GET "/v1/tokens/{token}" => get_token,
+    TOKEN_GET => get_token,
         Named(Read, Token), query<Read>, answer<Token>;
 
     /// Revokes a token
-    TOKEN_REVOKE = DELETE "/v1/tokens/{token}" => revoke,
+    TOKEN_REVOKE => revoke,
         Named(Write, Token), writes, done;
 
     /// Lists roles
-    ROLE_LIST = GET "/v1/roles" => roles,
+    ROLE_LIST => roles,
         Some(Read, Role), query<List>, list<Role>;
 
     /// Reads a role
-    ROLE_GET = GET "/v1/roles/{role}" => get_role,
+    ROLE_GET => get_role,
         Named(Read, Role), query<Read>, answer<Role>;
 
     /// Creates or replaces a role
-    ROLE_SET = PUT "/v1/roles/{role}" => set_role,
+    ROLE_SET => set_role,
         Named(Write, Role), writes_if_match, body<Rules>, done;
 
     /// Deletes a role that no token has
-    ROLE_DELETE = DELETE "/v1/roles/{role}" => delete_role,
+    ROLE_DELETE => delete_role,
         Named(Write, Role), writes_if_match, done;
 
     /// Requires a token for every request from now on; this cannot be undone
-    ACCESS_REQUIRE = POST "/v1/access/require" => require,
+    ACCESS_REQUIRE => require,
         All(Write, Token), writes, done;
 }
 
@@ -81,7 +83,7 @@ async fn whoami(app: App, Params(Now { fresh }): Params<Now>) -> Answer {
 /// The token of this name, as it is at `now`.
 fn shown(view: &dyn View, now: Millis, name: String) -> Result<Option<Token>, Fault> {
     let row = access::token(view, &name)?;
-    row.map(|row| Token::at(now, view, (name, row))).transpose()
+    row.map(|row| token_at(now, view, (name, row))).transpose()
 }
 
 async fn tokens(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
@@ -93,7 +95,7 @@ async fn tokens(app: App, Params(List { fresh, page: which }): Params<List>) -> 
         .read(fresh, |view| {
             let read = |after: Option<&String>| access::tokens(view, after, which.limit);
             let seen = visible(view, Kind::Token, after, read, |(name, _)| name.clone())?;
-            let tokens = seen.items.into_iter().map(|token| Token::at(now, view, token));
+            let tokens = seen.items.into_iter().map(|token| token_at(now, view, token));
             Ok((tokens.collect::<Result<Vec<_>, _>>()?, seen.next))
         })
         .await?;
@@ -116,7 +118,7 @@ async fn get_token(app: App, Path(name): Path<String>, Params(read): Params<Read
 }
 
 async fn create(app: App, call: Call, Json(token): Json<CreateToken>) -> Answer {
-    app.propose(call, AnyCommand::Access(token.try_into()?))
+    app.propose(call, AnyCommand::Access(token.try_convert()?))
         .await?
         .answer()
 }
@@ -134,12 +136,12 @@ async fn roles(app: App, Params(List { fresh, page: which }): Params<List>) -> A
         .read(fresh, |view| {
             let mut roles = Vec::new();
             if after.is_none() {
-                roles.extend(BUILT_IN.into_iter().filter_map(Role::built_in));
+                roles.extend(BUILT_IN.into_iter().filter_map(built_in_role));
                 roles.retain(|role| view.may_read(Kind::Role, role.name.as_bytes()));
             }
             let read = |after: Option<&String>| access::roles(view, after, which.limit);
             let listing = visible(view, Kind::Role, after, read, |(name, _)| name.clone())?;
-            roles.extend(listing.items.into_iter().map(Role::from));
+            roles.extend(listing.items.into_iter().map(Role::convert_from));
             Ok((roles, listing.next))
         })
         .await?;
@@ -151,8 +153,8 @@ async fn roles(app: App, Params(List { fresh, page: which }): Params<List>) -> A
 async fn get_role(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
     let found = app
         .read(read.fresh, |view| {
-            let own = access::role(view, &name)?.map(|row| Role::from((name.clone(), row)));
-            Ok(own.or_else(|| Role::built_in(&name)))
+            let own = access::role(view, &name)?.map(|row| Role::convert_from((name.clone(), row)));
+            Ok(own.or_else(|| built_in_role(&name)))
         })
         .await?;
     found
@@ -171,7 +173,7 @@ async fn set_role(
         rules,
         expect_revision: expect.map(|revision| revision.0),
     };
-    app.propose(call, AnyCommand::Access(set.try_into()?))
+    app.propose(call, AnyCommand::Access(set.try_convert()?))
         .await?
         .answer()
 }

@@ -1,16 +1,15 @@
 //! `/v1/access`, `/v1/sessions`, `/v1/tickets`: how a browser signs in.
 
-use super::wire::{Policy, Session, Ticket};
-use crate::client::{self, Client};
-use crate::endpoint::endpoints;
+use crate::convert::time;
 use crate::server::access::own_token;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::Nothing;
 use crate::server::problem::{Problem, SESSION_ENDED, SESSION_NEEDS_TOKEN};
 use crate::server::request::{Fresh, Json, Params};
 use crate::server::sessions::{Claim, is_session};
-use crate::wire::time;
+use crate::wire::access::{Policy, Session, Ticket};
 use http::{HeaderMap, header};
 use onward_statemachine::Revision;
 
@@ -18,19 +17,19 @@ endpoints! {
     tag "access";
 
     /// Tells whether requests need a token
-    ACCESS_GET = GET "/v1/access" => policy,
+    ACCESS_GET => policy,
         Anybody, answer<Policy>;
 
     /// Opens a session: a secret with the rights of the caller's token, for 12 hours
-    SESSION_OPEN = POST "/v1/sessions" => open,
+    SESSION_OPEN => open,
         Any(Read), answer<Session>;
 
     /// Makes a ticket, for which this node gives one session within a minute
-    TICKET_ISSUE = POST "/v1/tickets" => issue,
+    TICKET_ISSUE => issue,
         Any(Read), answer<Ticket>;
 
     /// Exchanges a ticket for its session
-    TICKET_REDEEM = POST "/v1/tickets/redeem" => redeem,
+    TICKET_REDEEM => redeem,
         Anybody, body<Ticket>, answer<Session>;
 }
 
@@ -107,27 +106,4 @@ fn session(app: &App, claim: ReadResult<Claim>) -> Answer {
         ends: time(claim.ends),
     });
     session.answer()
-}
-
-/// Sessions.
-impl Client {
-    /// Whether requests need a token.
-    pub async fn access_policy(&self) -> client::Answer<Policy> {
-        self.call(ACCESS_GET.call()).await
-    }
-
-    /// Opens a session with the rights of this client's token.
-    pub async fn session_open(&self) -> client::Answer<Session> {
-        self.call(SESSION_OPEN.call().read_only()).await
-    }
-
-    /// Makes a ticket for a session, at the server that [`Client::last_server`] then names.
-    pub async fn ticket_issue(&self) -> client::Answer<Ticket> {
-        self.call(TICKET_ISSUE.call().read_only()).await
-    }
-
-    /// Exchanges a ticket for its session, at the server that made it.
-    pub async fn ticket_redeem(&self, ticket: &Ticket) -> client::Answer<Session> {
-        self.call(TICKET_REDEEM.call().read_only().json(ticket)).await
-    }
 }

@@ -1,19 +1,18 @@
 //! `/v1/certificates`: certificates for HTTPS, whose keys no route returns.
 
-pub mod wire;
+mod convert;
 
-use crate::areas::Subject;
-use crate::client::{self, Client, Done, Paging};
-use crate::endpoint::endpoints;
-use crate::history::{AffectedObjects, HistoryObject, named, shown};
+use crate::convert::{ConvertFrom, shown, time};
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
+use crate::server::endpoints::endpoints;
 use crate::server::params::List;
 use crate::server::problem::{CERTIFICATE_INVALID, NO_KEYS, NOT_READY, Problem, codes};
 use crate::server::request::{Call, Fresh, Json, Params, Path};
-use crate::wire::time;
+use crate::subjects::{AffectedObjects, CertificateName, HistoryObject, Subject, named};
+use crate::wire::certificates::{Authority, Certificate, GivenCertificate, Upload};
 use onward_access::{NotACertificate, SealedCertificate, SiteCertificates};
 use onward_statemachine::certificates::{self, Command};
 use onward_statemachine::{Command as AnyCommand, Event as AnyEvent, Fault, Span, View};
@@ -21,8 +20,6 @@ use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::Event;
-use wire::{Authority, Certificate, GivenCertificate, Upload};
 
 const CERTIFICATES: Cursors = Cursors("certificates");
 
@@ -43,19 +40,15 @@ fn changed(event: &certificates::Event) -> Option<&String> {
 
 impl AffectedObjects for certificates::Event {
     fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
-        found.extend(changed(self).map(|name| Subject::Certificate(Name(name.clone()))));
+        found.extend(changed(self).map(|name| Subject::Certificate(CertificateName(name.clone()))));
     }
 }
 
-/// The name of a certificate.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Name(String);
-
-impl HistoryObject for Name {
+impl HistoryObject for CertificateName {
     const FORM: &'static str = "certificate/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
-        Ok(named(text, "certificate").map(Name))
+        Ok(named(text, "certificate").map(CertificateName))
     }
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "certificate/{}", self.0)
@@ -68,7 +61,7 @@ impl HistoryObject for Name {
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
         let row = certificates::get(view, &self.0)?.filter(|row| row.issued.is_some());
-        Ok(row.map(|row| shown(&Certificate::from((self.0.clone(), row)))))
+        Ok(row.map(|row| shown(&Certificate::convert_from((self.0.clone(), row)))))
     }
 }
 
@@ -76,23 +69,23 @@ endpoints! {
     tag "deployments";
 
     /// Lists the certificates for HTTPS, and the orders that have failed
-    CERTIFICATE_LIST = GET "/v1/certificates" => list,
+    CERTIFICATE_LIST => list,
         All(Read, App), query<List>, list<Certificate>;
 
     /// Gives a certificate, which every ingress presents for the hosts in it
-    CERTIFICATE_PUT = PUT "/v1/certificates/{name}" => put,
+    CERTIFICATE_PUT => put,
         All(Write, Cluster), writes, body<GivenCertificate>, answer<Upload>;
 
     /// Deletes a certificate
-    CERTIFICATE_REMOVE = DELETE "/v1/certificates/{name}" => remove,
+    CERTIFICATE_REMOVE => remove,
         All(Write, Cluster), writes, done;
 
     /// Has a certificate ordered now
-    CERTIFICATE_RENEW = POST "/v1/certificates/{name}/renew" => renew,
+    CERTIFICATE_RENEW => renew,
         All(Write, Cluster), writes, done;
 
     /// Reads the authority that signs for hosts without a better certificate
-    INGRESS_AUTHORITY = GET "/v1/ingress/authority" => authority,
+    INGRESS_AUTHORITY => authority,
         Any(Read), answer<Authority>;
 }
 
@@ -109,7 +102,7 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
             let rows = certificates::list(view, after.as_ref(), which.limit)?;
             let mut items = Vec::new();
             for row in rows.items {
-                let mut item = Certificate::from(row);
+                let mut item = Certificate::convert_from(row);
                 if item.failure.is_none()
                     && let Some(at) = certificates::renewal_time(view, &item.name)?
                 {
@@ -190,37 +183,4 @@ async fn authority(app: App) -> Answer {
     app.read(Fresh::default(), |_| Ok(Authority { certificate }))
         .await?
         .answer()
-}
-
-/// Certificates for HTTPS.
-impl Client {
-    /// Lists certificates, and the orders that have failed.
-    pub async fn certificate_list(&self, page: Paging) -> client::List<Certificate> {
-        self.read(CERTIFICATE_LIST.call().page(page)).await
-    }
-
-    /// Gives a certificate.
-    pub async fn certificate_put(&self, name: &str, given: &GivenCertificate) -> Done {
-        self.call(CERTIFICATE_PUT.with(&[&name])?.json(given)).await
-    }
-
-    /// As [`Client::certificate_put`], and returns the server's warnings.
-    pub async fn certificate_upload(&self, name: &str, given: &GivenCertificate) -> client::Answer<Upload> {
-        self.call(CERTIFICATE_PUT.with(&[&name])?.json(given)).await
-    }
-
-    /// Deletes a certificate.
-    pub async fn certificate_remove(&self, name: &str) -> Done {
-        self.call(CERTIFICATE_REMOVE.with(&[&name])?).await
-    }
-
-    /// Has a certificate ordered now.
-    pub async fn certificate_renew(&self, name: &str) -> Done {
-        self.call(CERTIFICATE_RENEW.with(&[&name])?).await
-    }
-
-    /// Reads the authority that signs for hosts without a better certificate.
-    pub async fn ingress_authority(&self) -> client::Answer<Authority> {
-        self.call(INGRESS_AUTHORITY.call()).await
-    }
 }

@@ -1,6 +1,7 @@
 //! The cluster as a whole: its members, its status, and its backups.
 
 pub(crate) mod backups;
+pub(crate) mod certificates;
 pub(crate) mod members;
 pub(crate) mod status;
 pub(crate) mod view;

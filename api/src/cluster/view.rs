@@ -5,22 +5,25 @@ use crate::server::app::App;
 use crate::server::problem::{Problem, QUERY_INVALID};
 use crate::wire::Stamped;
 use http::StatusCode;
+use onward_api_client::decode::Decode;
 use onward_statemachine::{NodeId, Revision};
-use serde::de::DeserializeOwned;
 
 /// Another member's answer to a GET of `path`; `None` if it does not answer, or not with a `T`.
-pub(crate) async fn answer_of<T: DeserializeOwned>(
+pub(crate) async fn answer_of<T>(
     app: &App,
     node: NodeId,
     path: &str,
     query: &[(&str, String)],
-) -> Option<ReadResult<T>> {
+) -> Option<ReadResult<T>>
+where
+    Stamped<T>: Decode,
+{
     let asked = app
         .members
         .get(&*app.dependencies.cluster, node, path, query)
         .await;
     let answer = asked.ok().filter(|answer| answer.status == StatusCode::OK)?;
-    let stamped: Stamped<T> = serde_json::from_slice(&answer.body).ok()?;
+    let stamped: Stamped<T> = Decode::decode(&answer.body).ok()?;
     Some(ReadResult {
         value: stamped.value,
         revision: Revision(stamped.revision),
@@ -29,12 +32,15 @@ pub(crate) async fn answer_of<T: DeserializeOwned>(
 }
 
 /// The leader and its answer, if `view` asks for them; `None` if this node leads, or the leader does not answer.
-pub(super) async fn of_leader<T: DeserializeOwned>(
+pub(super) async fn of_leader<T>(
     app: &App,
     view: &str,
     path: &str,
     query: &[(&str, String)],
-) -> Result<Option<(NodeId, ReadResult<T>)>, Problem> {
+) -> Result<Option<(NodeId, ReadResult<T>)>, Problem>
+where
+    Stamped<T>: Decode,
+{
     if view != "leader" {
         return Err(QUERY_INVALID.because(format!("query parameter `view` is `{view}`; it takes `leader`")));
     }

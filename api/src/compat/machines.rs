@@ -1,91 +1,24 @@
-//! The declaration of a machine that programs of the first release write out, field by field.
+//! Converts the machine declarations of the first release.
 
-pub use crate::machines::registry::wire::{
-    Declare as FullDeclare, Register as FullRegister, Spec as FullSpec, *,
-};
+use crate::convert::{Convert, TryConvertFrom};
 use crate::wire::Invalid;
+use crate::wire::latest::machines::{Declare as FullDeclare, Register as FullRegister, Spec as FullSpec};
+use crate::wire::machines::{Declare, Register};
 use onward_statemachine::machines::registry;
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
-/// The basic declaration of a machine. It never gains fields, so that programs that name them all compile; [`FullSpec`]
-/// has the others, too.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Spec {
-    /// The machine's identity: its SMBIOS serial.
-    pub serial: String,
-    /// The number of its rack.
-    pub rack: u32,
-    /// Its index in the rack; given out where it is missing.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub index: Option<u32>,
-    /// The machine's role: `worker`.
-    pub role: String,
-    /// Labels to select the machine by.
-    #[serde(
-        default,
-        skip_serializing_if = "BTreeMap::is_empty",
-        deserialize_with = "crate::wire::text::map"
-    )]
-    pub labels: BTreeMap<String, String>,
-    /// The hardware addresses of its network interfaces.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub macs: Vec<String>,
-    /// Its management controller, if it has one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub bmc: Option<BmcSpec>,
-}
-
-impl From<Spec> for FullSpec {
-    fn from(spec: Spec) -> Self {
-        FullSpec {
-            serial: spec.serial,
-            rack: spec.rack,
-            index: spec.index,
-            role: spec.role,
-            labels: spec.labels,
-            macs: spec.macs,
-            bmc: spec.bmc,
-            ..FullSpec::default()
-        }
-    }
-}
-
-/// Registers machines in a batch; [`FullRegister`] has all that can be declared.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Register {
-    /// 1 to 4096 machines.
-    pub machines: Vec<Spec>,
-}
-
-impl TryFrom<Register> for registry::Command {
-    type Error = Invalid;
-    fn try_from(register: Register) -> Result<Self, Invalid> {
+impl TryConvertFrom<Register> for registry::Command {
+    fn try_convert_from(register: Register) -> Result<Self, Invalid> {
         let machines = register.machines.into_iter().map(FullSpec::from).collect();
-        FullRegister { machines }.try_into()
+        FullRegister { machines }.try_convert()
     }
 }
 
-/// Creates or updates a machine in a batch; [`FullDeclare`] has all that can be declared.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Declare {
-    /// The whole declaration.
-    pub machine: Spec,
-    /// Only if the machine's `modified` is this; 0 for "does not exist".
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expect_revision: Option<u64>,
-}
-
-impl TryFrom<Declare> for registry::Command {
-    type Error = Invalid;
-    fn try_from(declare: Declare) -> Result<Self, Invalid> {
+impl TryConvertFrom<Declare> for registry::Command {
+    fn try_convert_from(declare: Declare) -> Result<Self, Invalid> {
         FullDeclare {
             machine: declare.machine.into(),
             expect_revision: declare.expect_revision,
         }
-        .try_into()
+        .try_convert()
     }
 }

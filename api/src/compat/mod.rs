@@ -1,6 +1,5 @@
-//! The types that programs were written against, under the paths `wire::apps` and `wire::machines`. Today's types are in
-//! [`wire::latest`](crate::wire::latest).
+//! Compatibility with the clients and servers of earlier releases.
 
-pub mod apps;
-pub mod machines;
+mod apps;
+mod machines;
 pub(crate) mod uploads;

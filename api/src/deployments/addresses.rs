@@ -1,40 +1,23 @@
 //! `/v1/apps/{app}/addresses`: where people and other apps reach an app.
 
 use super::missing;
-use crate::client::{Answer as Answered, Client};
-use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
 use crate::server::problem::{Problem, ZONE_RESERVED};
 use crate::server::request::{Params, Path};
+use crate::wire::app_figures::Addresses;
 use onward_statemachine::deployments::apps::{self, Name, Protocol, Route};
 use onward_statemachine::deployments::instances;
 use onward_statemachine::{Command, Fault, View, certificates};
-use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
-use utoipa::ToSchema;
-
-/// Where an app is reached; nowhere while nothing of it listens.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-#[schema(as = AppAddresses)]
-pub struct Addresses {
-    /// By the ingress of the node that answers: the routes of the app, or its name below `ingress.domain` if it has none.
-    /// With `https://` where there is a certificate that was ordered or given.
-    pub urls: Vec<String>,
-    /// The same places by HTTPS, whichever authority signs for them.
-    #[serde(default)]
-    pub https: Vec<String>,
-    /// By other apps: `NAME.internal:PORT`.
-    pub private: Vec<String>,
-}
 
 endpoints! {
     tag "deployments";
 
     /// Tells where an app is reached
-    APP_ADDRESSES = GET "/v1/apps/{app}/addresses" => get,
+    APP_ADDRESSES => get,
         Named(Read, App), query<Read>, answer<Addresses>;
 }
 
@@ -112,11 +95,4 @@ pub(crate) fn check_names(app: &App, commands: &[Command]) -> Result<(), Problem
         }
     }
     Ok(())
-}
-
-impl Client {
-    /// Tells where an app is reached.
-    pub async fn app_addresses(&self, app: &str) -> Answered<Addresses> {
-        self.read(APP_ADDRESSES.with(&[&app])?).await
-    }
 }

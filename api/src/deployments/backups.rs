@@ -1,87 +1,20 @@
 //! `/v1/apps/{app}/backups`: backups of an app's data, their way back, and moves to another node.
 
-use super::apps::wire::Event;
 use super::missing;
-use crate::client::{Answer as Answered, Client, Done};
-use crate::endpoint::endpoints;
+use crate::convert::{ConvertFrom, time};
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
 use crate::server::request::{Call, Json, MaybeJson, Params, Path};
-use crate::wire::{Time, time};
+use crate::wire::app_data::{Backup, Backups, Move, Restore, Restoring};
+use crate::wire::latest::apps::Event;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{self, BackupCommand, BackupEvent};
 use onward_statemachine::{Command, Fault, NodeId, View};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
-/// The backups of an app's data.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-#[schema(as = AppBackups)]
-pub struct Backups {
-    /// Those that the cluster keeps, newest first.
-    pub backups: Vec<Backup>,
-    /// Whether one is being made.
-    pub backing_up: bool,
-    /// The restore or move that is under way.
-    pub restoring: Option<Restoring>,
-    /// Why the last backup, restore or move failed, if it did.
-    pub failure: Option<String>,
-}
-
-/// A backup of an app's data.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-#[schema(as = AppBackup)]
-pub struct Backup {
-    /// Its number among those of its app, from 1.
-    pub backup: u64,
-    /// The size of its archive, in bytes.
-    pub size: u64,
-    /// Whether it has what the app's own command wrote, and not all of the data folder.
-    pub by_command: bool,
-    /// The id of the node that made it.
-    pub node: u64,
-    /// When it was finished.
-    pub made_at: Time,
-}
-
-/// A restore or move under way.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-#[schema(as = AppRestoring)]
-pub struct Restoring {
-    /// The number of the backup; missing while that of a move is made.
-    pub backup: Option<u64>,
-    /// The id of the node that gets the data, once one is chosen.
-    pub node: Option<u64>,
-    /// Whether the data are there, and the app is starting.
-    pub loaded: bool,
-}
-
-/// Puts a backup in the place of an app's data.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields, default)]
-#[schema(as = RestoreAppData)]
-pub struct Restore {
-    /// The number of the backup; the newest if not said.
-    pub backup: Option<u64>,
-    /// The id of the node; if not said, the one that has the data, or any if that is lost.
-    pub node: Option<u64>,
-}
-
-/// Moves an app with its data.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-#[schema(as = MoveAppData)]
-pub struct Move {
-    /// The id of the node that it goes to.
-    pub node: u64,
-}
-
-impl From<data::Backups> for Backups {
-    fn from(row: data::Backups) -> Self {
+impl ConvertFrom<data::Backups> for Backups {
+    fn convert_from(row: data::Backups) -> Self {
         let backup = |it: data::Backup| Backup {
             backup: it.number,
             size: it.size,
@@ -126,19 +59,19 @@ endpoints! {
     tag "deployments";
 
     /// Lists the backups of an app's data
-    APP_BACKUPS = GET "/v1/apps/{app}/backups" => list,
+    APP_BACKUPS => list,
         Named(Read, App), query<Read>, answer<Backups>;
 
     /// Has a backup of an app's data made
-    APP_BACK_UP = POST "/v1/apps/{app}/backups" => back_up,
+    APP_BACK_UP => back_up,
         Named(Write, App), writes, done;
 
     /// Stops an app, puts a backup in the place of its data, and starts it again
-    APP_DATA_RESTORE = POST "/v1/apps/{app}/data/restore" => restore,
+    APP_DATA_RESTORE => restore,
         Named(Write, App), writes, body<Restore>, done;
 
     /// Stops an app, copies its data to another node, and starts it there
-    APP_DATA_MOVE = POST "/v1/apps/{app}/data/move" => move_to,
+    APP_DATA_MOVE => move_to,
         Named(Write, App), writes, body<Move>, done;
 }
 
@@ -152,7 +85,7 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
     found
         .await?
         .or_else(|| missing(&name))?
-        .map(Backups::from)
+        .map(Backups::convert_from)
         .answer()
 }
 
@@ -192,26 +125,4 @@ pub(crate) fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
         ))
     };
     Ok(data::all_backups(view)?.into_iter().filter_map(alarm).collect())
-}
-
-impl Client {
-    /// Lists the backups of an app's data.
-    pub async fn app_backups(&self, app: &str) -> Answered<Backups> {
-        self.read(APP_BACKUPS.with(&[&app])?).await
-    }
-
-    /// Has a backup of an app's data made.
-    pub async fn app_back_up(&self, app: &str) -> Done {
-        self.call(APP_BACK_UP.with(&[&app])?).await
-    }
-
-    /// Stops an app, puts a backup in the place of its data, and starts it again.
-    pub async fn app_data_restore(&self, app: &str, restore: &Restore) -> Done {
-        self.call(APP_DATA_RESTORE.with(&[&app])?.json(restore)).await
-    }
-
-    /// Stops an app, copies its data to another node, and starts it there.
-    pub async fn app_data_move(&self, app: &str, node: u64) -> Done {
-        self.call(APP_DATA_MOVE.with(&[&app])?.json(&Move { node })).await
-    }
 }

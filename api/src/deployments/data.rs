@@ -1,19 +1,16 @@
 //! `/v1/apps/{app}/data`: the location of an app's data, and running an app without the data that it waits for.
 
-use super::apps::wire::Event;
-use crate::client::{Client, Done};
-use crate::endpoint::endpoints;
+use crate::convert::{Convert, ConvertFrom, time};
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::problem::codes;
 use crate::server::request::{Call, Path};
-use crate::wire::{Time, time};
-use onward_statemachine::Command as AnyCommand;
+use crate::wire::app_data::{Data, GiveUp};
+use crate::wire::latest::apps::Event;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data;
-use onward_statemachine::{Fault, View};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use onward_statemachine::{Command as AnyCommand, Fault, View};
 
 codes!(data::Refusal {
     AppNotFound => 404 "app_data_app_not_found",
@@ -25,21 +22,8 @@ codes!(data::Refusal {
     NodeNotFound => 404 "app_data_node_not_found",
 });
 
-/// The location of an app's data folder. An app that has data runs on that node and no other.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = AppData)]
-pub struct Data {
-    /// The node that has the data.
-    pub node: u64,
-    /// The folder, on that node.
-    pub path: String,
-    /// Since when the app waits for the node, which is out of contact.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub waiting_since: Option<Time>,
-}
-
-impl From<data::Data> for Data {
-    fn from(data: data::Data) -> Self {
+impl ConvertFrom<data::Data> for Data {
+    fn convert_from(data: data::Data) -> Self {
         Data {
             node: data.node.0,
             path: data.path,
@@ -48,23 +32,14 @@ impl From<data::Data> for Data {
     }
 }
 
-/// Gives up the data that an app waits for, so that it runs without them.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-#[schema(as = GiveUpAppData)]
-pub struct GiveUp {
-    /// The app's name.
-    pub app: String,
-}
-
-impl From<GiveUp> for data::Command {
-    fn from(GiveUp { app }: GiveUp) -> Self {
+impl ConvertFrom<GiveUp> for data::Command {
+    fn convert_from(GiveUp { app }: GiveUp) -> Self {
         data::Command::GiveUp { app: Name(app) }
     }
 }
 
-impl From<data::Event> for Event {
-    fn from(event: data::Event) -> Self {
+impl ConvertFrom<data::Event> for Event {
+    fn convert_from(event: data::Event) -> Self {
         match event {
             data::Event::Found { app, node, path, .. } => Event::DataFound {
                 app: app.0,
@@ -83,12 +58,12 @@ endpoints! {
     tag "deployments";
 
     /// Gives up the data that an app waits for, so that it runs without them
-    APP_DATA_GIVE_UP = DELETE "/v1/apps/{app}/data" => give_up,
+    APP_DATA_GIVE_UP => give_up,
         Named(Write, App), writes, done;
 }
 
 async fn give_up(app: App, Path(name): Path<String>, call: Call) -> Answer {
-    let command = GiveUp { app: name }.into();
+    let command = GiveUp { app: name }.convert();
     app.propose(call, AnyCommand::AppData(command)).await?.answer()
 }
 
@@ -105,11 +80,4 @@ pub(crate) fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
             )
         })
         .collect())
-}
-
-impl Client {
-    /// Gives up the data that an app waits for, so that it runs without them.
-    pub async fn app_data_give_up(&self, app: &str) -> Done {
-        self.call(APP_DATA_GIVE_UP.with(&[&app])?).await
-    }
 }

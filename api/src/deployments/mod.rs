@@ -14,14 +14,13 @@ pub(crate) mod nodes;
 pub(crate) mod pushes;
 pub(crate) mod releases;
 
-use crate::areas::Subject;
-use crate::history::AffectedObjects;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
 use crate::server::params::List;
 use crate::server::problem::{NOT_FOUND, PATH_INVALID, Problem};
 use crate::server::request::Fresh;
+use crate::subjects::{AffectedObjects, Subject};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::{Event, Fault, View, deployments as log};
 use std::collections::BTreeSet;
@@ -75,7 +74,7 @@ fn number(text: &str) -> Result<u64, Problem> {
 }
 
 /// A list of an app's numbered parts, newest first: `read` continues before a given number.
-async fn list_of<T: serde::Serialize>(
+async fn list_of<T: serde::Serialize + Send>(
     app: &App,
     cursors: Cursors,
     name: &Name,
@@ -102,7 +101,7 @@ async fn list_of<T: serde::Serialize>(
 }
 
 /// One numbered part of an app.
-async fn one_of<T: serde::Serialize>(
+async fn one_of<T: serde::Serialize + Send>(
     app: &App,
     what: &str,
     (name, text): (String, String),

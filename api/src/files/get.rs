@@ -1,11 +1,11 @@
 //! Reading files: whole or in part, as RFC 9110 has it (sections 13 and 14).
 
+use super::convert;
 use super::routes::{FOR_MACHINES, name, name_behind};
-use super::wire;
-use crate::server::answer::{AGE_MS, Answer, REVISION, ReadResult};
+use crate::server::answer::{AGE_MS, Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::params::Read;
-use crate::server::problem::{Coded, NOT_FOUND, REVISION_COMPACTED};
+use crate::server::problem::{Coded, NOT_FOUND, REVISION, REVISION_COMPACTED};
 use crate::server::request::{Fresh, Params, Path};
 use axum::body::Body;
 use axum::extract::{FromRequestParts, State};
@@ -76,7 +76,7 @@ pub(super) async fn content(
     Path(digest): Path<String>,
     Params(read): Params<Read>,
 ) -> Answer {
-    let digest = wire::digest(&digest)?;
+    let digest = convert::digest(&digest)?;
     let found = app.read(read.fresh, |view| files::content(view, &digest)).await?;
     let found = found.or_else(|| NOT_FOUND.because(format!("no file has the content {digest}")))?;
     let found = found.map(|content| (digest, content.size));

@@ -1,23 +1,19 @@
 //! Files of any size.
 
-pub(crate) mod client;
-mod get;
-mod put;
+mod convert;
+pub(crate) mod get;
+pub(crate) mod put;
 mod routes;
-pub mod wire;
 
-pub use client::{Download, Progress};
-pub(crate) use get::{ContentRequest, for_machines};
-pub(crate) use put::receive;
-
-use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life, named, shown, whole};
+use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;
 use crate::server::app::App;
 use crate::server::problem::{
     DISK_NEARLY_FULL, FILE_FAILED, FILE_UNAVAILABLE, NOT_READY, Problem, UPLOAD_DIGEST, UPLOAD_NOT_KEPT,
     UPLOAD_OFFSET, UPLOAD_SIZE, codes,
 };
+use crate::subjects::{AffectedObjects, File, HistoryObject, Life, Subject, named, whole};
+use crate::wire::files as wire;
 use onward_node::{FileStore, FilesError};
 use onward_statemachine::files::{self, Event as Happening};
 use onward_statemachine::{Event as Logged, Fault, View};
@@ -27,7 +23,6 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
-pub(crate) use wire::Event;
 
 codes!(files::Refusal {
     Name => 400 "file_name",
@@ -70,10 +65,6 @@ impl AffectedObjects for Happening {
     }
 }
 
-/// The name of a file.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct File(String);
-
 impl HistoryObject for File {
     const FORM: &'static str = "file/NAME";
 
@@ -96,6 +87,6 @@ impl HistoryObject for File {
         Ok(files::get(view, &self.0)?.map(|file| whole(file.created, file.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        Ok(files::get(view, &self.0)?.map(|row| shown(&wire::File::from((self.0.clone(), row)))))
+        Ok(files::get(view, &self.0)?.map(|row| shown(&wire::File::convert_from((self.0.clone(), row)))))
     }
 }

@@ -1,13 +1,14 @@
 //! Putting files: the content goes to the members first, and then its digest into the log.
 
 use super::routes::name;
-use super::{store, wire};
+use super::{convert, store};
 use crate::compat::uploads::wait_for_level;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::params::query;
 use crate::server::problem::{BODY_INVALID, Coded, Problem, UPLOAD_SIZE};
 use crate::server::request::{Conditional, Fresh, Json, Params, sent_as_it_is};
+use crate::wire::files as wire;
 use axum::body::Body;
 use http::{HeaderMap, Uri, header};
 use http_body_util::BodyExt;
@@ -66,7 +67,7 @@ async fn check(
 
 pub(super) async fn begin(app: App, uri: Uri, Json(upload): Json<wire::Upload>) -> Answer {
     let (name, store) = (name(&uri)?, store(&app)?);
-    let digest = wire::digest(&upload.digest)?;
+    let digest = convert::digest(&upload.digest)?;
     let wanted = PutRequest {
         name: &name,
         digest: Some(digest),
@@ -90,7 +91,7 @@ pub(super) async fn put(
     body: Body,
 ) -> Answer {
     let (name, store) = (name(&uri)?, store(&app)?);
-    let digest = query.digest.as_deref().map(wire::digest).transpose()?;
+    let digest = query.digest.as_deref().map(convert::digest).transpose()?;
     let from = query.from.unwrap_or_default();
     let length = headers.get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse::<u64>().ok());

@@ -4,15 +4,16 @@
 
 use super::get::{content, get};
 use super::put::{begin, put};
-use super::wire;
-use crate::endpoint::endpoints;
+use crate::convert::ConvertFrom;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{Page, Read, query};
 use crate::server::problem::{PATH_INVALID, Problem};
 use crate::server::request::{Conditional, Fresh, Params};
+use crate::wire::files as wire;
 use http::Uri;
 use onward_statemachine::{Command, files};
 use percent_encoding::percent_decode_str;
@@ -35,27 +36,27 @@ endpoints! {
     tag "files";
 
     /// Lists files, without their content
-    FILE_LIST = GET "/v1/files" => list,
+    FILE_LIST => list,
         Some(Read, File), query<Prefix>, list<wire::File>;
 
     /// Reads a file, or with `Range` a part of it; its `ETag` is the SHA-256 of the whole
-    FILE_GET = GET "/v1/files/{*name}" => get,
+    FILE_GET => get,
         Named(Read, File), query<Read>, answer_bytes;
 
     /// Reads the content of a file by its SHA-256, to keep it with a backup
-    CLUSTER_BACKUP_FILE = GET "/v1/cluster/backup/files/{digest}" => content,
+    CLUSTER_BACKUP_FILE => content,
         Only(Read, Backup), query<Read>, answer_bytes;
 
     /// Puts a file. Once this is answered, a majority of the members has it on disk
-    FILE_PUT = PUT "/v1/files/{*name}" => put,
+    FILE_PUT => put,
         Named(Write, File), query<super::put::Put>, writes_if_match, body_bytes, answer<wire::Content>;
 
     /// Checks whether a file can be uploaded, and where an interrupted upload resumes
-    FILE_BEGIN = POST "/v1/files/{*name}" => begin,
+    FILE_BEGIN => begin,
         Named(Write, File), body<wire::Upload>, answer<wire::Received>;
 
     /// Removes a file
-    FILE_REMOVE = DELETE "/v1/files/{*name}" => remove,
+    FILE_REMOVE => remove,
         Named(Write, File), writes_if_match, done;
 }
 
@@ -84,7 +85,7 @@ async fn list(app: App, Params(query): Params<Prefix>) -> Answer {
     listing
         .map(|listing| {
             let next = listing.next.map(|name| FILES.cursor(name.as_bytes()));
-            page(listing.items, next, wire::File::from)
+            page(listing.items, next, wire::File::convert_from)
         })
         .answer()
 }

@@ -1,125 +1,28 @@
 //! `/v1/diff`, `/v1/why`: the changes between revisions, and the events behind an object's state.
 
-pub(crate) mod client;
 mod revert;
 
-use crate::areas::{Subject, affected_objects};
+use crate::areas::affected_objects;
+use crate::convert::Convert;
 use crate::dns::zones;
-use crate::endpoint::endpoints;
 use crate::journal::Areas;
 use crate::journal::stream::{Lens, compacted};
 use crate::machines::names;
 use crate::manifest::compare;
-use crate::server::access::{Kind, forbidden};
+use crate::server::access::forbidden;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{Many, Page, query};
 use crate::server::problem::{DIFF_TOO_LARGE, Problem, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Present};
+use crate::subjects::{Subject, may_read, subject};
+use crate::wire;
 use crate::wire::history::{Became, Change, Diff, Why};
-use onward_access::AuthorizedView;
 use onward_statemachine::journal::{self, Record};
 use onward_statemachine::{Event, Fault, Revision, View, system};
-use serde_json::Value;
-use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::fmt;
-
-/// The revisions of an object's creation and, if a row records it, of its last change.
-pub(crate) type Life = (Revision, Option<Revision>);
-
-/// An object that has a history. It is written `KIND/NAME`, and its value is the JSON that its own route returns.
-pub(crate) trait HistoryObject: Sized {
-    /// The syntax of its name in a request; empty if requests cannot name it.
-    const FORM: &'static str = "";
-    /// Parses an object's name from a request, if it is of this kind.
-    fn parse(_text: &[u8]) -> Result<Option<Self>, Problem> {
-        Ok(None)
-    }
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
-    /// The kind and name that a caller must be allowed to read to see the object.
-    fn access_key(&self) -> (Kind, Cow<'_, [u8]>);
-    /// The object with its name spelled as it is stored.
-    fn stored(self, _view: &dyn View) -> Result<Self, Fault> {
-        Ok(self)
-    }
-    /// Whether `event` affects the object or one of its parts.
-    fn is_affected_by(&self, _event: &Event) -> bool {
-        false
-    }
-    /// The range of revisions with the object's events, if it exists.
-    fn lifetime(&self, _view: &dyn View) -> Result<Option<Life>, Fault> {
-        Ok(None)
-    }
-    /// The object as its own route returns it; `None` if it does not exist.
-    fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault>;
-    /// Finds the parts that belong to the object and change with it.
-    fn parts(&self, _view: &dyn View, _found: &mut BTreeSet<Subject>) -> Result<(), Fault> {
-        Ok(())
-    }
-}
-
-/// Events that know the objects they affect.
-pub(crate) trait AffectedObjects {
-    fn affected_objects(&self, found: &mut BTreeSet<Subject>);
-}
-
-/// Whether the caller may see an event, which takes seeing every object that it affects.
-pub(crate) fn shows(view: &AuthorizedView<'_>, event: &Event) -> bool {
-    if view.is_whole() {
-        return true;
-    }
-    let mut subjects = BTreeSet::new();
-    affected_objects(event, &mut subjects);
-    match subjects.is_empty() {
-        true => view.may_read(Kind::Settings, b""),
-        false => subjects.iter().all(|subject| may_read(view, subject)),
-    }
-}
-
-/// Removes the events that the caller may not see from `records`.
-pub(crate) fn visible(view: &AuthorizedView<'_>, records: &mut [(Revision, Record)]) {
-    if !view.is_whole() {
-        for (_, record) in records {
-            record.events.retain(|event| shows(view, event));
-        }
-    }
-}
-
-fn may_read(view: &AuthorizedView<'_>, subject: &Subject) -> bool {
-    let (kind, name) = subject.access_key();
-    view.may_read(kind, &name)
-}
-
-/// The name in `text`, where that is `KIND/NAME`.
-pub(crate) fn named(text: &[u8], kind: &str) -> Option<String> {
-    let text = std::str::from_utf8(text).ok()?;
-    let name = text.strip_prefix(kind)?.strip_prefix('/')?;
-    (!name.is_empty()).then(|| name.to_owned())
-}
-
-/// The `Life` of a row that records its creation and its last change.
-pub(crate) fn whole(created: Revision, modified: Revision) -> Life {
-    (created, Some(modified))
-}
-
-pub(crate) fn shown<T: serde::Serialize>(value: &T) -> Value {
-    serde_json::to_value(value).expect("wire types are maps with text keys")
-}
-
-/// The object that a request names.
-pub(crate) fn subject(text: &[u8]) -> Result<Subject, Problem> {
-    Subject::parse(text)?.ok_or_else(|| {
-        let forms = Subject::FORMS.iter().filter(|form| !form.is_empty());
-        let forms: Vec<_> = forms.map(|form| format!("`{form}`")).collect();
-        QUERY_INVALID.because(format!(
-            "invalid object name `{}`; use one of {}",
-            text.escape_ascii(),
-            forms.join(", ")
-        ))
-    })
-}
 
 const CHANGES: Cursors = Cursors("differences");
 
@@ -136,11 +39,11 @@ endpoints! {
     tag "history", and revert::routes;
 
     /// Lists the changes between two revisions, object by object
-    DIFF = GET "/v1/diff" => diff,
+    DIFF => diff,
         Any(Read), query<Between>, answer<Diff>;
 
     /// Lists the events that led to an object's state, with their authors
-    WHY = GET "/v1/why" => why,
+    WHY => why,
         Any(Read), query<BuildId>, answer<Why>;
 }
 
@@ -340,9 +243,9 @@ fn change(subject: &Subject, then: &dyn View, now: &dyn View) -> Result<Option<C
 struct Story(Subject);
 
 impl Story {
-    fn entry(&self, revision: Revision, mut record: Record) -> crate::wire::Entry {
+    fn entry(&self, revision: Revision, mut record: Record) -> wire::Entry {
         record.events.retain(|event: &Event| self.0.is_affected_by(event));
-        (revision, record).into()
+        (revision, record).convert()
     }
 }
 

@@ -3,20 +3,23 @@
 //! The way back is a new revision, as any other: a manifest of the earlier declarations, and the removal of what came since.
 //! Only what manifests declare comes back, and nothing is removed whose data or hardware the log could not bring back.
 
-use super::{changed, may_read, subject};
-use crate::areas::{KINDS, Subject, export};
+use super::changed;
 use crate::dns::zones::history::{Earlier, Resigning, seed_for};
-use crate::endpoint::endpoints;
 use crate::journal::Areas;
-use crate::manifest::{EXPORT_BYTES_MAX, Manifest, TooMuch, draft, json, shown, tried};
+use crate::kinds::{EXPORT_BYTES_MAX, TooMuch, export, json};
+use crate::manifest::routes::shown;
+use crate::manifest::{Manifest, draft, tried};
 use crate::server::access::forbidden;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::Many;
 use crate::server::problem::{self, EXPORT_TOO_LARGE, FIELD_INVALID, NOT_FOUND, PLAN_STALE, Problem};
 use crate::server::request::{Call, Fresh, Json};
+use crate::services::kv::manifest::declared_pair;
+use crate::subjects::{Subject, may_read, subject};
 use crate::wire::history::{Reversal, Revert};
-use crate::wire::manifest::{Action, Declaration, Pair};
+use crate::wire::manifest::{Action, Declaration, KINDS};
 use onward_access::{AuthorizedView, DnsSeed};
 use onward_statemachine::dns::zones;
 use onward_statemachine::machines::netboot;
@@ -29,11 +32,11 @@ endpoints! {
     tag "history";
 
     /// Shows what it would take to have objects declared as they were at a revision
-    REVERT_PLAN = POST "/v1/revert/plan" => plan,
+    REVERT_PLAN => plan,
         Any(Read), body<Revert>, answer<Reversal>;
 
     /// Declares objects as they were at a revision, in one revision or not at all
-    REVERT = POST "/v1/revert" => revert,
+    REVERT => revert,
         Any(Write), writes, body<Revert>, answer<Reversal>;
 }
 
@@ -229,7 +232,7 @@ fn declarations(
         if let Some(row) = kv::get(view, key)? {
             found.insert(
                 subject.to_string(),
-                json(&Declaration::Kv(Pair::new(key.clone(), row.value))),
+                json(&Declaration::Kv(declared_pair(key.clone(), row.value))),
             );
         }
     }
@@ -238,7 +241,7 @@ fn declarations(
         return Ok(Err(TooMuch));
     };
     for mut object in objects {
-        let id = serde_json::from_value::<Declaration>(object.clone())
+        let id = Declaration::from_value(object.clone())
             .ok()
             .and_then(|object| object.id().ok());
         let name = match id {

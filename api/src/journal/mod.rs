@@ -1,22 +1,23 @@
 //! `/v1/events` and `/v1/journal`: everything that happened, as a stream and by the page.
 
 pub(crate) mod stream;
-pub(crate) mod timeline;
+mod timeline;
 
-use crate::areas::Subject;
-use crate::endpoint::endpoints;
-use crate::history::{shows, subject, visible};
-use crate::journal::stream::{Lens, compacted, follow};
+use crate::areas::{area_of, shows, visible};
+use crate::convert::Convert;
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{Many, Page, query};
 use crate::server::problem::{Problem, QUERY_INVALID};
 use crate::server::request::{Params, Present};
+use crate::subjects::{Subject, subject};
 use crate::wire;
 use axum::response::Response;
 use http::HeaderMap;
 use onward_statemachine::journal::{self, Record};
 use onward_statemachine::{Event, Millis, Revision, history};
+use stream::{Lens, compacted, follow};
 
 /// The records that one page looks at, however few of them are wanted.
 const SCAN_MAX: usize = 20_000;
@@ -25,11 +26,11 @@ endpoints! {
     tag "events", and timeline::routes;
 
     /// Streams the journal, one message a revision
-    EVENTS = GET "/v1/events" => stream,
+    EVENTS => stream,
         Any(Read), query<Following>, stream<wire::Entry>;
 
     /// Reads the journal by the page; `next_after` is the `after` of the next one
-    JOURNAL = GET "/v1/journal" => list,
+    JOURNAL => list,
         Any(Read), query<Reading>, answer<wire::JournalPage>;
 }
 
@@ -66,7 +67,7 @@ query! {
 }
 
 /// A filter for the events of some areas, and maybe of one object.
-pub(super) struct Areas {
+pub(crate) struct Areas {
     names: Vec<String>,
     object: Option<Subject>,
 }
@@ -105,8 +106,7 @@ impl Lens for Areas {
     type Message = wire::Entry;
 
     fn wants(&self, event: &Event) -> bool {
-        let is_of_area =
-            self.names.is_empty() || self.names.iter().any(|area| area == wire::Event::area(event));
+        let is_of_area = self.names.is_empty() || self.names.iter().any(|area| area == area_of(event));
         is_of_area
             && self
                 .object
@@ -116,7 +116,7 @@ impl Lens for Areas {
 
     fn message(&self, revision: Revision, mut record: Record) -> wire::Entry {
         record.events.retain(|event| self.wants(event));
-        (revision, record).into()
+        (revision, record).convert()
     }
 }
 

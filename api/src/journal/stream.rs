@@ -7,9 +7,9 @@
 //! it has come with `progress` messages, whose ids count as positions too. They are its sign of life: a node that does not
 //! hear from a leader sends none, so that its clients go on at another one.
 
-use crate::history::{shows, visible};
+use crate::areas::{shows, visible};
 use crate::server::app::App;
-use crate::server::problem::{COMPACTED, HEADER_INVALID, Problem};
+use crate::server::problem::{self, COMPACTED, HEADER_INVALID, Problem};
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
@@ -91,7 +91,7 @@ pub(crate) fn follow<L: Lens>(
         HeaderValue::from_static("text/event-stream"),
     );
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    headers.insert(crate::server::answer::REVISION, HeaderValue::from(position.0));
+    headers.insert(problem::REVISION, HeaderValue::from(position.0));
     Ok(response)
 }
 

@@ -2,22 +2,21 @@
 
 use super::stream::Lens;
 use super::{Areas, SCAN_MAX, millis};
-use crate::dns::zones;
-use crate::endpoint::endpoints;
-use crate::history::{shows, visible};
-use crate::machines::{boots, netboot};
-use crate::objects;
+use crate::areas::{area_of, shows, visible};
+use crate::convert::{ConvertFrom, time};
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{Many, Page, query};
 use crate::server::problem::QUERY_INVALID;
 use crate::server::request::{Params, Present};
-use crate::services::kv;
+use crate::wire;
 use crate::wire::timeline::{BriefEntry, Counts, Span, Timeline};
-use crate::wire::{self, time};
+use crate::wire::{boots, kv, netboot, objects, zones};
 use onward_access::AuthorizedView;
+use onward_statemachine as log;
 use onward_statemachine::journal::{self, Record};
-use onward_statemachine::{self as log, Event, Fault, Revision, history};
+use onward_statemachine::{Event, Fault, Revision, history};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most events of a brief entry, and the most items of a list in one of them.
@@ -31,11 +30,11 @@ endpoints! {
     tag "events";
 
     /// Reads the journal in short, the newest first, without what programs only repeat
-    TIMELINE = GET "/v1/timeline" => timeline,
+    TIMELINE => timeline,
         Any(Read), query<Which>, answer<Timeline>;
 
     /// Counts the revisions in equal spans of time
-    JOURNAL_COUNTS = GET "/v1/journal/counts" => counts,
+    JOURNAL_COUNTS => counts,
         Any(Read), query<Period>, answer<Counts>;
 }
 
@@ -84,7 +83,7 @@ impl Lens for Brief {
         record.events.retain(|event| self.wants(event));
         let events_total = record.events.len() as u64;
         record.events.truncate(ITEMS_MAX);
-        let mut entry = wire::Entry::from((revision, record));
+        let mut entry = wire::Entry::convert_from((revision, record));
         entry.events.iter_mut().for_each(shorten);
         BriefEntry { entry, events_total }
     }
@@ -204,7 +203,7 @@ fn areas(view: &AuthorizedView<'_>, after: Revision, last: Revision) -> Result<B
             .events
             .iter()
             .filter(|event| !is_routine(event) && shows(view, event));
-        for area in shown.map(wire::Event::area).collect::<BTreeSet<_>>() {
+        for area in shown.map(area_of).collect::<BTreeSet<_>>() {
             *counts.entry(area).or_insert(0) += 1;
         }
         false

@@ -3,66 +3,34 @@
 //! Applying is one atomic batch of the declarations that differ from the current state, each on condition that its
 //! object is unchanged since the comparison. Objects that the manifest does not name are left alone.
 
-mod client;
 pub(crate) mod routes;
 
-use crate::areas::{Comparison, Desired, KINDS, commands};
-use crate::machines::{ipam, netboot};
+use crate::kinds::{Comparison, Desired, access_key, commands, json, wanted};
+use crate::machines::ipam::manifest;
 use crate::server::access;
+use crate::settings::values::flatten;
 use crate::wire::Invalid;
-use crate::wire::manifest::{Action, Declaration, Difference, Plan, Step};
+use crate::wire::manifest::{Action, Declaration, Difference, KINDS, Plan, Step};
 use onward_access::AuthorizedView;
 use onward_statemachine::apply::apply_envelope;
 use onward_statemachine::{Actor, Command, CommandId, Envelope, Fault, Outcome, Revision, Txn, View, system};
-pub(crate) use routes::{routes, shown};
+pub(crate) use routes::routes;
 use serde_json::Value;
 use similar::TextDiff;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// The most bytes of key-value pairs that one export holds.
-pub(crate) const EXPORT_BYTES_MAX: usize = 64 << 20;
-/// The rows that an export reads at once.
-pub(crate) const PAGE_ROWS: usize = 1000;
-
 /// After this time the diff of two texts is completed coarsely: it is still correct, but longer than necessary.
 const TEXT_DIFF_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The data exceed the limit of one export.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct TooMuch;
-
-/// A kind of object that manifests declare. The type is the declaration as clients write it.
-pub(crate) trait Kind: Sized {
-    /// The declaration in the types of the log.
-    type Desired: Clone + Send + Sync;
-    /// The kind by which callers are allowed to see it.
-    const OF: access::Kind;
-    /// The kind and name that a caller must be allowed to read to see the object.
-    fn access_key(&self) -> Result<(access::Kind, Vec<u8>), Invalid> {
-        Ok((Self::OF, self.name()?.into_bytes()))
+/// Decodes one object of a manifest. Only the server knows which settings exist, so the wire type accepts any.
+fn declaration(value: Value) -> Result<Declaration, String> {
+    let object = Declaration::from_value(value).map_err(|error| error.to_string())?;
+    if let Declaration::Settings(spec) = &object {
+        flatten(spec.0.clone()).map_err(|invalid| invalid.to_string())?;
     }
-    /// The object's name, unique among its kind in a manifest.
-    fn name(&self) -> Result<String, Invalid>;
-    fn wanted(self) -> Result<Self::Desired, Invalid>;
-    /// The declaration, spelled as it is stored.
-    fn stored(wanted: Self::Desired, _view: &dyn View) -> Result<Self::Desired, Fault> {
-        Ok(wanted)
-    }
-    /// The object as it is, and the revision at which it was last modified.
-    fn present(wanted: &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault>;
-    /// The declaration as an export would write it, with current values for the fields that it leaves to the cluster.
-    fn shown(wanted: &Self::Desired, present: Option<&Self>) -> Self;
-    /// Whether an app runs as declared only after a deploy.
-    fn needs_deploy(_wanted: &Self::Desired, _view: &dyn View) -> Result<bool, Fault> {
-        Ok(false)
-    }
-    /// The commands that apply the declarations, each on condition that its object was last modified at the given
-    /// revision; 0 for "does not exist".
-    fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command>;
-    /// All objects of the kind; of key-value pairs, those whose keys begin with `prefix`.
-    fn all(view: &dyn View, prefix: &[u8]) -> Result<Result<Vec<Self>, TooMuch>, Fault>;
+    Ok(object)
 }
 
 /// A parsed manifest.
@@ -82,16 +50,16 @@ impl Manifest {
             let at = |invalid: Invalid| {
                 Invalid::new(format!("objects[{place}].{}", invalid.field), invalid.reason)
             };
-            let object: Declaration = serde_json::from_value(value)
-                .map_err(|error| Invalid::new(format!("objects[{place}]"), error.to_string()))?;
+            let object =
+                declaration(value).map_err(|reason| Invalid::new(format!("objects[{place}]"), reason))?;
             let (kind, name) = object.id().map_err(at)?;
             if !seen.insert((kind, name.clone())) {
                 let reason = format!("{kind} `{name}` is declared twice in one manifest");
                 return Err(Invalid::new(format!("objects[{place}]"), reason));
             }
-            places.push(object.access_key().map_err(at)?);
+            places.push(access_key(&object).map_err(at)?);
             let rank = KINDS.iter().position(|known| *known == kind);
-            declared.push((rank, object.wanted().map_err(at)?));
+            declared.push((rank, wanted(object).map_err(at)?));
         }
         declared.sort_by_key(|(rank, _)| *rank);
         Ok(Manifest {
@@ -134,7 +102,7 @@ impl Draft {
         };
         if matches!(outcome, Outcome::Accepted { .. }) {
             for command in &self.commands {
-                if let Some(name) = netboot::template_set(command) {
+                if let Some(name) = crate::machines::netboot::manifest::template_set(command) {
                     self.plan.warnings.extend(try_template(&then, name)?);
                 }
             }
@@ -151,7 +119,7 @@ impl Draft {
     /// can reach production's data.
     pub(crate) fn add_warnings(&mut self, view: &AuthorizedView<'_>) -> Result<(), Fault> {
         for command in &self.commands {
-            self.plan.warnings.extend(ipam::moves(view, command)?);
+            self.plan.warnings.extend(manifest::moves(view, command)?);
             let warning = crate::deployments::apps::manifest::warning(view, command)?;
             self.plan.warnings.extend(warning);
         }
@@ -230,10 +198,6 @@ fn step(compared: &Comparison) -> Step {
         fields,
         needs_deploy: compared.needs_deploy,
     }
-}
-
-pub(crate) fn json(object: &Declaration) -> Value {
-    serde_json::to_value(object).expect("wire types are maps with text keys")
 }
 
 /// Collects the fields that are not the same on both sides.

@@ -1,15 +1,16 @@
 //! `/v1/plan`, `/v1/apply`, `/v1/export`: whole sites at once.
 
-use super::{Draft, EXPORT_BYTES_MAX, Manifest, TooMuch, draft};
-use crate::areas::{KINDS, export};
-use crate::endpoint::endpoints;
+use super::{Draft, Manifest, draft};
+use crate::kinds::{EXPORT_BYTES_MAX, TooMuch, export};
 use crate::server::access::{Kind, forbidden};
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{Many, Read, query};
 use crate::server::problem::{self, EXPORT_TOO_LARGE, PLAN_STALE, Problem, QUERY_INVALID};
 use crate::server::request::{Call, Fresh, LargeJson, Params};
 use crate::wire::manifest as wire;
+use crate::wire::manifest::KINDS;
 use onward_statemachine::{Outcome, Reply};
 use std::collections::BTreeSet;
 
@@ -17,15 +18,15 @@ endpoints! {
     tag "manifests";
 
     /// Shows the changes that applying a manifest would make
-    PLAN = POST "/v1/plan" => plan,
+    PLAN => plan,
         Any(Read), query<Read>, body<wire::Manifest>, answer<wire::Plan>;
 
     /// Applies a manifest, in one revision or not at all
-    APPLY = POST "/v1/apply" => apply,
+    APPLY => apply,
         Any(Write), writes, body<wire::Manifest>, answer<wire::Plan>;
 
     /// Exports all declarations as a manifest
-    EXPORT = GET "/v1/export" => write,
+    EXPORT => write,
         Any(Read), query<What>, answer<wire::Exported>;
 }
 

@@ -1,14 +1,14 @@
 //! Object transactions.
 
-mod client;
+pub(crate) mod convert;
 mod routes;
-pub(crate) mod storages;
-pub mod wire;
+mod storages;
 
-use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life, named, shown};
+use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, QUERY_INVALID, codes};
+use crate::subjects::{AffectedObjects, HistoryObject, Life, Subject, named};
+use crate::wire::objects::Entry;
 use onward_statemachine::objects::{self, Oid, Storage, Tid};
 use onward_statemachine::{Event as Logged, Fault, Revision, View};
 pub(crate) use routes::routes;
@@ -16,8 +16,6 @@ use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::Event;
-use wire::{Allocated, Committed, Entry};
 
 codes!(objects::Refusal {
     Conflict => 409 "objects_conflict",
@@ -47,21 +45,6 @@ codes!(objects::Refusal {
     FirstStays => 409 "objects_first_stays",
     BlobUsed => 409 "objects_blob_used",
 });
-
-/// A command's reply, as its own route would return it.
-pub(crate) fn reply(reply: &objects::Reply) -> Value {
-    match reply {
-        objects::Reply::Committed { tid } => shown(&Committed { tid: tid.to_string() }),
-        objects::Reply::Allocated { first, count } => shown(&Allocated {
-            first: first.to_string(),
-            count: *count,
-        }),
-        // Members alone ask for these.
-        objects::Reply::Opened { .. } | objects::Reply::Stored { .. } | objects::Reply::Voted { .. } => {
-            Value::Null
-        }
-    }
-}
 
 impl AffectedObjects for objects::Event {
     fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
@@ -120,6 +103,6 @@ impl HistoryObject for Oid {
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
         let there = current(view, *self)?;
-        Ok(there.map(|(tid, record)| shown(&Entry::from((*self, tid, record)))))
+        Ok(there.map(|(tid, record)| shown(&Entry::convert_from((*self, tid, record)))))
     }
 }

@@ -1,16 +1,18 @@
 //! `/v1/objects`: object transactions and snapshot reads.
 
-use super::wire::{
-    Allocate, Allocated, Commit, Committed, Entry, Head, History, Object, Transaction, TransactionDetail,
-};
-use crate::endpoint::endpoints;
+use super::convert::{self, wire_object};
+use crate::convert::{Convert, ConvertFrom};
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, Done, page, raw};
 use crate::server::app::App;
 use crate::server::cursor::{CursorKey, List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Page, Read, query};
 use crate::server::problem::{NOT_FOUND, PATH_INVALID, Problem, QUERY_INVALID};
 use crate::server::request::{Call, Fresh, Json, LargeJson, Params, Path, wants_bytes};
+use crate::wire::objects::{
+    Allocate, Allocated, Commit, Committed, Entry, Head, History, Object, Transaction, TransactionDetail,
+};
 use http::{HeaderMap, HeaderValue};
 use onward_statemachine::objects::{self, Load, Oid, ParseIdError, Storage, Tid};
 use onward_statemachine::{Command as AnyCommand, Order, Reply};
@@ -25,35 +27,35 @@ endpoints! {
     tag "objects", and super::storages::routes;
 
     /// Lists the objects that exist
-    OBJECT_LIST = GET "/v1/objects" => list,
+    OBJECT_LIST => list,
         Some(Read, Object), query<List>, list<Entry>;
 
     /// Reads the head of the object database
-    OBJECT_HEAD = GET "/v1/objects/head" => head,
+    OBJECT_HEAD => head,
         Some(Read, Object), query<Read>, answer<Head>;
 
     /// Allocates unused object ids
-    OBJECT_ALLOCATE = POST "/v1/objects/oids" => allocate,
+    OBJECT_ALLOCATE => allocate,
         Some(Write, Object), writes, body<Allocate>, answer<Allocated>;
 
     /// Lists transactions, newest first
-    OBJECT_TRANSACTIONS = GET "/v1/objects/transactions" => transactions,
+    OBJECT_TRANSACTIONS => transactions,
         All(Read, Object), query<Transactions>, list<Transaction>;
 
     /// Commits a transaction; 409 where something that it read has changed
-    OBJECT_COMMIT = POST "/v1/objects/transactions" => commit,
+    OBJECT_COMMIT => commit,
         Some(Write, Object), writes, body<Commit>, answer<Committed>;
 
     /// Reads a transaction with what it wrote
-    OBJECT_TRANSACTION = GET "/v1/objects/transactions/{tid}" => transaction,
+    OBJECT_TRANSACTION => transaction,
         All(Read, Object), query<Read>, answer<TransactionDetail>;
 
     /// Reads an object as of a snapshot; raw bytes with `Accept: application/octet-stream`
-    OBJECT_GET = GET "/v1/objects/{oid}" => get,
+    OBJECT_GET => get,
         Named(Read, Object), query<At>, answer<Object>, answer_bytes;
 
     /// Lists the revisions of an object, newest first
-    OBJECT_HISTORY = GET "/v1/objects/{oid}/history" => history,
+    OBJECT_HISTORY => history,
         Named(Read, Object), query<List>, list<History>;
 }
 
@@ -91,7 +93,7 @@ fn tid(name: &str, text: Option<&str>) -> Result<Option<Tid>, Problem> {
 async fn head(app: App, Params(read): Params<Read>) -> Answer {
     app.read(read.fresh, |view| objects::head(view, FIRST))
         .await?
-        .map(Head::from)
+        .map(Head::convert_from)
         .answer()
 }
 
@@ -106,7 +108,7 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
     listing
         .map(|listing| {
             let next = listing.next.map(|oid| OBJECTS.cursor(&oid.0.to_be_bytes()));
-            page(listing.items, next, Entry::from)
+            page(listing.items, next, Entry::convert_from)
         })
         .answer()
 }
@@ -165,7 +167,7 @@ async fn get(app: App, Path(text): Path<String>, Params(which): Params<At>, head
         return Ok(response);
     }
     crate::server::answer::ReadResult {
-        value: Object::new(oid, serial, next, &bytes),
+        value: wire_object(oid, serial, next, &bytes),
         revision,
         age_ms,
     }
@@ -191,7 +193,7 @@ async fn history(
     listing
         .map(|listing| {
             let next = listing.next.map(|tid| HISTORY.cursor(&tid.0.to_be_bytes()));
-            page(listing.items, next, History::from)
+            page(listing.items, next, History::convert_from)
         })
         .answer()
 }
@@ -211,7 +213,7 @@ async fn transactions(app: App, Params(which): Params<Transactions>) -> Answer {
     listing
         .map(|listing| {
             let next = listing.next.map(|tid| TRANSACTIONS.cursor(&tid.0.to_be_bytes()));
-            page(listing.items, next, Transaction::from)
+            page(listing.items, next, Transaction::convert_from)
         })
         .answer()
 }
@@ -229,10 +231,10 @@ async fn transaction(app: App, Path(text): Path<String>, Params(read): Params<Re
     let found = found.or_else(|| NOT_FOUND.because(format!("there is no object transaction {tid}")))?;
     found
         .map(|(row, writes)| TransactionDetail {
-            transaction: (tid, row).into(),
+            transaction: (tid, row).convert(),
             objects: writes
                 .into_iter()
-                .map(|(oid, record)| (oid, tid, record).into())
+                .map(|(oid, record)| (oid, tid, record).convert())
                 .collect(),
         })
         .answer()
@@ -240,17 +242,19 @@ async fn transaction(app: App, Path(text): Path<String>, Params(read): Params<Re
 
 fn answer(done: &Done) -> Answer {
     match &done.reply {
-        Reply::Objects(reply) => done.answer_with(&super::reply(reply)),
+        Reply::Objects(reply) => done.answer_with(&convert::reply(reply)),
         _ => done.answer(),
     }
 }
 
 async fn commit(app: App, call: Call, LargeJson(commit): LargeJson<Commit>) -> Answer {
-    let done = app.propose(call, AnyCommand::Objects(commit.try_into()?)).await?;
+    let done = app
+        .propose(call, AnyCommand::Objects(commit.try_convert()?))
+        .await?;
     answer(&done)
 }
 
 async fn allocate(app: App, call: Call, Json(allocate): Json<Allocate>) -> Answer {
-    let done = app.propose(call, AnyCommand::Objects(allocate.into())).await?;
+    let done = app.propose(call, AnyCommand::Objects(allocate.convert())).await?;
     answer(&done)
 }

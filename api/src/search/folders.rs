@@ -1,14 +1,13 @@
 //! `/v1/folders`: keys and files as a tree, of which `/` parts the levels. A folder costs one step, whatever it holds.
 
-use super::wire::FolderItem;
-use crate::client::{self, Client, Paging};
-use crate::endpoint::endpoints;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{Page, query};
 use crate::server::request::{Fresh, Params};
+use crate::wire::search::FolderItem;
 use crate::wire::split_bytes;
 use onward_access::AuthorizedView;
 use onward_statemachine::services::kv::{self, KEY_BYTES_MAX, Key};
@@ -22,11 +21,11 @@ endpoints! {
     tag "search";
 
     /// Lists the keys that begin with `prefix` and have no `/` after it, and the folders of the others
-    KV_FOLDER = GET "/v1/folders/kv" => of_keys,
+    KV_FOLDER => of_keys,
         Some(Read, Kv), query<Folder>, list<FolderItem>;
 
     /// Lists the files that begin with `prefix` and have no `/` after it, and the folders of the others
-    FILE_FOLDER = GET "/v1/folders/files" => of_files,
+    FILE_FOLDER => of_files,
         Some(Read, File), query<Folder>, list<FolderItem>;
 }
 
@@ -159,20 +158,5 @@ fn item(leaf: Leaf, position: &Position) -> FolderItem {
         size: leaf.as_ref().map(|leaf| leaf.size),
         modified: leaf.as_ref().map(|leaf| leaf.modified),
         begins: leaf.and_then(|leaf| leaf.begins),
-    }
-}
-
-/// Folders.
-impl Client {
-    /// Lists the keys and the folders right below `prefix`.
-    pub async fn kv_folder(&self, prefix: &str, page: Paging) -> client::List<FolderItem> {
-        self.read(KV_FOLDER.call().query("prefix", prefix).page(page))
-            .await
-    }
-
-    /// Lists the files and the folders right below `prefix`.
-    pub async fn file_folder(&self, prefix: &str, page: Paging) -> client::List<FolderItem> {
-        self.read(FILE_FOLDER.call().query("prefix", prefix).page(page))
-            .await
     }
 }

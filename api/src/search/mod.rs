@@ -4,16 +4,15 @@
 //! are found by the beginning of their names.
 
 mod folders;
-pub mod wire;
 
-use crate::client::{self, Client};
-use crate::endpoint::endpoints;
 use crate::server::access::Kind;
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::query;
 use crate::server::problem::QUERY_INVALID;
 use crate::server::request::{Fresh, Params};
+use crate::wire::search::{Match, Matches};
 use folders::{Next, Position, next_file, next_key};
 use onward_access::AuthorizedView;
 use onward_statemachine::deployments::apps;
@@ -22,7 +21,6 @@ use onward_statemachine::machines::netboot;
 use onward_statemachine::machines::registry::{self, Selector};
 use onward_statemachine::services::catalog;
 use onward_statemachine::{Fault, access, every, objects, secrets};
-use wire::{Match, Matches};
 
 const MATCHES_DEFAULT: u64 = 20;
 const MATCHES_MAX: u64 = 500;
@@ -32,7 +30,7 @@ endpoints! {
     tag "search", and folders::routes;
 
     /// Finds objects by a part of a name, a host, a hardware address or an IP address; keys and files by their beginning
-    SEARCH = GET "/v1/search" => search,
+    SEARCH => search,
         Any(Read), query<Words>, answer<Matches>;
 }
 
@@ -199,13 +197,5 @@ impl Search<'_> {
             position = Position::After(leaf.name);
         }
         Ok(())
-    }
-}
-
-impl Client {
-    /// Finds objects by a part of a name or an address.
-    pub async fn search(&self, text: &str, limit: usize) -> client::Answer<Matches> {
-        self.read(SEARCH.call().query("q", text).query("limit", limit.to_string()))
-            .await
     }
 }

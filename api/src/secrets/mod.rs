@@ -1,21 +1,20 @@
 //! Secrets, whose values no route returns.
 
-mod client;
-mod routes;
-pub mod wire;
+mod convert;
+pub(crate) mod routes;
 
-use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life, named, shown};
+use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
+use crate::subjects::{AffectedObjects, HistoryObject, Life, Secret, Subject, named};
+use crate::wire::secrets as wire;
 use onward_statemachine::secrets::{self, Event as Happening};
 use onward_statemachine::{Event as Logged, Fault, View};
-pub(crate) use routes::{keep, propose, routes, with_vault};
+pub(crate) use routes::routes;
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::Event;
 
 codes!(secrets::Refusal {
     Name => 400 "secret_name",
@@ -50,10 +49,6 @@ impl AffectedObjects for Happening {
     }
 }
 
-/// The name of a secret.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Secret(String);
-
 impl HistoryObject for Secret {
     const FORM: &'static str = "secret/NAME";
 
@@ -74,6 +69,6 @@ impl HistoryObject for Secret {
         Ok(secrets::get(view, &self.0)?.map(|secret| (secret.created, None)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        Ok(secrets::get(view, &self.0)?.map(|row| shown(&wire::Secret::from((self.0.clone(), row)))))
+        Ok(secrets::get(view, &self.0)?.map(|row| shown(&wire::Secret::convert_from((self.0.clone(), row)))))
     }
 }

@@ -1,14 +1,15 @@
 //! `/v1/secrets`, `/v1/sealing-key`.
 
-use super::wire::{Rotated, Secret, Value};
-use crate::endpoint::endpoints;
+use crate::convert::ConvertFrom;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, Done, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::List;
 use crate::server::problem::{Coded, NO_KEYS, Problem, SECRET_UNREADABLE};
 use crate::server::request::{BytesOr, Call, Fresh, Params, Path};
+use crate::wire::secrets::{Rotated, Secret, Value};
 use onward_access::{Vault, VaultError};
 use onward_statemachine::secrets::{self, Command, Refusal};
 use onward_statemachine::{Actor, Command as AnyCommand, View};
@@ -25,19 +26,19 @@ endpoints! {
     tag "access";
 
     /// Lists secrets, without their values
-    SECRET_LIST = GET "/v1/secrets" => list,
+    SECRET_LIST => list,
         Some(Read, Secret), query<List>, list<Secret>;
 
     /// Creates or updates a secret; no route returns its value
-    SECRET_PUT = PUT "/v1/secrets/{secret}" => put,
+    SECRET_PUT => put,
         Named(Write, Secret), writes, body<Value>, body_bytes, done;
 
     /// Deletes a secret
-    SECRET_REMOVE = DELETE "/v1/secrets/{secret}" => remove,
+    SECRET_REMOVE => remove,
         Named(Write, Secret), writes, done;
 
     /// Seals all secrets with a new key, and returns its recovery key
-    SEALING_KEY_ROTATE = POST "/v1/sealing-key" => rotate,
+    SEALING_KEY_ROTATE => rotate,
         Only(Write, Invitation), writes, answer<Rotated>;
 }
 
@@ -52,7 +53,7 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
     listing
         .map(|listing| {
             let next = listing.next.map(|name| SECRETS.cursor(name.as_bytes()));
-            page(listing.items, next, Secret::from)
+            page(listing.items, next, Secret::convert_from)
         })
         .answer()
 }

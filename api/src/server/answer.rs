@@ -1,15 +1,14 @@
 //! How answers are made: JSON, with the revision in the body and in a header.
 
-use crate::server::problem::Problem;
-use crate::wire::{Page, Stamped};
+use crate::server::problem::{Problem, REVISION};
+use crate::wire::Page;
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use onward_statemachine::{Reply, Revision};
 use serde::Serialize;
+use std::io::Write as _;
 
-/// The header that carries the revision of an answer.
-pub(crate) const REVISION: HeaderName = HeaderName::from_static("onward-revision");
 /// The header that carries the age of a local answer, in ms.
 pub(crate) const AGE_MS: HeaderName = HeaderName::from_static("onward-age-ms");
 
@@ -84,13 +83,32 @@ pub(crate) fn page<R, T>(rows: Vec<R>, next: Option<String>, item: impl FnMut(R)
 }
 
 fn json<T: Serialize>(value: &T, revision: Revision, age_ms: Option<u64>) -> Answer {
-    let stamped = Stamped {
-        value,
-        revision: revision.0,
-        age_ms,
+    let body = serde_json::to_vec(value).expect("wire types are maps with text keys");
+    stamped_json(body, revision, age_ms)
+}
+
+/// Adds the fields of [`Stamped`](crate::wire::Stamped) to a serialized object. Serializing a `Stamped<T>` gives the same
+/// bytes, but compiles a second serializer for each `T`.
+fn with_stamp(mut object: Vec<u8>, revision: Revision, age_ms: Option<u64>) -> Vec<u8> {
+    if object == b"null" || object == b"{}" {
+        object.clear();
+        object.push(b'{');
+    } else {
+        let last = object.pop();
+        assert_eq!(last, Some(b'}'), "a response is an object");
+        object.push(b',');
+    }
+    let revision = revision.0;
+    let written = match age_ms {
+        Some(age_ms) => write!(object, r#""revision":{revision},"age_ms":{age_ms}}}"#),
+        None => write!(object, r#""revision":{revision}}}"#),
     };
-    let body = serde_json::to_vec(&stamped).expect("wire types are maps with text keys");
-    let mut response = Response::new(Body::from(body));
+    written.expect("writing to memory cannot fail");
+    object
+}
+
+fn stamped_json(object: Vec<u8>, revision: Revision, age_ms: Option<u64>) -> Answer {
+    let mut response = Response::new(Body::from(with_stamp(object, revision, age_ms)));
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
     stamp(headers, revision, age_ms);
@@ -124,4 +142,26 @@ pub(crate) fn document(status: StatusCode, content_type: &'static str, body: byt
         .headers_mut()
         .insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::Stamped;
+    use serde_json::json;
+
+    #[test]
+    fn a_stamp_is_written_as_the_wire_type_writes_it() {
+        for value in [json!(null), json!({}), json!({"a": {}, "b": "}"})] {
+            for age_ms in [None, Some(3)] {
+                let stamped = Stamped {
+                    value: &value,
+                    revision: 7,
+                    age_ms,
+                };
+                let written = with_stamp(value.to_string().into_bytes(), Revision(7), age_ms);
+                assert_eq!(written, serde_json::to_vec(&stamped).expect("JSON"));
+            }
+        }
+    }
 }

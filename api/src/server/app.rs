@@ -9,9 +9,8 @@ use crate::server::problem::{self, CONTENT_INVALID, Problem};
 use crate::server::receiving::Receiving;
 use crate::server::request::{Call, Fresh};
 use crate::server::sessions::Tickets;
-use crate::server::turns::Turns;
 use crate::wire::inventory::{Inventory, InventoryFile};
-use crate::wire::latest::machines;
+use crate::wire::latest;
 use axum::extract::FromRequestParts;
 use http::request::Parts;
 use onward_access::{
@@ -20,8 +19,9 @@ use onward_access::{
 };
 use onward_node::{
     Apps, Backups, Cluster, Commands, Controllers, FileStore, Logs, Names, Programs, Proposal, Proposer,
-    Reader, Repositories, Schedule, Tasks,
+    Reader, Schedule, Tasks,
 };
+use onward_servers_git::Repositories;
 use onward_statemachine::machines::netboot;
 use onward_statemachine::machines::registry::Machine;
 use onward_statemachine::{Command, Fault, Outcome, Reply, View, idempotency, journal, settings};
@@ -59,7 +59,7 @@ pub struct Dependencies {
     /// The traffic and the ports of apps on this node.
     pub apps: Option<Arc<dyn Apps>>,
     /// The objects of the repositories that the cluster keeps.
-    pub repositories: Option<Arc<dyn Repositories>>,
+    pub repositories: Option<Arc<Repositories>>,
     /// The certificates for HTTPS, with the keys that seal them.
     pub https: Option<Arc<SiteCertificates>>,
     /// The content of files, on a node that keeps any.
@@ -89,7 +89,7 @@ pub struct Dependencies {
     /// The document that a machine would get now, or why it would get none.
     pub boot_document: BootDocument,
     /// The machines of an inventory, merged into the registered ones, or what is wrong with it.
-    pub read_inventory: fn(&InventoryFile, Vec<machines::Machine>) -> Result<Inventory, String>,
+    pub read_inventory: fn(&InventoryFile, Vec<latest::machines::Machine>) -> Result<Inventory, String>,
     /// The limits in force.
     pub limits: Limits,
     /// Ends the streams, which a graceful shutdown would otherwise wait for.
@@ -183,10 +183,6 @@ pub(crate) const LIST_LIMIT_MAX: usize = 5000;
 /// The bytes of values that one page of a list carries.
 pub(crate) const LIST_BYTES_MAX: usize = 4 << 20;
 
-/// The maximum number of concurrent pushes, and of concurrent fetches: on the node, and for one client.
-const TRANSFERS_MAX: usize = 8;
-const CLIENT_TRANSFERS_MAX: usize = 2;
-
 /// The context of a handler, in the name of the caller.
 #[derive(Clone)]
 pub(crate) struct App {
@@ -199,6 +195,8 @@ pub(crate) struct App {
 /// Checks the commands of one proposal by rules of areas that the state machine does not know.
 pub(crate) type Rules = fn(&App, &[Command]) -> Result<(), Problem>;
 
+type ErasedRead<'a> = Box<dyn FnOnce(&AuthorizedView<'_>) -> Result<(), Fault> + Send + 'a>;
+
 pub(crate) struct Inner {
     pub(crate) dependencies: Dependencies,
     pub(crate) metrics: Metrics,
@@ -206,9 +204,7 @@ pub(crate) struct Inner {
     pub(crate) members: Members,
     pub(crate) questions: Questions,
     pub(crate) tickets: Tickets,
-    /// Each push and each fetch runs git on this node.
-    pub(crate) pushes: Turns,
-    pub(crate) fetches: Turns,
+    pub(crate) git: onward_servers_git::Server,
     rules: Rules,
     streams: Arc<Semaphore>,
 }
@@ -246,6 +242,7 @@ impl App {
     pub(crate) fn new(dependencies: Dependencies, metrics: Metrics, rules: Rules) -> Self {
         let streams = Arc::new(Semaphore::new(dependencies.limits.streams));
         let receiving = Receiving::new(dependencies.limits.receiving_bytes);
+        let git = onward_servers_git::Server::new(dependencies.repositories.clone());
         let members = Members::new(dependencies.keys.clone());
         App {
             session: Session::trusted(dependencies.proposer.clone(), dependencies.reader.clone()),
@@ -257,8 +254,7 @@ impl App {
                 members,
                 questions: Questions::default(),
                 tickets: Tickets::default(),
-                pushes: Turns::new("pushes", TRANSFERS_MAX, CLIENT_TRANSFERS_MAX),
-                fetches: Turns::new("fetches", TRANSFERS_MAX, CLIENT_TRANSFERS_MAX),
+                git,
                 rules,
                 streams,
             }),
@@ -344,14 +340,29 @@ impl App {
 
     /// Waits until this replica is as fresh as asked, then reads one consistent view of it, or of what it was, as far as the
     /// caller may see it.
-    pub(crate) async fn read<T>(
+    pub(crate) async fn read<T: Send>(
         &self,
         fresh: Fresh,
         read: impl FnOnce(&AuthorizedView<'_>) -> Result<T, Fault> + Send,
     ) -> Result<ReadResult<T>, Problem> {
+        let mut value = None;
+        let store = Box::new(|view: &AuthorizedView<'_>| {
+            value = Some(read(view)?);
+            Ok(())
+        });
+        let stamp = self.read_erased(fresh, store).await?;
+        Ok(ReadResult {
+            value: value.expect("a successful read has run its query"),
+            revision: stamp.revision,
+            age_ms: stamp.age_ms,
+        })
+    }
+
+    /// The part of [`App::read`] that is compiled once rather than for each query.
+    async fn read_erased(&self, fresh: Fresh, read: ErasedRead<'_>) -> Result<ReadResult<()>, Problem> {
         let seen = self.session.read(fresh.freshness(), fresh.at, read).await?;
         Ok(ReadResult {
-            value: seen.value,
+            value: (),
             revision: seen.revision,
             age_ms: seen.age_ms,
         })

@@ -1,5 +1,6 @@
 //! This node's HTTP requests to other members. All such requests are made here.
 
+use crate::client;
 use http::{HeaderMap, StatusCode, header};
 use onward_access::KeyRing;
 use onward_node::Cluster;
@@ -138,6 +139,6 @@ fn client(keys: Option<&KeyRing>) -> reqwest::Client {
 }
 
 fn silent(node: NodeId, url: &str, error: &reqwest::Error) -> String {
-    let why = crate::client::innermost(error);
+    let why = client::innermost(error);
     format!("node {node} does not answer at {url}: {why}")
 }

@@ -5,7 +5,8 @@ use crate::server::access::RefusedSignIns;
 use onward_node::{BOUNDS_US, Histogram, Metric, Reading, Times};
 use std::fmt::Write;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// The requests of one route.

@@ -3,10 +3,11 @@
 //! Each area declares the codes of its refusals with `codes!`; errors that arise outside the log have their codes here.
 //! [`table`] lists all of them, for the documentation and `GET /v1/errors`.
 
-use crate::{areas, wire};
+use crate::convert::time;
+use crate::wire;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use http::{HeaderValue, StatusCode, header};
+use http::{HeaderName, HeaderValue, StatusCode, header};
 use onward_access::Denied;
 use onward_node::membership::{ChangeError, ChangeRefusal};
 use onward_node::{BackupError, PastError, ProposeError, ReadError};
@@ -67,9 +68,34 @@ macro_rules! codes {
 }
 pub(crate) use codes;
 
+macro_rules! refusals {
+    ($($Area:ident),*) => {
+        /// The code of a refusal. A batch has the code of the command that was refused.
+        pub(crate) fn code_of(refusal: &Refusal) -> Code {
+            match refusal {
+                Refusal::Batch { refusal, .. } => code_of(refusal),
+                $(Refusal::$Area(refusal) => refusal.code(),)*
+            }
+        }
+
+        fn refusal_codes() -> Vec<Code> {
+            fn of<R: Coded>(_: fn(R) -> Refusal) -> &'static [Code] {
+                R::CODES
+            }
+            [$(of(Refusal::$Area)),*].concat()
+        }
+    };
+}
+
+refusals! {
+    System, Kv, Catalog, Registry, Ipam, Netboot, Objects, Apps, AppData, Nodes, Jobs, Builds, Releases,
+    Instances, Access, Secrets, Boots, Files, Leases, Progress, Power, Reboots, Assets, Zones, Settings,
+    Certificates, Pushes
+}
+
 /// Every code that the API answers with, those of the edge first.
 pub fn table() -> Vec<Code> {
-    [EDGE, ChangeRefusal::CODES, areas::codes().as_slice()].concat()
+    [EDGE, ChangeRefusal::CODES, refusal_codes().as_slice()].concat()
 }
 
 macro_rules! edge_codes {
@@ -259,7 +285,7 @@ impl IntoResponse for Problem {
             headers.insert(header::RETRY_AFTER, HeaderValue::from(ms.div_ceil(1000)));
         }
         if let Some(revision) = self.0.revision {
-            headers.insert(crate::server::answer::REVISION, HeaderValue::from(revision));
+            headers.insert(REVISION, HeaderValue::from(revision));
         }
         response
     }
@@ -274,12 +300,12 @@ pub async fn https_required() -> Problem {
 
 /// The problem for a refusal of the log.
 pub(crate) fn refused(revision: Revision, refusal: &Refusal) -> Problem {
-    let code = areas::code(refusal);
+    let code = code_of(refusal);
     let mut problem = code.because(refusal.to_string()).at(revision);
     match refusal {
         Refusal::Batch { index, .. } => problem.0.command_index = Some(*index),
         Refusal::System(system::Refusal::CommandIdStale { id, age_ms, .. }) => {
-            problem.0.cluster_time = id.time().map(|made| wire::time(made.plus(*age_ms)));
+            problem.0.cluster_time = id.time().map(|made| time(made.plus(*age_ms)));
         }
         _ => {}
     }
@@ -377,6 +403,9 @@ impl From<wire::Invalid> for Problem {
         FIELD_INVALID.because(invalid.to_string())
     }
 }
+
+/// The header that carries the revision of an answer.
+pub(crate) const REVISION: HeaderName = HeaderName::from_static("onward-revision");
 
 #[cfg(test)]
 mod tests {

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, header};
 use onward_access::{Caller, Session};
+use onward_api_client::decode::Decode;
 use onward_node::Freshness;
 use onward_statemachine::{Actor, CommandId, Revision};
 use serde::de::DeserializeOwned;
@@ -35,37 +36,34 @@ pub(crate) struct LargeJson<T>(pub T);
 /// A whole JSON body that may as well be empty.
 pub(crate) struct MaybeJson<T>(pub T);
 
-impl<T: DeserializeOwned + Default> FromRequest<App> for MaybeJson<T> {
+impl<T: Decode + Default> FromRequest<App> for MaybeJson<T> {
     type Rejection = Problem;
     async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
         if axum::body::HttpBody::is_end_stream(request.body()) {
             return Ok(MaybeJson(T::default()));
         }
-        json(request, app, app.dependencies.limits.body_bytes)
-            .await
-            .map(MaybeJson)
+        let body = json_body(request, app, app.dependencies.limits.body_bytes).await?;
+        parse_json(&body).map(MaybeJson)
     }
 }
 
-impl<T: DeserializeOwned> FromRequest<App> for Json<T> {
+impl<T: Decode> FromRequest<App> for Json<T> {
     type Rejection = Problem;
     async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
-        json(request, app, app.dependencies.limits.body_bytes)
-            .await
-            .map(Json)
+        let body = json_body(request, app, app.dependencies.limits.body_bytes).await?;
+        parse_json(&body).map(Json)
     }
 }
 
-impl<T: DeserializeOwned> FromRequest<App> for LargeJson<T> {
+impl<T: Decode> FromRequest<App> for LargeJson<T> {
     type Rejection = Problem;
     async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
-        json(request, app, app.dependencies.limits.large_body_bytes)
-            .await
-            .map(LargeJson)
+        let body = json_body(request, app, app.dependencies.limits.large_body_bytes).await?;
+        parse_json(&body).map(LargeJson)
     }
 }
 
-async fn json<T: DeserializeOwned>(request: Request, app: &App, max: usize) -> Result<T, Problem> {
+async fn json_body(request: Request, app: &App, max: usize) -> Result<Bytes, Problem> {
     let (parts, body) = request.into_parts();
     let kind = content_type(&parts.headers);
     if !is_json(kind) {
@@ -74,13 +72,11 @@ async fn json<T: DeserializeOwned>(request: Request, app: &App, max: usize) -> R
              with `-H 'Content-Type: application/json'`)"
         )));
     }
-    let bytes = whole(&parts, body, app, max).await?;
-    parse_json(&bytes)
+    whole(&parts, body, app, max).await
 }
 
-pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
-    serde_json::from_slice(bytes)
-        .map_err(|error| BODY_INVALID.because(format!("the body is refused: {error}")))
+pub(crate) fn parse_json<T: Decode>(bytes: &[u8]) -> Result<T, Problem> {
+    T::decode(bytes).map_err(|error| BODY_INVALID.because(format!("the body is refused: {error}")))
 }
 
 /// Raw bytes or JSON: the two forms in which a value is put. A body not declared as JSON is bytes: curl, for one,
@@ -90,7 +86,7 @@ pub(crate) enum BytesOr<T> {
     Json(T),
 }
 
-impl<T: DeserializeOwned> FromRequest<App> for BytesOr<T> {
+impl<T: Decode> FromRequest<App> for BytesOr<T> {
     type Rejection = Problem;
     async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
@@ -130,7 +126,7 @@ pub(crate) enum TextOr<T> {
 /// The largest text that is sent as it is, in bytes.
 const TEXT_BYTES_MAX: usize = 128 << 20;
 
-impl<T: DeserializeOwned> FromRequest<App> for TextOr<T> {
+impl<T: Decode> FromRequest<App> for TextOr<T> {
     type Rejection = Problem;
     async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();

@@ -1,18 +1,19 @@
 //! The table of routes. One declaration makes the route, its numbers in `/metrics`, and its entry in the OpenAPI
 //! document, so that none of them can be forgotten.
 
-use crate::endpoint::Endpoint;
 use crate::server::access::{Allow, Gate};
 use crate::server::app::App;
 use crate::server::compression::{compress, is_accepted};
 use crate::server::metrics::RouteStats;
 use crate::server::params::{Param, Query};
+use crate::wire;
 use axum::Router;
 use axum::extract::Request;
 use axum::handler::Handler;
 use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use http::Method;
+use onward_api_client::endpoints::Endpoint;
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::future::Future;
@@ -128,6 +129,10 @@ impl Operation {
     /// Answers a page of `T`.
     pub(crate) fn list<T: ToSchema>(mut self) -> Self {
         let item = self.reference::<T>();
+        self.list_of(&item)
+    }
+
+    fn list_of(mut self, item: &Value) -> Self {
         let page = json!({
             "type": "object",
             "required": ["items"],
@@ -190,8 +195,12 @@ impl Operation {
     }
 
     fn reference<T: ToSchema>(&mut self) -> Value {
-        self.schemas.push(add_schemas::<T>);
-        json!({"$ref": format!("#/components/schemas/{}", T::name())})
+        self.refer_to(&T::name(), add_schemas::<T>)
+    }
+
+    fn refer_to(&mut self, name: &str, add: fn(&mut Schemas)) -> Value {
+        self.schemas.push(add);
+        json!({"$ref": format!("#/components/schemas/{name}")})
     }
 
     fn document_at(&self, path: &str) -> Value {
@@ -256,6 +265,19 @@ fn path_parameters(path: &str) -> impl Iterator<Item = &str> {
     parts.filter_map(|part| Some(part.strip_prefix('{')?.strip_suffix('}')?.trim_start_matches('*')))
 }
 
+type HandlerFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
+
+/// Gives all handlers one type, so that the services that axum wraps around a handler are compiled once.
+#[derive(Clone)]
+struct ErasedHandler(Arc<dyn Fn(Request, App) -> HandlerFuture + Send + Sync>);
+
+impl Handler<(), App> for ErasedHandler {
+    type Future = HandlerFuture;
+    fn call(self, request: Request, app: App) -> HandlerFuture {
+        (self.0)(request, app)
+    }
+}
+
 /// Routes with their descriptions.
 pub(crate) struct Routes {
     handlers: Vec<(&'static str, MethodRouter<App>, Arc<RouteStats>, Allow)>,
@@ -276,9 +298,14 @@ impl Routes {
     pub(crate) fn add<A: 'static>(
         &mut self,
         endpoint: Endpoint,
-        handler: impl Handler<A, App>,
+        handler: impl Handler<A, App, Future = HandlerFuture>,
         operation: Operation,
     ) {
+        let handler = ErasedHandler(Arc::new(move |request, app| handler.clone().call(request, app)));
+        self.add_erased(endpoint, handler, operation);
+    }
+
+    fn add_erased(&mut self, endpoint: Endpoint, handler: ErasedHandler, operation: Operation) {
         let Endpoint { method, path } = endpoint;
         let (method, filter) = match method {
             Method::GET => ("get", MethodFilter::GET),
@@ -335,7 +362,7 @@ impl Routes {
     /// The schemas that the document is made of, some several times.
     pub(crate) fn schemas(&self) -> Schemas {
         let mut schemas = Schemas::new();
-        add_schemas::<crate::wire::Problem>(&mut schemas);
+        add_schemas::<wire::Problem>(&mut schemas);
         for (_, _, operation) in &self.operations {
             for add in &operation.schemas {
                 add(&mut schemas);

@@ -1,10 +1,10 @@
 //! The settings of the site in manifests.
 
-use super::values::{parsed, stored};
-use super::wire::Spec;
-use crate::manifest::{Kind, TooMuch};
+use super::values::{flatten, parsed, sections, stored};
+use crate::kinds::{Kind, TooMuch};
 use crate::server::access;
 use crate::wire::Invalid;
+use crate::wire::settings::Spec;
 use onward_statemachine::settings::{self, Changes, Values};
 use onward_statemachine::{Command, Fault, Revision, View};
 
@@ -17,8 +17,7 @@ impl Kind for Spec {
         Ok(String::new())
     }
     fn wanted(self) -> Result<Self::Desired, Invalid> {
-        let values = self
-            .0
+        let values = flatten(self.0)?
             .into_iter()
             .filter_map(|(name, value)| Some((name, stored(&value)?)));
         Ok((values.collect(), Changes::new()))
@@ -29,10 +28,10 @@ impl Kind for Spec {
     }
     fn present(_wanted: &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
         let site = settings::site(view)?;
-        Ok(Some((Spec(parsed(&site.values)), site.modified)))
+        Ok(Some((Spec(sections(parsed(&site.values))), site.modified)))
     }
     fn shown((values, _): &Self::Desired, _present: Option<&Self>) -> Self {
-        Spec(parsed(values))
+        Spec(sections(parsed(values)))
     }
     fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
         let change = |((_, changes), modified)| {
@@ -46,7 +45,7 @@ impl Kind for Spec {
     fn all(view: &dyn View, _prefix: &[u8]) -> Result<Result<Vec<Self>, TooMuch>, Fault> {
         let values = settings::site(view)?.values;
         Ok(Ok(Vec::from_iter(
-            (!values.is_empty()).then(|| Spec(parsed(&values))),
+            (!values.is_empty()).then(|| Spec(sections(parsed(&values)))),
         )))
     }
 }

@@ -1,22 +1,17 @@
 //! The settings of the site, and how each server stands to them.
 
 pub(crate) mod alarms;
-mod check;
-mod client;
+pub(crate) mod check;
+mod convert;
 mod manifest;
 mod routes;
-mod values;
-pub mod wire;
+pub(crate) mod values;
 
-use crate::areas::Subject;
-use crate::history::AffectedObjects;
 use crate::server::problem::codes;
-pub(crate) use check::check;
+use crate::subjects::{self, AffectedObjects, Subject};
 use onward_statemachine::settings;
 pub(crate) use routes::routes;
 use std::collections::BTreeSet;
-pub(crate) use values::{parsed, sections};
-pub(crate) use wire::Event;
 
 codes!(settings::Refusal {
     Name => 400 "settings_name",
@@ -28,7 +23,7 @@ codes!(settings::Refusal {
 impl AffectedObjects for settings::Event {
     fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         if !matches!(self, settings::Event::Reported { .. }) {
-            found.insert(Subject::Settings(crate::system::Settings));
+            found.insert(Subject::Settings(subjects::Settings));
         }
     }
 }

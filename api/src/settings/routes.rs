@@ -1,12 +1,14 @@
 //! `/v1/settings`.
 
 use super::alarms::alarms;
-use super::wire::{Change, Home, Server, Setting, Settings};
-use crate::endpoint::endpoints;
+use super::convert::{wire_server, wire_setting};
+use crate::convert::Convert;
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
 use crate::server::request::{Conditional, Fresh, Json, Params};
+use crate::wire::settings::{Change, Home, Settings};
 use onward_node::settings::{OF_SERVERS, OF_THE_SITE};
 use onward_statemachine::{Command, settings};
 use std::collections::BTreeSet;
@@ -15,12 +17,12 @@ endpoints! {
     tag "settings";
 
     /// Reads all settings with their meanings, and how each server stands to those of the site
-    SETTINGS_GET = GET "/v1/settings" => get,
+    SETTINGS_GET => get,
         Only(Read, Settings), query<Read>, answer<Settings>;
 
     /// Sets and resets settings of the site. A server that cannot take the change reverts it within moments: `reverted` of
     /// the settings says so, and `follows` which servers have taken it
-    SETTINGS_CHANGE = POST "/v1/settings" => change,
+    SETTINGS_CHANGE => change,
         Only(Write, Settings), writes_if_match, body<Change>, done;
 }
 
@@ -39,19 +41,19 @@ async fn get(app: App, Params(Read { fresh }): Params<Read>) -> Answer {
         reports.retain(|node, _| nodes.contains(node));
         let of_site = OF_THE_SITE
             .iter()
-            .map(|setting| Setting::new(setting, Home::Site, &site.values));
+            .map(|setting| wire_setting(setting, Home::Site, &site.values));
         let of_servers = OF_SERVERS
             .iter()
-            .map(|setting| Setting::new(setting, Home::Server, &site.values));
+            .map(|setting| wire_setting(setting, Home::Server, &site.values));
         Settings {
             settings: of_site.chain(of_servers).collect(),
             modified: site.modified.0,
             alarms: alarms(&site, &reports),
             servers: nodes
                 .into_iter()
-                .map(|node| Server::new(node, reports.remove(&node)))
+                .map(|node| wire_server(node, reports.remove(&node)))
                 .collect(),
-            reverted: site.objection.map(Into::into),
+            reverted: site.objection.map(Convert::convert),
         }
     });
     answer.answer()
@@ -63,7 +65,7 @@ async fn change(
     Json(mut change): Json<Change>,
 ) -> Answer {
     change.expect_revision = expect.map(|revision| revision.0).or(change.expect_revision);
-    let command = Command::Settings(change.try_into()?);
+    let command = Command::Settings(change.try_convert()?);
     // The change is checked together with the settings that this replica has.
     app.read(Fresh::default(), |_| Ok(())).await?;
     app.propose(call, command).await?.answer()

@@ -67,7 +67,7 @@ fn inline_table(text: &str) -> Option<Value> {
 }
 
 /// Settings by their whole names, of sections, of whole names, or of both. A null stays one.
-pub(super) fn flatten(written: Map<String, Value>) -> Result<BTreeMap<String, Value>, Invalid> {
+pub(crate) fn flatten(written: Map<String, Value>) -> Result<BTreeMap<String, Value>, Invalid> {
     let (mut found, mut left) = (BTreeMap::new(), Vec::from_iter(written));
     while let Some((name, value)) = left.pop() {
         let section = format!("{name}.");

@@ -1,8 +1,9 @@
 //! The part of a summary that the log has: counts, and the alarms that follow from them.
 
-use super::wire::{Alarm, Pool, Space, Summary, Tally};
-use crate::deployments::{apps::condition, data, jobs};
+use crate::deployments::apps::condition;
+use crate::deployments::{data, jobs};
 use crate::machines::names::describe;
+use crate::wire::summary::{self, Alarm, Pool, Space, Summary, Tally};
 use onward_node::settings::pool_range;
 use onward_statemachine::deployments::{apps, instances};
 use onward_statemachine::dns::zones::{self, SIGNED_FOR, Zone};
@@ -51,13 +52,21 @@ pub(crate) fn census(view: &dyn View, now: Millis) -> Result<Summary, Fault> {
     Ok(summary)
 }
 
-impl Summary {
-    pub(super) fn raise(&mut self, topic: &str, texts: impl IntoIterator<Item = String>) {
+/// Adds alarms to a [`Summary`].
+pub(super) trait RaiseAlarms {
+    fn raise(&mut self, topic: &str, texts: impl IntoIterator<Item = String>);
+    /// Raises only the first few of many alarms, and one that names the command `list` for the rest.
+    fn raise_few(&mut self, topic: &str, texts: Vec<String>, list: &str);
+    /// Puts the gravest alarms first.
+    fn rank(&mut self);
+}
+
+impl RaiseAlarms for Summary {
+    fn raise(&mut self, topic: &str, texts: impl IntoIterator<Item = String>) {
         self.alarms
             .extend(texts.into_iter().map(|text| Alarm::new(topic, text)));
     }
 
-    /// As [`Summary::raise`]; of many, the first few, and how many more the command `list` shows.
     fn raise_few(&mut self, topic: &str, mut texts: Vec<String>, list: &str) {
         if texts.len() > ALARMS_MAX + 1 {
             let more = texts.split_off(ALARMS_MAX).len();
@@ -66,9 +75,8 @@ impl Summary {
         self.raise(topic, texts);
     }
 
-    /// Puts the gravest alarms first.
-    pub(super) fn rank(&mut self) {
-        let topics = super::wire::TOPICS;
+    fn rank(&mut self) {
+        let topics = summary::TOPICS;
         self.alarms
             .sort_by_key(|alarm| topics.iter().position(|topic| *topic == alarm.topic));
     }

@@ -1,9 +1,10 @@
 //! The summary as metrics. Every node shows the same numbers, except that it also counts its own alarms.
 
+use super::census::RaiseAlarms;
 use super::servers;
-use super::wire::{Summary, TOPICS};
 use crate::access::endings;
 use crate::server::app::App;
+use crate::wire::summary::{Summary, TOPICS};
 use onward_node::{Metric, Reading};
 
 /// The metrics of `summary`, a census of the log, and of the alarms that only this server knows.

@@ -1,34 +1,32 @@
 //! `/v1/summary`: the whole site at one look. [`census()`] reads what the log has, and each server adds what only it knows.
 
 mod census;
-mod metrics;
+pub(crate) mod metrics;
 mod servers;
-pub mod wire;
 
 use crate::access::endings;
-use crate::client::{self, Client};
-use crate::cluster::status::is_reachable;
-use crate::endpoint::endpoints;
+use crate::access::exposure::is_reachable;
 use crate::machines::server_addresses;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{Nothing, Read};
 use crate::server::request::Params;
-pub(crate) use metrics::metrics;
+use crate::wire::summary::{OfNode, Step, Summary};
+use census::RaiseAlarms;
 use onward_node::Member;
 use onward_statemachine::{Fault, Millis, View, system};
-use wire::{OfNode, Step, Summary};
 
 endpoints! {
     tag "cluster";
 
     /// Reads how the whole site is: alarms, members, machines, pools, zones, services, apps, storages, certificates and
     /// backups
-    SUMMARY = GET "/v1/summary" => summary,
+    SUMMARY => summary,
         Only(Read, Cluster), query<Read>, answer<Summary>;
 
     /// Reads the part of the summary that only this server knows
-    SUMMARY_OF_NODE = GET "/v1/summary/node" => of_node,
+    SUMMARY_OF_NODE => of_node,
         Only(Read, Cluster), answer<OfNode>;
 }
 
@@ -143,11 +141,4 @@ fn first_steps(summary: &Summary, has_access: bool) -> Vec<Step> {
         command: command.to_owned(),
     })
     .collect()
-}
-
-impl Client {
-    /// Reads how the whole site is.
-    pub async fn summary(&self) -> client::Answer<Summary> {
-        self.read(SUMMARY.call()).await
-    }
 }

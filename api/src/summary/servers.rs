@@ -1,12 +1,14 @@
 //! The part of a summary that only running servers know: members, disks, certificates and backups.
 
-use super::SUMMARY_OF_NODE;
-use super::wire::{Alarm, Backups, Certificate, OfNode, Servers, Summary};
+use crate::access::exposure;
 use crate::cluster::view::answer_of;
-use crate::cluster::{backups, status};
+use crate::cluster::{backups, certificates};
+use crate::convert::{ConvertFrom, time};
 use crate::server::app::App;
-use crate::wire::time;
+use crate::wire::cluster;
+use crate::wire::summary::{Alarm, Backups, Certificate, OfNode, Servers, Summary};
 use futures::future::join_all;
+use onward_api_client::endpoints::SUMMARY_OF_NODE;
 use onward_node::Role;
 use onward_statemachine::{Millis, NodeId};
 use std::time::Duration;
@@ -24,10 +26,10 @@ pub(super) fn own(app: &App) -> OfNode {
         .into_iter()
         .map(|text| Alarm::new("members", text))
         .chain(backups::alarm(app, leads).map(|text| Alarm::new("backups", text)))
-        .chain(status::certificates::alarms(app).map(|text| Alarm::new("certificates", text)))
+        .chain(certificates::alarms(app).map(|text| Alarm::new("certificates", text)))
         .chain(of_tasks.map(|(topic, text)| Alarm::new(topic, text)));
     let mut notes = std::mem::take(&mut cluster.notes);
-    notes.extend(status::access_open(app, &cluster.members));
+    notes.extend(exposure::access_open(app, &cluster.members));
     let certificates = dependencies.certificates.iter().filter_map(|(setting, files)| {
         let ends = time(Millis(files.status().ends?.as_secs().saturating_mul(1000)));
         Some(Certificate {
@@ -40,7 +42,7 @@ pub(super) fn own(app: &App) -> OfNode {
         .schedule
         .as_ref()
         .and_then(|schedule| schedule.status());
-    let cluster = status::wire::Status::from(cluster);
+    let cluster = cluster::Status::convert_from(cluster);
     let servers = Servers {
         leader: cluster.leader,
         healthy: cluster.healthy,

@@ -1,14 +1,14 @@
 //! The system itself: the feature level, ids of nodes, and the retention of the journal.
 
-mod client;
+mod convert;
 mod routes;
-pub mod wire;
 
-use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life};
+use crate::convert::ConvertFrom;
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
-use crate::settings::{parsed, sections};
+use crate::settings::values::{parsed, sections};
+use crate::subjects::{AffectedObjects, HistoryObject, Life, Settings, Subject};
+use crate::wire::system as wire;
 use onward_statemachine::system::{self, Event as Happening};
 use onward_statemachine::{Event as Logged, Fault, Revision, View, retention, settings};
 pub(crate) use routes::routes;
@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::SystemEvent as Event;
 
 codes!(system::Refusal {
     FeatureLevelNotHigher => 409 "system_feature_level_not_higher",
@@ -51,10 +50,6 @@ impl AffectedObjects for Happening {
     }
 }
 
-/// The settings of the cluster as a whole.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Settings;
-
 impl HistoryObject for Settings {
     const FORM: &'static str = "settings";
 
@@ -85,7 +80,7 @@ impl HistoryObject for Settings {
         );
         all.insert(
             "journal_retention".to_owned(),
-            json!(wire::Retention::from(retention::settings(view)?)),
+            json!(wire::Retention::convert_from(retention::settings(view)?)),
         );
         Ok(Some(all.into()))
     }

@@ -1,26 +1,27 @@
 //! `/v1/journal/retention` and `/v1/journal/compact`: how far back history reaches.
 
-use super::wire::{Compact, JournalState, Retention};
-use crate::endpoint::endpoints;
+use crate::convert::{Convert, time};
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::Now;
 use crate::server::request::{Call, Json, Params};
+use crate::wire::system::{Compact, JournalState, Retention};
 use onward_statemachine::{Command as AnyCommand, history, journal, retention, system};
 
 endpoints! {
     tag "history";
 
     /// Reads the retention policy and the size of the journal
-    JOURNAL_RETENTION = GET "/v1/journal/retention" => state,
+    JOURNAL_RETENTION => state,
         Only(Read, Settings), query<Now>, answer<JournalState>;
 
     /// Sets how much of the journal is kept
-    JOURNAL_SET_RETENTION = PUT "/v1/journal/retention" => set,
+    JOURNAL_SET_RETENTION => set,
         Only(Write, Settings), writes, body<Retention>, done;
 
     /// Deletes the events up to a revision
-    JOURNAL_COMPACT = POST "/v1/journal/compact" => compact,
+    JOURNAL_COMPACT => compact,
         Only(Write, Settings), writes, body<Compact>, done;
 }
 
@@ -29,9 +30,9 @@ async fn state(app: App, Params(Now { fresh }): Params<Now>) -> Answer {
         let floor = system::gate(view)?.journal_floor;
         let first = journal::first_from(view, floor)?;
         Ok(JournalState {
-            retention: retention::settings(view)?.into(),
+            retention: retention::settings(view)?.convert(),
             oldest: history::oldest(view)?.0,
-            oldest_at: first.map(|(_, record)| crate::wire::time(record.at)),
+            oldest_at: first.map(|(_, record)| time(record.at)),
             bytes: retention::size(view)?.map(|size| size.kept()),
         })
     })
@@ -40,13 +41,13 @@ async fn state(app: App, Params(Now { fresh }): Params<Now>) -> Answer {
 }
 
 async fn set(app: App, call: Call, Json(retention): Json<Retention>) -> Answer {
-    app.propose(call, AnyCommand::System(retention.into()))
+    app.propose(call, AnyCommand::System(retention.convert()))
         .await?
         .answer()
 }
 
 async fn compact(app: App, call: Call, Json(compact): Json<Compact>) -> Answer {
-    app.propose(call, AnyCommand::System(compact.try_into()?))
+    app.propose(call, AnyCommand::System(compact.try_convert()?))
         .await?
         .answer()
 }

@@ -1,6 +1,7 @@
 //! Batches take every command that clients may propose.
 
 use super::Site;
+use crate::convert::TryConvertFrom;
 use crate::wire::Batch;
 use onward_statemachine::Command;
 use serde_json::{Value, json};
@@ -251,7 +252,7 @@ fn name(command: &Command) -> String {
 #[test]
 fn every_command_is_taken_or_reserved() {
     let batch: Batch = serde_json::from_value(json!({"commands": samples()})).expect("is read");
-    let Ok(Command::Batch(commands)) = Command::try_from(batch) else {
+    let Ok(Command::Batch(commands)) = Command::try_convert_from(batch) else {
         panic!("the samples are sound");
     };
     let taken: BTreeSet<String> = commands.iter().map(name).collect();

@@ -16,6 +16,7 @@ mod lists;
 mod logs;
 mod machines;
 mod manifests;
+mod parity;
 mod revert;
 mod reviews;
 mod roles;

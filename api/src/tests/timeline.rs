@@ -85,7 +85,7 @@ async fn revisions_are_counted_by_time_and_area() {
     for _ in 0..400 {
         site.put("b", "2").await;
     }
-    let since = crate::wire::time(began).0.to_rfc3339();
+    let since = crate::convert::time(began).0.to_rfc3339();
     let counts = site
         .get(&format!("/v1/journal/counts?since={since}&spans=3&by_area=true"))
         .await

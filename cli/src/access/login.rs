@@ -2,7 +2,7 @@
 
 use crate::shell::{Environment, Failure, Global, Login, Output, Result, authority, urls};
 use clap::Args;
-use onward_api::client::{self, Client, Error, Trust, Url};
+use onward_api_client::client::{self, Client, Error, Trust, Url};
 use serde_json::json;
 
 /// Arguments of `login`.

@@ -2,7 +2,7 @@
 
 use crate::shell::{Cell, Details, Result, Session, Table, commands, examples};
 use clap::Args;
-use onward_api::wire::access::Rules;
+use onward_api_client::wire::access::Rules;
 
 commands! {
     /// Commands on roles.

@@ -3,9 +3,9 @@
 use crate::shell::{Cell, Details, Result, Session, Table, Tone, commands, duration, exact, examples};
 use chrono::{DateTime, TimeDelta, Utc};
 use clap::Args;
-use onward_api::client::{hash_digits, new_secret};
-use onward_api::wire::Time;
-use onward_api::wire::access::{CreateToken, Token};
+use onward_api_client::client::{hash_digits, new_secret};
+use onward_api_client::wire::Time;
+use onward_api_client::wire::access::{CreateToken, Token};
 use serde_json::json;
 use std::time::Duration;
 

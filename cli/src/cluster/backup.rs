@@ -7,10 +7,10 @@ mod files;
 
 use crate::shell::{Cell, Details, Failure, Result, Session, Tone, age, count, may_write, size};
 use clap::Args;
-use onward_api::backup::Summary;
-use onward_api::client::{Consistency, Download, Error};
-use onward_api::wire::Time;
-use onward_api::wire::backup::{KnownTo, Schedule};
+use onward_api_client::backup::Summary;
+use onward_api_client::client::{Consistency, Download, Error};
+use onward_api_client::wire::Time;
+use onward_api_client::wire::backup::{KnownTo, Schedule};
 use serde::Serialize;
 use std::fs::{File, Permissions, TryLockError};
 use std::io::Write;
@@ -205,7 +205,7 @@ fn done(file: &Path, summary: Summary, files: usize, took: Duration) -> Done {
         rows: trailer.rows,
         revision: header.revision,
         state_hash: trailer.state_hash,
-        format: onward_api::backup::VERSION,
+        format: onward_api_client::backup::VERSION,
         feature_level: header.feature_level,
         cluster_id: header.cluster_id.to_string(),
         cluster_name: header.cluster_name,

@@ -2,8 +2,8 @@
 
 use crate::shell::{Failure, Result, Session, duration};
 use clap::Args;
-use onward_api::client::{Client, Error, hash_digits, new_secret};
-use onward_api::wire::access::Invite as Invitation;
+use onward_api_client::client::{Client, Error, hash_digits, new_secret};
+use onward_api_client::wire::access::Invite as Invitation;
 use serde::Serialize;
 use std::time::Duration;
 

@@ -4,10 +4,10 @@ use super::invite;
 use super::status::{MemberDetail, as_leader_sees, step};
 use crate::shell::{Failure, Result, Session, count, duration};
 use clap::Args;
-use onward_api::client::{Error, Paging};
-use onward_api::wire::Stamped;
-use onward_api::wire::cluster::{Member, Status};
-use onward_api::wire::members::{AdmittedMember, UnderWay};
+use onward_api_client::client::{Error, Paging};
+use onward_api_client::wire::Stamped;
+use onward_api_client::wire::cluster::{Member, Status};
+use onward_api_client::wire::members::{AdmittedMember, UnderWay};
 use std::time::{Duration, Instant};
 
 /// Arguments of `cluster add`.

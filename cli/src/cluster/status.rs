@@ -3,10 +3,10 @@
 use super::wait;
 use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, count, exact, lasted, size};
 use clap::Args;
-use onward_api::client::{Client, Consistency, Error, Url};
-use onward_api::wire::Stamped;
-use onward_api::wire::cluster::{Disk, Member, Role, Status};
-use onward_api::wire::members::UnderWay;
+use onward_api_client::client::{Client, Consistency, Error, Url};
+use onward_api_client::wire::Stamped;
+use onward_api_client::wire::cluster::{Disk, Member, Role, Status};
+use onward_api_client::wire::members::UnderWay;
 use std::fmt::Display;
 use std::time::Duration;
 

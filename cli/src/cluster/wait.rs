@@ -2,10 +2,10 @@
 //! upgrade.
 
 use crate::shell::{Failure, Result, Session, count};
-use onward_api::client::Error;
-use onward_api::wire::Stamped;
-use onward_api::wire::cluster::{Member, Role, Status};
-use onward_api::wire::members::UnderWay;
+use onward_api_client::client::Error;
+use onward_api_client::wire::Stamped;
+use onward_api_client::wire::cluster::{Member, Role, Status};
+use onward_api_client::wire::members::UnderWay;
 use std::time::{Duration, Instant};
 
 /// How long to wait by default.

@@ -5,9 +5,9 @@ use super::reason::failures_view;
 use super::{backups, declare, tables};
 use crate::shell::{Details, Result, Session, commands, examples};
 use clap::Args;
-use onward_api::wire::Stamped;
-use onward_api::wire::app_figures::{Addresses, Figures};
-use onward_api::wire::latest::apps::App;
+use onward_api_client::wire::Stamped;
+use onward_api_client::wire::app_figures::{Addresses, Figures};
+use onward_api_client::wire::latest::apps::App;
 use serde::Serialize;
 
 commands! {

@@ -3,9 +3,9 @@
 use super::reason::with_quoted;
 use crate::shell::{Cell, Failure, Result, Session, Table, exact, printable, size};
 use clap::Args;
-use onward_api::client::Consistency;
-use onward_api::wire::Stamped;
-use onward_api::wire::app_data::{self, Backups};
+use onward_api_client::client::Consistency;
+use onward_api_client::wire::Stamped;
+use onward_api_client::wire::app_data::{self, Backups};
 use std::time::Duration;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);

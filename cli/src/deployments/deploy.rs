@@ -7,11 +7,11 @@ use super::tables::{named, short};
 use super::upload;
 use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, age, commands, exact, examples};
 use clap::Args;
-use onward_api::client::Paging;
-use onward_api::wire::Stamped;
-use onward_api::wire::Time;
-use onward_api::wire::latest::apps::App;
-use onward_api::wire::rollouts::{Kind, NewRelease, Queued, Rollout};
+use onward_api_client::client::Paging;
+use onward_api_client::wire::Stamped;
+use onward_api_client::wire::Time;
+use onward_api_client::wire::latest::apps::App;
+use onward_api_client::wire::rollouts::{Kind, NewRelease, Queued, Rollout};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 

@@ -3,8 +3,8 @@
 use crate::shell::{Failure, Result, Session};
 use clap::Args;
 use nix::sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr};
-use onward_api::client::{CommandInput, CommandOutput, WhichInstance};
-use onward_api::wire::commands::TerminalSize;
+use onward_api_client::client::{CommandInput, CommandOutput, WhichInstance};
+use onward_api_client::wire::commands::TerminalSize;
 use std::io::{self, IsTerminal, Read};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;

@@ -5,9 +5,9 @@ use super::reason::{brief, quoted};
 use super::tables::short;
 use crate::shell::{Failure, Result, Session, duration, exact, printable};
 use clap::Args;
-use onward_api::client::{Client, Consistency, Paging};
-use onward_api::wire::Stamped;
-use onward_api::wire::rollouts::{Failure as Failed, Kind, NewRelease, Passage, Queued, Rollout};
+use onward_api_client::client::{Client, Consistency, Paging};
+use onward_api_client::wire::Stamped;
+use onward_api_client::wire::rollouts::{Failure as Failed, Kind, NewRelease, Passage, Queued, Rollout};
 use std::time::{Duration, Instant};
 
 /// Whether to follow a rollout.

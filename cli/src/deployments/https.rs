@@ -2,8 +2,8 @@
 
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, commands, exact, examples, printable, text};
 use clap::Args;
-use onward_api::wire::Time;
-use onward_api::wire::certificates::{Certificate, GivenCertificate};
+use onward_api_client::wire::Time;
+use onward_api_client::wire::certificates::{Certificate, GivenCertificate};
 use std::path::{Path, PathBuf};
 
 commands! {

@@ -3,9 +3,9 @@
 use super::logs::watch;
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, exact, examples};
 use clap::Args;
-use onward_api::client::WhichLogs;
-use onward_api::wire::Time;
-use onward_api::wire::jobs::{Job, Run};
+use onward_api_client::client::WhichLogs;
+use onward_api_client::wire::Time;
+use onward_api_client::wire::jobs::{Job, Run};
 
 commands! {
     /// Commands on jobs.

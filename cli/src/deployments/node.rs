@@ -4,7 +4,7 @@ use crate::shell::{
     Cell, LabelChange, Result, Session, Table, changes_of, commands, exact, examples, joined, label_change,
 };
 use clap::Args;
-use onward_api::wire::nodes::{Labels, Nodes};
+use onward_api_client::wire::nodes::{Labels, Nodes};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -70,7 +70,7 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
     let known: BTreeSet<u64> = nodes.value.nodes.iter().map(|node| node.node).collect();
     let idle = members.iter().filter(|member| !known.contains(&member.id));
     let idle: Vec<_> = idle
-        .map(|member| onward_api::wire::nodes::Node {
+        .map(|member| onward_api_client::wire::nodes::Node {
             node: member.id,
             ..Default::default()
         })

@@ -4,7 +4,7 @@ use crate::shell::{Failure, Result, Session};
 use clap::Args;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use onward_api::client::{Client, CommandOutput};
+use onward_api_client::client::{Client, CommandOutput};
 use std::net::Ipv4Addr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

@@ -1,7 +1,7 @@
 //! Formats failure reasons: one line in lists, and with the quoted output where the failure is the main subject.
 
 use crate::shell::{Cell, Table, exact, printable};
-use onward_api::wire::rollouts::Failure;
+use onward_api_client::wire::rollouts::Failure;
 
 /// The marker before the output that a reason quotes.
 const QUOTE: &str = "; its last output:\n";

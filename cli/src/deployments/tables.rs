@@ -3,11 +3,11 @@
 use super::reason::brief;
 use super::top::within;
 use crate::shell::{Cell, Details, Table, Tone, age, exact, joined, size};
-use onward_api::wire::Time;
-use onward_api::wire::app_data::Data;
-use onward_api::wire::app_figures::{Addresses, Figures};
-use onward_api::wire::latest::apps::{App, AppSeverity, PublishedPort, Route, Spec};
-use onward_api::wire::rollouts::{Build, Instance, Release};
+use onward_api_client::wire::Time;
+use onward_api_client::wire::app_data::Data;
+use onward_api_client::wire::app_figures::{Addresses, Figures};
+use onward_api_client::wire::latest::apps::{App, AppSeverity, PublishedPort, Route, Spec};
+use onward_api_client::wire::rollouts::{Build, Instance, Release};
 
 pub(super) fn apps(apps: &[App], now: Time) -> Table {
     let mut table = Table::new(

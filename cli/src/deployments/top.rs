@@ -2,7 +2,7 @@
 
 use crate::shell::{Cell, Result, Session, Table, Tone, duration, size};
 use clap::Args;
-use onward_api::wire::app_figures::Figures;
+use onward_api_client::wire::app_figures::Figures;
 use serde::Serialize;
 use std::time::{Duration, Instant};
 

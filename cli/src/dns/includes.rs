@@ -2,7 +2,7 @@
 
 use crate::documents;
 use crate::shell::{Failure, Output, Result};
-use onward_api::client::Error;
+use onward_api_client::client::Error;
 use std::path::{Path, PathBuf};
 
 /// The most files that one may take in, each time counted.

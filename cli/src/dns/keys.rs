@@ -3,7 +3,7 @@
 use super::Name;
 use crate::shell::{Cell, Details, Result, Session, Table, commands, exact, examples};
 use clap::{Args, ValueEnum};
-use onward_api::wire::zones::{
+use onward_api_client::wire::zones::{
     Algorithm, Denial, Grant, Hmac, Key, KeySecret, Origin, SetKey, Sign, Signing, Stage, Zone,
 };
 

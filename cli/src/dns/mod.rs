@@ -8,7 +8,7 @@ mod reverse;
 use crate::shell::{Cell, Result, Session, Table, commands, exact, examples, printable};
 use clap::Args;
 use keys::{Follow, KeyCommand, SignZone, run_key};
-use onward_api::wire::zones::{Difference, Question, Records, Text, Zone};
+use onward_api_client::wire::zones::{Difference, Question, Records, Text, Zone};
 use records::{RecordCommand, run_record};
 use std::path::PathBuf;
 

@@ -3,8 +3,8 @@
 use super::{InView, records, records_at, reverse};
 use crate::shell::{Cell, Failure, Result, Session, Table, commands, examples};
 use clap::Args;
-use onward_api::wire::zones::{AmbiguousTarget, Change, Changes, Records, Text, qualified_name};
-use onward_api::wire::{Batch, Command, Nothing, Stamped};
+use onward_api_client::wire::zones::{AmbiguousTarget, Change, Changes, Records, Text, qualified_name};
+use onward_api_client::wire::{Batch, Command, Nothing, Stamped};
 
 commands! {
     /// Commands on records.

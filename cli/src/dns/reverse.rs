@@ -2,7 +2,7 @@
 
 use super::{records, records_at};
 use crate::shell::{Failure, Result, Session};
-use onward_api::wire::zones::{Change, Records};
+use onward_api_client::wire::zones::{Change, Records};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 

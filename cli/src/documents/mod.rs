@@ -3,6 +3,7 @@
 mod fields;
 mod parse;
 mod written;
+mod yaml;
 
 pub(crate) use fields::{line_of, read_as, told};
 pub(crate) use parse::parse;

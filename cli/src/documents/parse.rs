@@ -2,11 +2,9 @@
 //!
 //! Never guesses: a duplicate key, a tag or a non-string key is an error that names its location.
 
-use super::written::{self, AsWritten};
-use super::{Document, Location, name};
+use super::{Document, Location, name, written};
 use crate::shell::{Failure, Result, text};
 use serde::Deserialize;
-use serde::de::DeserializeSeed;
 use serde_json::Value;
 use std::fmt;
 use std::path::Path;
@@ -75,85 +73,13 @@ fn beginnings(text: &str) -> Vec<usize> {
 }
 
 fn yaml(file: &Path, text: &str) -> Result<Vec<Value>> {
-    let values = read_yaml(file, text, false)?;
-    match values.iter().any(written::lacks_text) {
-        true => read_yaml(file, text, true),
-        false => Ok(values),
-    }
-}
-
-/// Parses documents; with `as_written` twice, to keep the spelling of strings that look like numbers.
-fn read_yaml(file: &Path, text: &str, as_written: bool) -> Result<Vec<Value>> {
-    let mut again = serde_norway::Deserializer::from_str(text);
-    let mut values = Vec::new();
-    for (index, document) in serde_norway::Deserializer::from_str(text).enumerate() {
-        let place = Location {
+    super::yaml::documents(text).map_err(|error| {
+        let location = Location {
             file: file.to_owned(),
-            document: index + 1,
+            document: error.document,
         };
-        let wrong = |error: String| {
-            let hint = text::lookalike(text).map_or_else(String::new, |hint| format!("; {hint}"));
-            Failure::usage(format!("{place}: {error}{hint}"))
-        };
-        let mut value =
-            serde_norway::Value::deserialize(document).map_err(|error| wrong(error.to_string()))?;
-        if as_written && let Some(document) = again.next() {
-            value = AsWritten::new(&value)
-                .deserialize(document)
-                .map_err(|error| wrong(error.to_string()))?;
-        }
-        value.apply_merge().map_err(|error| wrong(error.to_string()))?;
-        values.push(to_json(value, "").map_err(wrong)?);
-    }
-    Ok(values)
-}
-
-/// A YAML value as JSON; `path` is where it is, for messages.
-fn to_json(value: serde_norway::Value, path: &str) -> std::result::Result<Value, String> {
-    use serde_norway::Value as Yaml;
-    let here = if path.is_empty() {
-        String::new()
-    } else {
-        format!("field {path}: ")
-    };
-    Ok(match value {
-        Yaml::Null => Value::Null,
-        Yaml::Bool(value) => Value::Bool(value),
-        Yaml::Number(number) => match (number.as_u64(), number.as_i64(), number.as_f64()) {
-            (Some(value), ..) => Value::from(value),
-            (_, Some(value), _) => Value::from(value),
-            (.., Some(value)) if value.is_finite() => Value::from(value),
-            _ => return Err(format!("{here}{number} is not a number that JSON has")),
-        },
-        Yaml::String(text) => Value::String(text),
-        Yaml::Sequence(items) => {
-            let items = items.into_iter().enumerate();
-            let items = items.map(|(index, item)| to_json(item, &format!("{path}[{index}]")));
-            Value::Array(items.collect::<std::result::Result<_, _>>()?)
-        }
-        Yaml::Mapping(entries) => {
-            let mut object = serde_json::Map::new();
-            for (key, value) in entries {
-                let key = match key {
-                    Yaml::String(key) => key,
-                    // `3: x` in labels means the text.
-                    Yaml::Number(key) => key.to_string(),
-                    Yaml::Bool(key) => key.to_string(),
-                    _ => return Err(format!("{here}a key is not a text")),
-                };
-                let inner = if path.is_empty() {
-                    key.clone()
-                } else {
-                    format!("{path}.{key}")
-                };
-                let value = to_json(value, &inner)?;
-                if object.insert(key, value).is_some() {
-                    return Err(format!("field {inner} is there twice"));
-                }
-            }
-            Value::Object(object)
-        }
-        Yaml::Tagged(tagged) => return Err(format!("{here}the tag {} is not known", tagged.tag)),
+        let hint = text::lookalike(text).map_or_else(String::new, |hint| format!("; {hint}"));
+        Failure::usage(format!("{location}: {}{hint}", error.message))
     })
 }
 

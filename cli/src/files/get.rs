@@ -2,7 +2,7 @@
 
 use crate::shell::{Failure, Result, Session, may_write, size, temporary_for};
 use clap::Args;
-use onward_api::client::FileDownload;
+use onward_api_client::client::FileDownload;
 use serde::Serialize;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};

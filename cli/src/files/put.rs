@@ -2,9 +2,9 @@
 
 use crate::shell::{Failure, Result, Session, progress, size};
 use clap::Args;
-use onward_api::client::Progress;
-use onward_api::wire::Stamped;
-use onward_api::wire::files::Content;
+use onward_api_client::client::Progress;
+use onward_api_client::wire::Stamped;
+use onward_api_client::wire::files::Content;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

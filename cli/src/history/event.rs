@@ -5,8 +5,8 @@ use crate::shell::{
 };
 use chrono::{DateTime, Local};
 use clap::Args;
-use onward_api::client::{Client, JournalFilter, JournalRange};
-use onward_api::wire::{Entry, Event, Time, history as wire};
+use onward_api_client::client::{Client, JournalFilter, JournalRange};
+use onward_api_client::wire::{Entry, Event, Time, history as wire};
 use serde_json::Value;
 
 commands! {

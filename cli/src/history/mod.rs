@@ -6,9 +6,9 @@ pub(crate) mod revert;
 use crate::manifest::diff;
 use crate::shell::{Result, Session, Tone, count, examples, printable};
 use clap::Args;
-use onward_api::client::Client;
-use onward_api::wire::history::{Became, Change, Diff as Compared, Why as Story};
-use onward_api::wire::{Event, Page, Stamped};
+use onward_api_client::client::Client;
+use onward_api_client::wire::history::{Became, Change, Diff as Compared, Why as Story};
+use onward_api_client::wire::{Event, Page, Stamped};
 
 /// Arguments of `diff`.
 #[derive(Debug, Args)]

@@ -3,8 +3,8 @@
 use crate::manifest::diff;
 use crate::shell::{Failure, Result, Session, Tone, printable};
 use clap::Args;
-use onward_api::wire::Event;
-use onward_api::wire::history::{self as wire, Reversal};
+use onward_api_client::wire::Event;
+use onward_api_client::wire::history::{self as wire, Reversal};
 
 /// Arguments of `revert`.
 #[derive(Debug, Args)]

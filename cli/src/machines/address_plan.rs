@@ -3,8 +3,8 @@
 use crate::documents::{self, Document};
 use crate::shell::{Cell, Details, Failure, Result, Session, commands, count, examples};
 use clap::Args;
-use onward_api::wire::ipam::{AddressPlan, Pool};
-use onward_api::wire::manifest::{Declaration, Manifest};
+use onward_api_client::wire::ipam::{AddressPlan, Pool};
+use onward_api_client::wire::manifest::{Declaration, Manifest};
 use serde_json::Value;
 use std::path::PathBuf;
 

@@ -3,7 +3,7 @@
 use crate::files::put::put as upload;
 use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, commands, exact, examples, size};
 use clap::Args;
-use onward_api::wire::assets::{Asset, Files, Release, Trial, Version};
+use onward_api_client::wire::assets::{Asset, Files, Release, Trial, Version};
 use std::path::PathBuf;
 
 commands! {

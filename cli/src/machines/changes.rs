@@ -2,8 +2,8 @@
 
 use crate::manifest::diff;
 use crate::shell::{Tone, printable};
-use onward_api::wire::latest::machines::{Machine, Placement, Spec};
-use onward_api::wire::manifest::Difference;
+use onward_api_client::wire::latest::machines::{Machine, Placement, Spec};
+use onward_api_client::wire::manifest::Difference;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

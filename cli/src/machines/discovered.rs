@@ -2,8 +2,8 @@
 
 use crate::shell::{Cell, Result, Session, Table, age, exact};
 use clap::Args;
-use onward_api::wire::Time;
-use onward_api::wire::progress::{Discovered, Progress};
+use onward_api_client::wire::Time;
+use onward_api_client::wire::progress::{Discovered, Progress};
 
 /// Arguments of `machine discovered`.
 #[derive(Debug, Args)]

@@ -2,7 +2,7 @@
 
 use super::{Get, chosen};
 use crate::shell::{Cell, Result, Session, Table, Tone};
-use onward_api::wire::power::Hardware;
+use onward_api_client::wire::power::Hardware;
 
 pub(super) async fn hardware(session: &mut Session<'_>, Get { serial }: Get) -> Result {
     let serial = chosen::serial(session, serial).await?;

@@ -7,11 +7,11 @@ use crate::documents::{self, too_much};
 use crate::shell::{Failure, Result, Session, count, pair, text, unique};
 use clap::Args;
 use encoding_rs::Encoding;
-use onward_api::client::{Client, Error, Paging};
-use onward_api::wire::latest::machines::{
+use onward_api_client::client::{Client, Error, Paging};
+use onward_api_client::wire::latest::machines::{
     Arrange, Declare, Placement, Placements, Register, Rehearsal, Spec,
 };
-use onward_api::wire::{self, Stamped};
+use onward_api_client::wire::{self, Stamped};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

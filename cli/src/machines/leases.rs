@@ -2,8 +2,8 @@
 
 use crate::shell::{Cell, Result, Session, Table, Tone, exact};
 use clap::Args;
-use onward_api::wire::Time;
-use onward_api::wire::leases::Lease;
+use onward_api_client::wire::Time;
+use onward_api_client::wire::leases::Lease;
 use std::net::IpAddr;
 
 /// Arguments of `machine leases`.

@@ -20,7 +20,7 @@ use crate::shell::{
     LabelChange, Result, Session, changes_of, commands, examples, label_change, pair, unique,
 };
 use clap::Args;
-use onward_api::wire::latest::machines::{BmcSpec, Labels, Machine, Spec, StateChange};
+use onward_api_client::wire::latest::machines::{BmcSpec, Labels, Machine, Spec, StateChange};
 use std::net::IpAddr;
 
 commands! {

@@ -4,8 +4,8 @@ use super::chosen::{ASKED_AT_ONCE, Chosen};
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, duration, exact};
 use clap::{Args, ValueEnum};
 use futures::{StreamExt, TryStreamExt, stream};
-use onward_api::wire::power::{OrderOf, Power};
-use onward_api::wire::{Batch, Command};
+use onward_api_client::wire::power::{OrderOf, Power};
+use onward_api_client::wire::{Batch, Command};
 use serde::Serialize;
 use std::time::{Duration, Instant};
 

@@ -5,7 +5,7 @@ use crate::shell::{
     Cell, Details, Failure, Result, Session, Table, Tone, commands, duration, exact, examples,
 };
 use clap::Args;
-use onward_api::wire::reboots::{Round, Start};
+use onward_api_client::wire::reboots::{Round, Start};
 use std::time::Duration;
 
 /// The interval between polls of a round.

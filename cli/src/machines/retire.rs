@@ -3,9 +3,9 @@
 use super::chosen;
 use crate::shell::{Failure, Result, Session};
 use clap::Args;
-use onward_api::wire::latest::machines::{self, Reason};
-use onward_api::wire::power::OrderOf;
-use onward_api::wire::{Batch, Command};
+use onward_api_client::wire::latest::machines::{self, Reason};
+use onward_api_client::wire::power::OrderOf;
+use onward_api_client::wire::{Batch, Command};
 
 /// Arguments of `machine retire`.
 #[derive(Debug, Args)]

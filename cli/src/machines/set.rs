@@ -3,8 +3,8 @@
 use super::{import, shown};
 use crate::shell::{Result, Session};
 use clap::{ArgGroup, Args};
-use onward_api::wire::Command;
-use onward_api::wire::latest::machines::{Arrange, Declare};
+use onward_api_client::wire::Command;
+use onward_api_client::wire::latest::machines::{Arrange, Declare};
 
 /// Arguments of `machine set`.
 #[derive(Debug, Args)]

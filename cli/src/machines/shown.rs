@@ -2,8 +2,8 @@
 
 use super::discovered;
 use crate::shell::{Cell, Details, Table, Tone, age, exact, joined};
-use onward_api::wire::Time;
-use onward_api::wire::latest::machines::{Machine, Placement};
+use onward_api_client::wire::Time;
+use onward_api_client::wire::latest::machines::{Machine, Placement};
 
 /// A row with the name behind the serial, where a table has names.
 fn named<T>(mut row: Vec<T>, name: Option<T>) -> Vec<T> {

@@ -1,7 +1,7 @@
 //! Formats a plan for people: new objects, changed fields with old and new values, and the count of unchanged objects.
 
 use crate::shell::{Tone, printable};
-use onward_api::wire::manifest::{Action, Difference, Plan};
+use onward_api_client::wire::manifest::{Action, Difference, Plan};
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -95,7 +95,7 @@ fn short(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use onward_api::wire::manifest::Step;
+    use onward_api_client::wire::manifest::Step;
     use serde_json::json;
 
     fn step(action: Action, kind: &str, name: &str, fields: Vec<Difference>) -> Step {

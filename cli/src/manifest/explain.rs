@@ -1,8 +1,8 @@
 //! Explains errors in the fields of an object, by its kind.
 
 use crate::documents::told;
-use onward_api::wire::manifest::{App, Pair, ServiceInstance};
-use onward_api::wire::{ipam, latest, netboot, zones};
+use onward_api_client::wire::manifest::{App, Pair, ServiceInstance};
+use onward_api_client::wire::{ipam, latest, netboot, zones};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 

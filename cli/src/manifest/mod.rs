@@ -11,8 +11,8 @@ use crate::shell::{Failure, Result, Session, count, yaml};
 use crate::site;
 use clap::Args;
 use objects::{Object, located, read, refused, values};
-use onward_api::wire::Stamped;
-use onward_api::wire::manifest::{Action, Declaration, KINDS, Manifest, Plan as Planned, Step};
+use onward_api_client::wire::Stamped;
+use onward_api_client::wire::manifest::{Action, Declaration, KINDS, Manifest, Plan as Planned, Step};
 use std::path::PathBuf;
 
 /// The description of manifests in `apply --help`.

@@ -6,9 +6,9 @@ use crate::documents::{self, Document, too_much};
 use crate::machines::inventory::{self, is_table, names_machine};
 use crate::machines::{address_plan, import};
 use crate::shell::{Failure, Result, Session, text};
-use onward_api::client::Error;
-use onward_api::wire::Problem;
-use onward_api::wire::manifest::{Declaration, KINDS};
+use onward_api_client::client::Error;
+use onward_api_client::wire::Problem;
+use onward_api_client::wire::manifest::{Declaration, KINDS};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -224,6 +224,10 @@ pub(super) fn located(error: Error, objects: &[Object]) -> Failure {
         .and_then(object_place)
         .and_then(|(place, rest)| Some((objects.get(place)?, rest)));
     match place {
+        // Only the server can validate settings. Its errors name the kind, as those of `check` do.
+        Some((object, rest)) if object.value["kind"] == "settings" => {
+            Failure::usage(format!("{}: settings: {rest}", object.origin))
+        }
         Some((object, rest)) => Failure::usage(format!("{}: {rest}", object.origin)),
         None => {
             let remedy = error.problem().map_or("", |problem| too_much(&problem.code));

@@ -5,8 +5,8 @@
 
 use crate::shell::{Failure, Result, Session};
 use futures::stream::{self, StreamExt, TryStreamExt};
-use onward_api::client::{Client, Error, Progress};
-use onward_api::wire::storages::Blob;
+use onward_api_client::client::{Client, Error, Progress};
+use onward_api_client::wire::storages::Blob;
 use std::collections::HashMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};

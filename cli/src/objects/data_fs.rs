@@ -5,7 +5,7 @@ use crate::shell::{
     Details, Failure, Result, Session, Table, count, examples, may_write, progress, size, temporary_for,
 };
 use clap::Args;
-use onward_api::client::Progress;
+use onward_api_client::client::Progress;
 use onward_zodb::filestorage::{self, Summary, summarize};
 use serde::Serialize;
 use std::fs::File;

@@ -9,7 +9,7 @@ use crate::shell::{
     Cell, Details, Failure, Result, Session, Table, Tone, commands, count, exact, examples, unreadable,
 };
 use clap::Args;
-use onward_api::wire::objects::{Commit, Entry, Head, History, Transaction, TransactionDetail, Write};
+use onward_api_client::wire::objects::{Commit, Entry, Head, History, Transaction, TransactionDetail, Write};
 use std::path::PathBuf;
 use storages::{StorageCommand, run_storage};
 

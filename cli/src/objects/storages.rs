@@ -5,7 +5,7 @@ use crate::shell::{
     size,
 };
 use clap::Args;
-use onward_api::wire::storages::{Pack, Settings, Storage};
+use onward_api_client::wire::storages::{Pack, Settings, Storage};
 use std::time::Duration;
 
 commands! {

@@ -4,7 +4,7 @@ use crate::shell::{
     Cell, Result, Session, Table, Tone, commands, duration, exact, examples, joined, pair, unique,
 };
 use clap::{Args, ValueEnum};
-use onward_api::wire::catalog::{self as wire, Health, Service, Spec};
+use onward_api_client::wire::catalog::{self as wire, Health, Service, Spec};
 use std::net::IpAddr;
 use std::time::Duration;
 

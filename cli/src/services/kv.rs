@@ -3,7 +3,7 @@
 use crate::documents;
 use crate::shell::{Cell, Result, Session, Table, commands, count, examples, printable, unreadable};
 use clap::Args;
-use onward_api::wire::kv::{self as wire, Change, Event, OpResult, Pair};
+use onward_api_client::wire::kv::{self as wire, Change, Event, OpResult, Pair};
 use std::path::PathBuf;
 
 commands! {

@@ -1,7 +1,7 @@
 //! Times and sizes as people read them.
 
 use chrono::SecondsFormat;
-use onward_api::wire::Time;
+use onward_api_client::wire::Time;
 
 /// How long ago `time` was, in its largest unit: `45s`, `12m`, `3h`, `9d`. The future is `0s`.
 pub(crate) fn age(time: Time, now: Time) -> String {

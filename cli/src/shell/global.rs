@@ -1,7 +1,7 @@
 //! The options that every client command takes.
 
 use clap::{Args, Command, ValueEnum};
-use onward_api::client::{Client, DEADLINE_DEFAULT};
+use onward_api_client::client::{Client, DEADLINE_DEFAULT};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 
 use super::failure::{Failure, Result};
 use super::global::Global;
-use onward_api::client::{Client, Trust, Url};
+use onward_api_client::client::{Client, Trust, Url};
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 use std::fs::{DirBuilder, File};

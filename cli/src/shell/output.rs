@@ -5,7 +5,7 @@ use super::failure::{Failure, Result};
 use super::global::Format;
 use super::table::{Details, Table};
 use nix::sys::termios::{LocalFlags, SetArg, Termios, tcgetattr, tcsetattr};
-use onward_api::client::Client;
+use onward_api_client::client::Client;
 use serde::Serialize;
 use std::fs::File;
 use std::io::{self, BufRead, IsTerminal, Write};
@@ -460,7 +460,10 @@ fn json_line<T: Serialize>(value: &T) -> Result<String> {
 
 /// A value as a YAML document.
 pub(crate) fn yaml<T: Serialize>(value: &T) -> Result<String> {
-    serde_norway::to_string(value).map_err(|error| Failure::Output(io::Error::other(error)))
+    // Long strings stay on one line, for grep and diff.
+    let options = serde_saphyr::ser_options! { folded_wrap_chars: usize::MAX };
+    serde_saphyr::to_string_with_options(value, options)
+        .map_err(|error| Failure::Output(io::Error::other(error)))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Shows the progress of an upload on a terminal.
 
 use super::{Output, size};
-use onward_api::client::Progress;
+use onward_api_client::client::Progress;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};

@@ -3,8 +3,8 @@
 use super::values::{plain, read, shown};
 use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, commands, count, examples};
 use clap::Args;
-use onward_api::wire::Stamped;
-use onward_api::wire::settings::{Change, Home, Server, Setting, Settings};
+use onward_api_client::wire::Stamped;
+use onward_api_client::wire::settings::{Change, Home, Server, Setting, Settings};
 use serde_json::{Map, Value};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

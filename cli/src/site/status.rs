@@ -1,8 +1,8 @@
 //! `onward status`: the whole site on one screen, the worst first.
 
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, count, lasted, printable, size};
-use onward_api::wire::summary::{Alarm, Pool, Servers, Space, Summary, TOPICS, Tally};
-use onward_api::wire::{Stamped, Time};
+use onward_api_client::wire::summary::{Alarm, Pool, Servers, Space, Summary, TOPICS, Tally};
+use onward_api_client::wire::{Stamped, Time};
 
 /// The most alarms, remarks and pools that are shown without `-o wide`: with them, all fits into 40 lines.
 const ALARMS_MAX: usize = 12;

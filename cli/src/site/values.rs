@@ -1,7 +1,7 @@
 //! Values of settings as people type and read them.
 
 use crate::shell::{Failure, Result, text};
-use onward_api::wire::settings::{Kind, Setting};
+use onward_api_client::wire::settings::{Kind, Setting};
 use serde_json::Value;
 
 /// The value that somebody typed. A list has commas between its items; lists and tables may be TOML or JSON, too.
@@ -85,7 +85,7 @@ pub(super) fn plain(markdown: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use onward_api::wire::settings::Home;
+    use onward_api_client::wire::settings::Home;
     use serde_json::json;
 
     fn typed(kind: Kind, text: &str) -> Result<Value> {

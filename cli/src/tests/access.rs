@@ -3,7 +3,7 @@
 use super::server::{Answer, Server};
 use super::{Setting, against, problem};
 use crate::shell::Environment;
-use onward_api::client::hash_digits;
+use onward_api_client::client::hash_digits;
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};

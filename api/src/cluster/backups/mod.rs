@@ -1,17 +1,17 @@
 //! `/v1/cluster/backup`: the whole state as a file, streamed while the node serves; `/v1/cluster/backups`: those that are
 //! taken on schedule.
 
-mod client;
-pub mod wire;
-
-pub use client::Download;
+mod convert;
 
 use crate::cluster::view::of_leader;
-use crate::endpoint::endpoints;
-use crate::server::answer::{Answer, REVISION, ReadResult};
+use crate::convert::ConvertFrom;
+use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{Now, query};
+use crate::server::problem::REVISION;
 use crate::server::request::Params;
+use crate::wire::backup as wire;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
@@ -29,12 +29,12 @@ endpoints! {
     tag "cluster";
 
     /// Reads the status of scheduled backups
-    CLUSTER_BACKUPS = GET "/v1/cluster/backups" => backups,
+    CLUSTER_BACKUPS => backups,
         Only(Read, Backup), query<Whose>, answer<wire::Backups>;
 
     /// Streams the whole state as a backup file: every row as of one revision, with checksums. A file without its
     /// trailer was cut
-    CLUSTER_BACKUP = GET "/v1/cluster/backup" => backup,
+    CLUSTER_BACKUP => backup,
         Only(Read, Backup), query<Now>, answer_bytes;
 }
 
@@ -65,7 +65,7 @@ async fn backups(app: App, Params(Whose { view }): Params<Whose>) -> Answer {
     ReadResult {
         value: wire::Backups {
             known_to: view.map(|_| known_to(cluster.node, cluster.role == Role::Leader)),
-            schedule: status.map(wire::Schedule::from),
+            schedule: status.map(wire::Schedule::convert_from),
         },
         revision: stamp.applied,
         age_ms: Some(stamp.age_ms),

@@ -3,19 +3,19 @@
 //! The engine has its own entries for these changes, and repeating a request is harmless without a key; the command log
 //! records only who asked.
 
-mod client;
-pub mod wire;
+mod convert;
 
-use crate::endpoint::endpoints;
 use crate::server::answer::{Answer, Done};
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::problem::{self, FIELD_INVALID, PATH_INVALID, Problem, codes};
 use crate::server::request::{Call, Json, MaybeJson, Path};
+use crate::wire::members::{AdmittedMember, Leader, NewMember, Transfer};
+use convert::admitted_member;
 use onward_node::membership::{self, Change, ChangeError, Changed};
 use onward_node::{Proposal, ProposeError};
 use onward_statemachine::{Command, NodeId, Reply, system};
 use std::net::IpAddr;
-use wire::{AdmittedMember, Leader, NewMember, Transfer};
 
 /// The longest address that is taken: a DNS name and a port.
 const ADDRESS_BYTES_MAX: usize = 260;
@@ -39,19 +39,19 @@ endpoints! {
     tag "cluster";
 
     /// Adds a member at an address, as a learner that votes once it has caught up
-    CLUSTER_ADD = POST "/v1/cluster/members" => add,
+    CLUSTER_ADD => add,
         Only(Write, Cluster), logs_who, body<NewMember>, answer<AdmittedMember>;
 
     /// Replaces a member: the old one leaves when the new one gets its vote
-    CLUSTER_REPLACE = POST "/v1/cluster/members/{node}/replace" => replace,
+    CLUSTER_REPLACE => replace,
         Only(Write, Cluster), logs_who, body<NewMember>, answer<AdmittedMember>;
 
     /// Removes a member permanently
-    CLUSTER_REMOVE = DELETE "/v1/cluster/members/{node}" => remove,
+    CLUSTER_REMOVE => remove,
         Only(Write, Cluster), logs_who, done;
 
     /// Makes another voter the leader
-    CLUSTER_TRANSFER = POST "/v1/cluster/transfer" => transfer,
+    CLUSTER_TRANSFER => transfer,
         Only(Write, Cluster), logs_who, body<Transfer>, answer<Leader>;
 }
 
@@ -71,7 +71,7 @@ async fn admit(app: &App, call: &Call, body: NewMember, replaces: Option<NodeId>
         replaces,
     };
     let changed = make(app, call, change).await?;
-    let admitted = AdmittedMember::of(changed, peer_address, replaces.map(|gone| gone.0));
+    let admitted = admitted_member(changed, peer_address, replaces.map(|gone| gone.0));
     let mut admitted = admitted.expect("an addition is answered with an admission");
     if let Some(command) = join_command(app, &admitted) {
         admitted.command = command;

@@ -1,62 +1,58 @@
 //! `/v1/cluster`, health, metrics, and the API's description of itself.
 
-pub(crate) mod certificates;
-mod client;
+mod convert;
 mod own;
-pub mod wire;
 
 use crate::access::endings;
-use crate::cluster::backups;
+use crate::access::exposure::access_open;
 use crate::cluster::view::of_leader;
+use crate::cluster::{backups, certificates};
+use crate::convert::{ConvertFrom, time};
 use crate::deployments::apps::condition;
-use crate::endpoint::endpoints;
 use crate::server::answer::{Answer, ReadResult, document};
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{Nothing, query};
 use crate::server::problem::{self, NOT_READY};
 use crate::server::request::Params;
-use crate::summary::{self, wire::Summary};
-use crate::wire::{ProblemCode, time};
+use crate::summary::{self, metrics};
+use crate::wire::summary::Summary;
+use crate::wire::{ProblemCode, cluster as wire};
 use axum::response::Response;
 use bytes::Bytes;
 use http::StatusCode;
-use onward_node::{Member, Role};
+use onward_node::Role;
 use onward_statemachine::backup_checksum::state_hash;
 use onward_statemachine::system;
 use serde_json::json;
-use std::net::IpAddr;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 endpoints! {
     tag "cluster";
 
     /// Reads members, leader, revisions, lag and health, as this node sees them
-    CLUSTER = GET "/v1/cluster" => status,
+    CLUSTER => status,
         Only(Read, Cluster), query<Also>, answer<wire::Status>;
 
     /// Computes the hash of this node's state, to compare replicas at one revision
-    CLUSTER_HASH = GET "/v1/cluster/hash" => hash,
+    CLUSTER_HASH => hash,
         Only(Read, Cluster), answer<wire::StateHash>;
 
     /// Checks that the process is alive
-    HEALTHZ = GET "/healthz" => health,
+    HEALTHZ => health,
         Anybody, document("application/json");
 
     /// Checks that this node knows a leader and is up to date
-    READYZ = GET "/readyz" => ready,
+    READYZ => ready,
         Anybody, document("application/json");
 
     /// Reads the metrics of this node, in the Prometheus text format
-    METRICS = GET "/metrics" => metrics,
+    METRICS => metrics,
         Only(Read, Cluster), document("text/plain; version=0.0.4");
 
     /// Lists all problem codes
-    ERRORS = GET "/v1/errors" => errors,
+    ERRORS => errors,
         Any(Read), document("application/json");
-
-    /// Reads the OpenAPI document
-    OPENAPI = GET "/v1/openapi.json" => openapi,
-        Anybody, document("application/json");
 }
 
 query! {
@@ -88,7 +84,7 @@ async fn status(app: App, Params(also): Params<Also>) -> Answer {
     status.alarms.extend(endings::alarm(&app));
     status.notes.extend(access_open(&app, &status.members));
     let revision = status.applied;
-    let mut value = wire::Status::from(status);
+    let mut value = wire::Status::convert_from(status);
     match also.tasks {
         Some(whose) => own::show(&app, &mut value, own, &whose).await?,
         // Clients of the first release refuse unknown fields.
@@ -124,21 +120,6 @@ fn own_alarms(app: &App, leads: bool) -> Vec<String> {
         .chain(certificates::alarms(app))
         .chain(of_tasks.map(|(_, text)| text))
         .collect()
-}
-
-/// Whether other machines reach a member at this URL.
-pub(crate) fn is_reachable(url: &str) -> bool {
-    let url: Option<http::Uri> = url.parse().ok();
-    let host = url.as_ref().and_then(|url| url.host()).unwrap_or("localhost");
-    let address: Option<IpAddr> = host.trim_matches(['[', ']']).parse().ok();
-    address.map_or(host != "localhost", |address| !address.is_loopback())
-}
-
-/// The alarm that no sign-in is required although other machines can reach the API.
-pub(crate) fn access_open(app: &App, members: &[Member]) -> Option<String> {
-    (!app.dependencies.required.get() && members.iter().any(|member| is_reachable(&member.http_url))).then(|| {
-        "access_open: whoever reaches this cluster may do everything. `onward secure`, on one of its servers, turns access on".to_owned()
-    })
 }
 
 /// Reads every row, so it runs off the serving threads.
@@ -205,7 +186,7 @@ async fn metrics(app: App) -> Response {
     );
     all.extend(condition::metrics(&app));
     all.extend(crate::deployments::figures::metrics(&app));
-    all.extend(summary::metrics(&app, census(&app).await));
+    all.extend(metrics::metrics(&app, census(&app).await));
     all.extend(certificates::metrics(&app));
     all.push(app.receiving.metric());
     let text = app.metrics.render(&all);
@@ -222,12 +203,4 @@ async fn errors() -> Response {
         .collect();
     let body = serde_json::to_vec(&json!({"codes": codes})).expect("codes are JSON");
     document(StatusCode::OK, "application/json", Bytes::from(body))
-}
-
-async fn openapi() -> Response {
-    static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| {
-        let document = serde_json::to_vec(&crate::router::routes().openapi());
-        document.expect("the document is JSON").into()
-    });
-    document(StatusCode::OK, "application/json", DOCUMENT.clone())
 }

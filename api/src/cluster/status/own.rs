@@ -1,9 +1,10 @@
 //! A member's own report: its servers and loops, its progress, and its own alarms.
 
-use super::wire::{Member, Status, Task};
 use crate::cluster::view::answer_of;
+use crate::convert::ConvertFrom;
 use crate::server::app::App;
 use crate::server::problem::{Problem, QUERY_INVALID};
+use crate::wire::cluster::{Member, Status, Task};
 use futures::future::join_all;
 use onward_statemachine::NodeId;
 use std::time::Duration;
@@ -31,7 +32,7 @@ pub(super) async fn show(
     let this = status.node;
     if let Some(member) = status.members.iter_mut().find(|member| member.id == this) {
         let tasks = app.dependencies.tasks.iter().flat_map(|tasks| tasks.status());
-        member.tasks = tasks.map(Task::from).collect();
+        member.tasks = tasks.map(Task::convert_from).collect();
         member.alarms = alarms;
         member.healthy = Some(status.healthy);
         member.applied = Some(status.applied);

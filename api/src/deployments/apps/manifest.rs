@@ -1,33 +1,21 @@
 //! Apps in manifests.
 
-use super::wire::{Spec, preview_warning};
-use crate::manifest::{Kind, PAGE_ROWS, TooMuch};
+use super::convert::preview_warning;
+use crate::convert::{Convert, ConvertFrom};
+use crate::kinds::{Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
 use crate::wire::Invalid;
+use crate::wire::latest::apps::Spec;
+use crate::wire::manifest::App;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances;
 use onward_statemachine::{Command, Fault, Revision, View, system};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
-/// An app.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-#[schema(as = ManifestApp)]
-pub struct App {
-    /// The app's name: a DNS label, at most 63 characters.
-    pub name: String,
-    /// The whole declaration of the app.
-    pub spec: Spec,
-}
-
-impl App {
-    fn new(name: Name, spec: apps::Spec) -> Self {
-        let mut spec = Spec::from(spec);
-        // `source` has the same information, and a user should not have to edit both.
-        (spec.image, spec.archive) = (None, None);
-        App { name: name.0, spec }
-    }
+fn declared_app(name: Name, spec: apps::Spec) -> App {
+    let mut spec = Spec::convert_from(spec);
+    // `source` has the same information, and a user should not have to edit both.
+    (spec.image, spec.archive) = (None, None);
+    App { name: name.0, spec }
 }
 
 /// The warning for a command that declares previews which inherit from production.
@@ -46,17 +34,17 @@ impl Kind for App {
         Ok(self.name.clone())
     }
     fn wanted(self) -> Result<Self::Desired, Invalid> {
-        Ok((Name(self.name), Box::new(self.spec.try_into()?)))
+        Ok((Name(self.name), Box::new(self.spec.try_convert()?)))
     }
     fn stored((name, mut spec): Self::Desired, view: &dyn View) -> Result<Self::Desired, Fault> {
         apps::resolve_previews(view, &name, &mut spec)?;
         Ok((name, spec))
     }
     fn present((name, _): &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
-        Ok(apps::get(view, name)?.map(|row| (App::new(name.clone(), row.spec), row.modified)))
+        Ok(apps::get(view, name)?.map(|row| (declared_app(name.clone(), row.spec), row.modified)))
     }
     fn shown((name, spec): &Self::Desired, _present: Option<&Self>) -> Self {
-        App::new(name.clone(), apps::Spec::clone(spec))
+        declared_app(name.clone(), apps::Spec::clone(spec))
     }
     fn needs_deploy((name, spec): &Self::Desired, view: &dyn View) -> Result<bool, Fault> {
         let mut needs = instances::needs_deploy(view, name, spec)?;
@@ -86,7 +74,7 @@ impl Kind for App {
                 .items
                 .into_iter()
                 .filter(|(_, app)| !app.deleting && app.spec.delivery.parent.is_none());
-            found.extend(apps.map(|(name, app)| App::new(name, app.spec)));
+            found.extend(apps.map(|(name, app)| declared_app(name, app.spec)));
             after = listing.next;
             if after.is_none() {
                 return Ok(Ok(found));

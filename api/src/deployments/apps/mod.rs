@@ -1,7 +1,7 @@
 //! Apps: their declarations and their condition.
 
-mod client;
 pub(crate) mod condition;
+mod convert;
 mod delivery;
 pub(crate) mod manifest;
 mod parts;
@@ -9,15 +9,15 @@ mod routes;
 pub(crate) mod server_names;
 mod spec;
 mod state;
-pub mod wire;
 
-use super::app_of;
-use crate::areas::Subject;
-use crate::deployments::{builds, instances, releases};
-use crate::history::{HistoryObject, Life, named, shown};
+use crate::convert::shown;
+use crate::deployments::{app_of, builds, instances, releases};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
+use crate::subjects::{HistoryObject, Life, Subject, named};
 use crate::wire::Invalid;
+use crate::wire::latest::apps::AppName;
+use convert::{name_and_revision, read_app};
 use onward_statemachine::deployments::apps::{self, Command, Name};
 use onward_statemachine::{Event as Logged, Fault, View};
 pub(crate) use routes::routes;
@@ -25,8 +25,6 @@ use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::Event;
-use wire::{App, AppName};
 
 codes!(apps::Refusal {
     Name => 400 "app_name",
@@ -66,17 +64,17 @@ codes!(apps::Refusal {
 });
 
 pub(crate) fn delete(app: AppName) -> Result<Command, Invalid> {
-    let (name, expect) = app.parts();
+    let (name, expect) = name_and_revision(app);
     Ok(Command::Delete { name, expect })
 }
 
 pub(crate) fn start(app: AppName) -> Result<Command, Invalid> {
-    let (name, expect) = app.parts();
+    let (name, expect) = name_and_revision(app);
     Ok(Command::Start { name, expect })
 }
 
 pub(crate) fn stop(app: AppName) -> Result<Command, Invalid> {
-    let (name, expect) = app.parts();
+    let (name, expect) = name_and_revision(app);
     Ok(Command::Stop { name, expect })
 }
 
@@ -100,7 +98,7 @@ impl HistoryObject for Name {
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
         match apps::get(view, self)? {
-            Some(row) => Ok(Some(shown(&App::read(view, self.clone(), row)?))),
+            Some(row) => Ok(Some(shown(&read_app(view, self.clone(), row)?))),
             None => Ok(None),
         }
     }

@@ -1,14 +1,17 @@
 //! `/v1/apps`: the declarations of apps.
 
-use super::wire::{App as WireApp, Spec};
+use super::convert::read_app;
+use super::state::with_state;
+use crate::convert::Convert;
 use crate::deployments::missing;
-use crate::endpoint::endpoints;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{CursorKey, List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{Page, query};
 use crate::server::request::{Conditional, Fresh, Json, Params, Path};
+use crate::wire::latest::apps::{App as WireApp, Spec};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::{Command as AnyCommand, Fault, View};
 use std::borrow::Cow;
@@ -19,27 +22,27 @@ endpoints! {
     tag "deployments";
 
     /// Lists apps
-    APP_LIST = GET "/v1/apps" => list,
+    APP_LIST => list,
         Some(Read, App), query<ListApps>, list<WireApp>;
 
     /// Reads an app
-    APP_GET = GET "/v1/apps/{app}" => get,
+    APP_GET => get,
         Named(Read, App), query<ReadApp>, answer<WireApp>;
 
     /// Creates an app, or replaces its declaration
-    APP_SET = PUT "/v1/apps/{app}" => set,
+    APP_SET => set,
         Named(Write, App), writes_if_match, body<Spec>, done;
 
     /// Deletes an app after its instances have stopped
-    APP_DELETE = DELETE "/v1/apps/{app}" => delete,
+    APP_DELETE => delete,
         Named(Write, App), writes_if_match, done;
 
     /// Starts a stopped app
-    APP_START = POST "/v1/apps/{app}/start" => start,
+    APP_START => start,
         Named(Write, App), writes_if_match, done;
 
     /// Stops all instances of an app
-    APP_STOP = POST "/v1/apps/{app}/stop" => stop,
+    APP_STOP => stop,
         Named(Write, App), writes_if_match, done;
 }
 
@@ -61,9 +64,9 @@ query! {
 
 /// `state` is opt-in: clients of the first release expect no further fields in an app.
 fn wire_app(view: &dyn View, name: Name, row: apps::App, state: Option<bool>) -> Result<WireApp, Fault> {
-    let app = WireApp::read(view, name, row)?;
+    let app = read_app(view, name, row)?;
     if state == Some(true) {
-        app.with_state(view)
+        with_state(app, view)
     } else {
         Ok(app)
     }
@@ -125,7 +128,7 @@ async fn set(
 ) -> Answer {
     let command = apps::Command::Set {
         name: Name(name),
-        spec: Box::new(spec.try_into()?),
+        spec: Box::new(spec.try_convert()?),
         expect,
     };
     app.propose(call, AnyCommand::Apps(command)).await?.answer()

@@ -1,14 +1,14 @@
 //! Builds of apps.
 
-mod client;
+mod convert;
 mod routes;
-pub mod wire;
 
-use super::PARTS_MAX;
-use crate::areas::Subject;
-use crate::history::{HistoryObject, shown};
+use crate::convert::shown;
+use crate::deployments::PARTS_MAX;
 use crate::server::access::Kind;
 use crate::server::problem::codes;
+use crate::subjects::{BuildId, HistoryObject, Subject};
+use convert::wire_build;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::builds::{self, Number};
 use onward_statemachine::{Fault, View};
@@ -17,8 +17,6 @@ use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-use wire::Build;
-pub(crate) use wire::BuildEvent as Event;
 
 codes!(builds::Refusal {
     AppNotFound => 404 "build_app_not_found",
@@ -34,10 +32,6 @@ pub(crate) fn reply(builds::Reply::Number(number): &builds::Reply) -> Value {
     json!({"build": number.0})
 }
 
-/// A build of an app, by its number.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct BuildId(Name, u64);
-
 impl HistoryObject for BuildId {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "build/{}/{}", self.0, self.1)
@@ -47,7 +41,7 @@ impl HistoryObject for BuildId {
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
         let (app, number) = (&self.0, Number(self.1));
-        Ok(builds::get(view, app, number)?.map(|row| shown(&Build::new(app, number, row))))
+        Ok(builds::get(view, app, number)?.map(|row| shown(&wire_build(app, number, row))))
     }
 }
 

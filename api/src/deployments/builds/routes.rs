@@ -1,13 +1,14 @@
 //! `/v1/apps/{app}/builds`.
 
-use super::wire::Build;
+use super::convert::wire_build;
 use crate::deployments::{list_of, one_of};
-use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::request::{Params, Path};
+use crate::wire::rollouts::Build;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::builds;
 
@@ -17,11 +18,11 @@ endpoints! {
     tag "deployments";
 
     /// Lists builds, newest first
-    BUILD_LIST = GET "/v1/apps/{app}/builds" => builds_of,
+    BUILD_LIST => builds_of,
         Named(Read, App), query<List>, list<Build>;
 
     /// Reads a build
-    BUILD_GET = GET "/v1/apps/{app}/builds/{number}" => build,
+    BUILD_GET => build,
         Named(Read, App), query<Read>, answer<Build>;
 }
 
@@ -32,7 +33,7 @@ async fn builds_of(app: App, Path(name): Path<String>, Params(which): Params<Lis
         let rows = listing
             .items
             .into_iter()
-            .map(|(number, row)| Build::new(&name, number, row));
+            .map(|(number, row)| wire_build(&name, number, row));
         Ok((rows.collect(), listing.next.map(|number| number.0)))
     })
     .await
@@ -41,7 +42,7 @@ async fn builds_of(app: App, Path(name): Path<String>, Params(which): Params<Lis
 async fn build(app: App, Path(of): Path<(String, String)>, Params(read): Params<Read>) -> Answer {
     one_of(&app, "build", of, read.fresh, |view, name, number| {
         let number = builds::Number(number);
-        Ok(builds::get(view, name, number)?.map(|row| Build::new(name, number, row)))
+        Ok(builds::get(view, name, number)?.map(|row| wire_build(name, number, row)))
     })
     .await
 }

@@ -1,26 +1,24 @@
 //! `/v1/apps/{app}/exec`: commands in apps, over a WebSocket (RFC 6455) to whichever node the app runs on.
 
-mod client;
+mod convert;
 mod relay;
 mod serve;
-pub(crate) mod wire;
 
 use crate::deployments::missing;
-use crate::endpoint::endpoints;
 use crate::server::access::SUBPROTOCOL;
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::query;
 use crate::server::problem::{HEADER_INVALID, NOT_FOUND, Problem, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Path};
+use crate::wire::commands::{FromCommand, ToCommand};
 use axum::extract::{FromRequestParts, Request, WebSocketUpgrade};
-pub use client::{Command, CommandInput, CommandOutput, Which};
 use onward_node::Within;
-use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances::{self, Ordinal};
-use onward_statemachine::deployments::{apps, data, releases};
+use onward_statemachine::deployments::{data, releases};
 use onward_statemachine::{Fault, NodeId, View};
-use wire::{FromCommand, ToCommand};
 
 query! {
     /// Where a command runs.
@@ -40,11 +38,11 @@ endpoints! {
     tag "deployments";
 
     /// Runs a command in an app, over a WebSocket: text messages are JSON, binary ones input and output
-    APP_EXEC = GET "/v1/apps/{app}/exec" => exec,
+    APP_EXEC => exec,
         Named(Write, App), query<Where>, websocket<ToCommand, FromCommand>;
 
     /// Connects to the port of an app, over a WebSocket: the connection is the input and output of a command that has begun
-    APP_CONNECT = GET "/v1/apps/{app}/connect" => connect,
+    APP_CONNECT => connect,
         Named(Write, App), query<WhichPort>, websocket<ToCommand, FromCommand>;
 }
 

@@ -1,7 +1,8 @@
 //! A command and its WebSocket, on the node that runs the command.
 
-use super::wire::{ERRORS, FromCommand, OUTPUT, ToCommand};
+use crate::convert::Convert;
 use crate::server::app::App;
+use crate::wire::commands::{ERRORS, FromCommand, OUTPUT, ToCommand};
 use axum::extract::ws::{Message, WebSocket};
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
@@ -32,7 +33,10 @@ pub(super) async fn serve(app: &App, name: Name, within: Within, socket: WebSock
 pub(super) async fn connect(app: &App, name: Name, port: Option<u16>, socket: WebSocket) {
     tracing::info!(app = %name, port, caller = ?app.session.caller(), "a client connects to an app");
     let begun = match &app.dependencies.apps {
-        Some(apps) => apps.connect(name, port).await.map_err(failed),
+        Some(apps) => apps
+            .connect(name, port)
+            .await
+            .map_err(|error| failed(error.to_string())),
         None => Err(failed("this node runs no apps".to_owned())),
     };
     let (sends, receives) = socket.split();
@@ -101,7 +105,7 @@ async fn asked(
         app: name,
         within,
         words,
-        terminal: terminal.map(Into::into),
+        terminal: terminal.map(Convert::convert),
     })
 }
 
@@ -116,7 +120,7 @@ async fn start(
     let mut starting = commands.start(command);
     loop {
         match tokio::time::timeout(ALIVE, &mut starting).await {
-            Ok(started) => return started.map_err(failed),
+            Ok(started) => return started.map_err(|error| failed(error.to_string())),
             Err(_) => {
                 let alive = sends.send(Message::Ping(Vec::new().into())).await;
                 alive.map_err(|_| failed(String::new()))?;
@@ -131,7 +135,7 @@ async fn hand_on(receives: &mut SplitStream<WebSocket>, mut input: Box<dyn Comma
         let part = match message {
             Message::Binary(bytes) => Input::Bytes(bytes.to_vec()),
             Message::Text(text) => match serde_json::from_str(&text) {
-                Ok(ToCommand::Resize(size)) => Input::Resize(size.into()),
+                Ok(ToCommand::Resize(size)) => Input::Resize(size.convert()),
                 Ok(ToCommand::End {}) => Input::End,
                 Ok(ToCommand::Start { .. }) | Err(_) => continue,
             },

@@ -1,17 +1,18 @@
 //! Rollouts of apps, and the instances that they run.
 
-mod client;
+pub(crate) mod convert;
 mod plan;
 mod routes;
-pub mod wire;
 
-use super::PARTS_MAX;
-use crate::areas::Subject;
-use crate::history::{HistoryObject, shown};
+use crate::convert::{ConvertFrom, shown};
+use crate::deployments::PARTS_MAX;
 use crate::server::access::Kind;
 use crate::server::app::App;
 use crate::server::problem::{Problem, codes};
 use crate::server::request::Fresh;
+use crate::subjects::{HistoryObject, InstanceOf, RolloutOf, Subject};
+use crate::wire::rollouts::{Instance, Queued};
+use convert::wire_rollout;
 use onward_access::AuthorizedView;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{self, InstanceCursor, Ordinal, RolloutNumber};
@@ -22,8 +23,6 @@ use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::RolloutEvent as Event;
-use wire::{Instance, Queued, Rollout};
 
 codes!(instances::Refusal {
     AppNotFound => 404 "rollout_app_not_found",
@@ -85,10 +84,6 @@ fn active(view: &dyn View, app: &Name) -> Result<Option<Ordinal>, Fault> {
     Ok(serving.and_then(|serving| Some(serving.active.first()?.ordinal)))
 }
 
-/// A rollout of an app.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct RolloutOf(Name, u64);
-
 impl HistoryObject for RolloutOf {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "rollout/{}/{}", self.0, self.1)
@@ -98,13 +93,9 @@ impl HistoryObject for RolloutOf {
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
         let (app, number) = (&self.0, RolloutNumber(self.1));
-        Ok(instances::rollout(view, app, number)?.map(|row| shown(&Rollout::new(app, number, row))))
+        Ok(instances::rollout(view, app, number)?.map(|row| shown(&wire_rollout(app, number, row))))
     }
 }
-
-/// An instance of a release of an app.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct InstanceOf(Name, u64, u64);
 
 impl HistoryObject for InstanceOf {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -116,7 +107,7 @@ impl HistoryObject for InstanceOf {
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
         let key: InstanceCursor = (self.0.clone(), releases::Number(self.1), Ordinal(self.2));
         let row = instances::instance(view, &key.0, key.1, key.2)?;
-        Ok(row.map(|row| shown(&Instance::from((key, row)))))
+        Ok(row.map(|row| shown(&Instance::convert_from((key, row)))))
     }
 }
 

@@ -3,17 +3,17 @@
 //! After a rollback or a failed deploy, the declaration differs from what runs. The plan of a manifest does not show that
 //! difference, but the next deploy applies it.
 
-use super::wire::RolloutPlan;
-use crate::deployments::apps::wire::Spec;
+use crate::convert::{ConvertFrom, shown};
 use crate::deployments::missing;
-use crate::endpoint::endpoints;
-use crate::history::shown;
 use crate::manifest::{compare, tried};
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::query;
 use crate::server::problem::{self, Problem, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Path};
+use crate::wire::latest::apps::Spec;
+use crate::wire::rollouts::RolloutPlan;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{instances, releases};
 use onward_statemachine::{Command, Fault, Outcome, View};
@@ -23,7 +23,7 @@ endpoints! {
     tag "deployments";
 
     /// Shows what a deploy or a rollback would change, compared with the current release
-    APP_ROLLOUT_PLAN = GET "/v1/apps/{app}/rollout-plan" => plan,
+    APP_ROLLOUT_PLAN => plan,
         Named(Read, App), query<Which>, answer<RolloutPlan>;
 }
 
@@ -111,7 +111,7 @@ fn configuration(view: &dyn View, name: &Name, release: Option<releases::Number>
     // A release has an empty entry for each process of its Procfile.
     spec.workers
         .retain(|_, worker| *worker != apps::Process::default());
-    let mut spec = Spec::from(spec);
+    let mut spec = Spec::convert_from(spec);
     // `source` has the same information.
     spec.image = None;
     spec.archive = None;

@@ -1,15 +1,17 @@
 //! Rollouts, and what they run: `/v1/apps/{app}/deploy`, `/v1/apps/{app}/rollouts`, `/v1/instances`.
 
-use super::wire::{Deploy, Failure, Instance, NewRelease, Queued, Restart, Rollback, Rollout};
+use super::convert::{wire_failure, wire_rollout};
+use crate::convert::{Convert, ConvertFrom};
 use crate::deployments::{list_of, missing, one_of};
-use crate::endpoint::endpoints;
-use crate::manifest::PAGE_ROWS;
+use crate::kinds::PAGE_ROWS;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, Done, page};
 use crate::server::app::App;
 use crate::server::cursor::{CursorKey, List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::request::{Call, Fresh, MaybeJson, Params, Path};
+use crate::wire::rollouts::{Deploy, Failure, Instance, NewRelease, Queued, Restart, Rollback, Rollout};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances::{self, RolloutNumber};
 use onward_statemachine::deployments::releases;
@@ -25,47 +27,47 @@ endpoints! {
     tag "deployments", and super::plan::routes;
 
     /// Deploys an app at a branch, tag, commit or digest
-    APP_DEPLOY = POST "/v1/apps/{app}/deploy" => deploy,
+    APP_DEPLOY => deploy,
         Named(Write, App), writes, answer<Queued>, body<Deploy>;
 
     /// Rolls out an app as it is declared: with the code that serves, that of another app, or a source that is built anew
-    APP_RELEASE = POST "/v1/apps/{app}/release" => release,
+    APP_RELEASE => release,
         Named(Write, App), writes, answer<Queued>, body<NewRelease>;
 
     /// Rolls an app back to an earlier release
-    APP_ROLLBACK = POST "/v1/apps/{app}/rollback" => rollback,
+    APP_ROLLBACK => rollback,
         Named(Write, App), writes, answer<Queued>, body<Rollback>;
 
     /// Restarts the current release of an app
-    APP_RESTART = POST "/v1/apps/{app}/restart" => restart,
+    APP_RESTART => restart,
         Named(Write, App), writes, answer<Queued>, body<Restart>;
 
     /// Cancels the running rollout of an app; its active instances go on serving
-    APP_CANCEL = POST "/v1/apps/{app}/cancel" => cancel,
+    APP_CANCEL => cancel,
         Named(Write, App), writes, answer<Queued>;
 
     /// Lists rollouts, newest first
-    ROLLOUT_LIST = GET "/v1/apps/{app}/rollouts" => rollouts_of,
+    ROLLOUT_LIST => rollouts_of,
         Named(Read, App), query<List>, list<Rollout>;
 
     /// Lists the rollouts that are under way, of all apps
-    ROLLOUTS_UNDER_WAY = GET "/v1/rollouts" => under_way,
+    ROLLOUTS_UNDER_WAY => under_way,
         Some(Read, App), query<List>, list<Rollout>;
 
     /// Reads a rollout
-    ROLLOUT_GET = GET "/v1/apps/{app}/rollouts/{number}" => rollout,
+    ROLLOUT_GET => rollout,
         Named(Read, App), query<Read>, answer<Rollout>;
 
     /// Lists the failures of an app, newest first
-    APP_FAILURES = GET "/v1/apps/{app}/failures" => failures_of,
+    APP_FAILURES => failures_of,
         Named(Read, App), query<List>, list<Failure>;
 
     /// Lists the instances of an app
-    APP_INSTANCES = GET "/v1/apps/{app}/instances" => instances_of,
+    APP_INSTANCES => instances_of,
         Named(Read, App), query<List>, list<Instance>;
 
     /// Lists the instances of all apps
-    INSTANCE_LIST = GET "/v1/instances" => all_instances,
+    INSTANCE_LIST => all_instances,
         Some(Read, App), query<List>, list<Instance>;
 }
 
@@ -97,7 +99,7 @@ async fn release(
 ) -> Answer {
     let command = instances::Command::Release {
         app: Name(name),
-        code: new.try_into()?,
+        code: new.try_convert()?,
     };
     queued(&app.propose(call, AnyCommand::Instances(command)).await?)
 }
@@ -150,7 +152,7 @@ async fn rollouts_of(app: App, Path(name): Path<String>, Params(which): Params<L
         let rows = listing
             .items
             .into_iter()
-            .map(|(number, row)| Rollout::new(&name, number, row));
+            .map(|(number, row)| wire_rollout(&name, number, row));
         Ok((rows.collect(), listing.next.map(|number| number.0)))
     })
     .await
@@ -174,7 +176,7 @@ async fn under_way(app: App, Params(List { fresh, page: which }): Params<List>) 
                 break;
             }
             rollouts
-                .extend(instances::rollout(view, &name, number)?.map(|row| Rollout::new(&name, number, row)));
+                .extend(instances::rollout(view, &name, number)?.map(|row| wire_rollout(&name, number, row)));
         }
         Ok(page(rollouts, next, |rollout| rollout))
     });
@@ -188,7 +190,7 @@ async fn failures_of(app: App, Path(name): Path<String>, Params(which): Params<L
         let rows = listing
             .items
             .into_iter()
-            .map(|(number, row)| Failure::new(&name, number, row));
+            .map(|(number, row)| wire_failure(&name, number, row));
         Ok((rows.collect(), listing.next))
     })
     .await
@@ -197,7 +199,7 @@ async fn failures_of(app: App, Path(name): Path<String>, Params(which): Params<L
 async fn rollout(app: App, Path(of): Path<(String, String)>, Params(read): Params<Read>) -> Answer {
     one_of(&app, "rollout", of, read.fresh, |view, name, number| {
         let number = RolloutNumber(number);
-        Ok(instances::rollout(view, name, number)?.map(|row| Rollout::new(name, number, row)))
+        Ok(instances::rollout(view, name, number)?.map(|row| wire_rollout(name, number, row)))
     })
     .await
 }
@@ -236,7 +238,7 @@ async fn list_instances(app: &App, name: Option<Name>, List { fresh, page: which
                 let numbers = [release.0.to_be_bytes(), ordinal.0.to_be_bytes()].concat();
                 INSTANCES.cursor(&[&numbers[..], name.0.as_bytes()].concat())
             });
-            page(listing.items, next, Instance::from)
+            page(listing.items, next, Instance::convert_from)
         })
         .answer()
 }

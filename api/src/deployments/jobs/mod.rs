@@ -1,27 +1,24 @@
 //! `/v1/apps/{app}/jobs` and `/v1/apps/{app}/runs`: the jobs of apps and their runs.
 
-mod client;
-pub mod wire;
+pub(crate) mod convert;
 
-use super::apps::wire::Event;
+use crate::convert::{ConvertFrom, shown, time};
 use crate::deployments::{list_of, missing, one_of};
-use crate::endpoint::endpoints;
-use crate::history::shown;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::problem::codes;
 use crate::server::request::{Call, Params, Path};
-use crate::wire::time;
+use crate::wire::jobs::{Jobs, Run, Started};
+use crate::wire::latest::apps::Event;
+use convert::{wire_job, wire_run};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::jobs::{self, Number};
 use onward_statemachine::deployments::{instances, releases};
 use onward_statemachine::{Command, Fault, Reply, View, system};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use utoipa::ToSchema;
-use wire::{Job, Run, Started};
 
 const RUNS: Cursors = Cursors("runs");
 /// The most jobs that have an alarm each.
@@ -36,30 +33,23 @@ codes!(jobs::Refusal {
     Kept => 409 "job_kept",
 });
 
-/// The jobs of an app.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Jobs {
-    /// In order of name.
-    pub jobs: Vec<Job>,
-}
-
 endpoints! {
     tag "deployments";
 
     /// Lists the jobs of the release that serves
-    JOB_LIST = GET "/v1/apps/{app}/jobs" => jobs_of,
+    JOB_LIST => jobs_of,
         Named(Read, App), query<Read>, answer<Jobs>;
 
     /// Runs a job now
-    JOB_RUN = POST "/v1/apps/{app}/jobs/{job}/run" => run,
+    JOB_RUN => run,
         Named(Write, App), writes, answer<Started>;
 
     /// Lists the runs of the jobs of an app, newest first
-    RUN_LIST = GET "/v1/apps/{app}/runs" => runs_of,
+    RUN_LIST => runs_of,
         Named(Read, App), query<List>, list<Run>;
 
     /// Reads a run of a job
-    RUN_GET = GET "/v1/apps/{app}/runs/{number}" => run_of,
+    RUN_GET => run_of,
         Named(Read, App), query<Read>, answer<Run>;
 }
 
@@ -68,8 +58,8 @@ pub(crate) fn reply(jobs::Reply::Number(number): &jobs::Reply) -> Value {
     shown(&Started { run: number.0 })
 }
 
-impl From<jobs::Event> for Event {
-    fn from(event: jobs::Event) -> Self {
+impl ConvertFrom<jobs::Event> for Event {
+    fn convert_from(event: jobs::Event) -> Self {
         match event {
             jobs::Event::Started {
                 app,
@@ -138,8 +128,8 @@ fn found(view: &dyn View, app: &Name, declared: apps::Spec) -> Result<Jobs, Faul
     let now = time(system::clock(view)?.now);
     let job = |(name, job): (String, jobs::Job)| {
         let last = runs.iter().find(|(_, run)| run.job == name);
-        let last = last.map(|(number, run)| Run::new(app, *number, run.clone()));
-        Job::new(name, job, &times, last, now)
+        let last = last.map(|(number, run)| wire_run(app, *number, run.clone()));
+        wire_job(name, job, &times, last, now)
     };
     Ok(Jobs {
         jobs: jobs.into_iter().map(job).collect(),
@@ -164,7 +154,7 @@ async fn runs_of(app: App, Path(name): Path<String>, Params(which): Params<List>
     list_of(&app, RUNS, &name, which, |view, before, limit| {
         let listing = jobs::list(view, &name, before.map(Number), limit)?;
         let rows = listing.items.into_iter();
-        let rows = rows.map(|(number, row)| Run::new(&name, number, row));
+        let rows = rows.map(|(number, row)| wire_run(&name, number, row));
         Ok((rows.collect(), listing.next.map(|number| number.0)))
     })
     .await
@@ -173,7 +163,7 @@ async fn runs_of(app: App, Path(name): Path<String>, Params(which): Params<List>
 async fn run_of(app: App, Path(of): Path<(String, String)>, Params(read): Params<Read>) -> Answer {
     one_of(&app, "run", of, read.fresh, |view, name, number| {
         let number = Number(number);
-        Ok(jobs::get(view, name, number)?.map(|row| Run::new(name, number, row)))
+        Ok(jobs::get(view, name, number)?.map(|row| wire_run(name, number, row)))
     })
     .await
 }

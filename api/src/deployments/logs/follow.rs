@@ -1,11 +1,12 @@
 //! Reads several outputs as one stream, to their end or for as long as the client listens.
 
 use super::select::{self, LogSelector, Source, Speaker};
-use super::wire::{LogPart, Written};
 use super::{END, NEXT, TIMES, start, written};
+use crate::convert::time;
 use crate::server::app::App;
 use crate::server::problem::{self, CURSOR_INVALID, NOT_FOUND, ROUTE_NOT_FOUND};
-use crate::wire::{Problem, time};
+use crate::wire::Problem;
+use crate::wire::rollouts::{LogPart, Written};
 use http::StatusCode;
 use onward_node::{LogPosition, Piece, Start};
 use onward_statemachine::deployments::apps::Name;

@@ -3,21 +3,19 @@
 //! Output stays on the node that made it. The node that is asked reads its own, and asks the other members for theirs
 //! ([`crate::server::members`]), piece by piece.
 
-mod client;
 mod follow;
 mod select;
-pub(crate) mod wire;
 
 use crate::deployments::missing;
-use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::query;
-use crate::server::problem::{NOT_FOUND, Problem, QUERY_INVALID};
+use crate::server::problem::{self, NOT_FOUND, Problem, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Path};
+use crate::wire::rollouts::LogPart;
 use axum::body::Body;
 use axum::response::Response;
-pub use client::{LogFilter, Logs, WhichLogs};
 use follow::Following;
 use futures::Stream;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
@@ -28,7 +26,6 @@ use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{builds, jobs};
 use select::LogSelector;
 use std::convert::Infallible;
-use wire::LogPart;
 
 /// The lines that are answered unless the request says otherwise.
 const LINES_DEFAULT: u64 = 100;
@@ -83,11 +80,11 @@ endpoints! {
     tag "deployments";
 
     /// Streams the output of instances or a build from any node: JSON lines, or text with `Accept: text/plain`
-    APP_LOGS = GET "/v1/apps/{app}/logs" => logs,
+    APP_LOGS => logs,
         Named(Read, App), query<Which>, lines<LogPart>;
 
     /// Reads a part of an output that is stored on this node; for other members
-    APP_OUTPUT = GET "/v1/apps/{app}/output" => output,
+    APP_OUTPUT => output,
         Named(Read, App), query<WhichPiece>, answer_bytes;
 }
 
@@ -156,10 +153,7 @@ async fn logs(
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    headers.insert(
-        crate::server::answer::REVISION,
-        HeaderValue::from(seen.revision.0),
-    );
+    headers.insert(problem::REVISION, HeaderValue::from(seen.revision.0));
     Ok(response)
 }
 

@@ -1,6 +1,6 @@
 //! Selects the instances or builds whose output a request means.
 
-use crate::deployments::instances::wire::worker;
+use crate::deployments::instances::convert::worker;
 use onward_node::Output;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{self, Ordinal};

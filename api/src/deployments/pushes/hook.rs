@@ -1,19 +1,18 @@
 //! Hooks as GitHub, Gitea, Forgejo, GitLab and Bitbucket send them. One has the leader look at the app's own repository, whatever it says of
 //! commits; only whether a pull request is open is taken from it.
 
-use super::wire::{Hook, Receipt};
-use super::{HOOK_GET, HOOK_POST};
 use crate::certificates;
-use crate::client::{self, Client};
 use crate::deployments::missing;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::problem::{BODY_INVALID, HOOK_SIGNATURE, NOT_FOLLOWING, NOT_READY, Problem};
 use crate::server::receiving::{Sender, read_body};
 use crate::server::request::{Call, Fresh, Path};
+use crate::wire::pushes::{Hook, Receipt};
 use axum::body::Body;
 use http::HeaderMap;
 use onward_access::{hash, hash_digits};
+use onward_api_client::endpoints::HOOK_POST;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::pushes::{self, PullRequest};
 use onward_statemachine::{Actor, Command, Revision};
@@ -181,13 +180,6 @@ fn pull_request(payload: &Value) -> Option<PullRequest> {
         is_open: matches!(state.as_str()?, "open" | "opened"),
     };
     (from.is_number() && from == to).then_some(request)
-}
-
-impl Client {
-    /// Reads what a git server needs to send the hooks for an app.
-    pub async fn hook_get(&self, app: &str) -> client::Answer<Hook> {
-        self.call(HOOK_GET.with(&[&app])?).await
-    }
 }
 
 #[cfg(test)]

@@ -1,14 +1,14 @@
 //! Releases of apps.
 
-mod client;
+mod convert;
 mod routes;
-pub mod wire;
 
-use super::PARTS_MAX;
-use crate::areas::Subject;
-use crate::history::{HistoryObject, shown};
+use crate::convert::shown;
+use crate::deployments::PARTS_MAX;
 use crate::server::access::Kind;
 use crate::server::problem::codes;
+use crate::subjects::{HistoryObject, ReleaseId, Subject};
+use convert::wire_release;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::releases::{self, Number};
 use onward_statemachine::{Fault, View};
@@ -17,8 +17,6 @@ use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-use wire::Release;
-pub(crate) use wire::ReleaseEvent as Event;
 
 codes!(releases::Refusal {
     Rollout => 409 "release_rollout",
@@ -31,10 +29,6 @@ pub(crate) fn reply(releases::Reply::Number(number): &releases::Reply) -> Value 
     json!({"release": number.0})
 }
 
-/// A release of an app, by its number.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ReleaseId(Name, u64);
-
 impl HistoryObject for ReleaseId {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "release/{}/{}", self.0, self.1)
@@ -44,7 +38,7 @@ impl HistoryObject for ReleaseId {
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
         let (app, number) = (&self.0, Number(self.1));
-        Ok(releases::get(view, app, number)?.map(|row| shown(&Release::new(app, number, row))))
+        Ok(releases::get(view, app, number)?.map(|row| shown(&wire_release(app, number, row))))
     }
 }
 

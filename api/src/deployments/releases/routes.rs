@@ -1,13 +1,14 @@
 //! `/v1/apps/{app}/releases`.
 
-use super::wire::Release;
+use super::convert::wire_release;
 use crate::deployments::{list_of, one_of};
-use crate::endpoint::endpoints;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::request::{Params, Path};
+use crate::wire::rollouts::Release;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::releases;
 
@@ -17,11 +18,11 @@ endpoints! {
     tag "deployments";
 
     /// Lists releases, newest first
-    RELEASE_LIST = GET "/v1/apps/{app}/releases" => releases_of,
+    RELEASE_LIST => releases_of,
         Named(Read, App), query<List>, list<Release>;
 
     /// Reads a release
-    RELEASE_GET = GET "/v1/apps/{app}/releases/{number}" => release,
+    RELEASE_GET => release,
         Named(Read, App), query<Read>, answer<Release>;
 }
 
@@ -32,7 +33,7 @@ async fn releases_of(app: App, Path(name): Path<String>, Params(which): Params<L
         let rows = listing
             .items
             .into_iter()
-            .map(|(number, row)| Release::new(&name, number, row));
+            .map(|(number, row)| wire_release(&name, number, row));
         Ok((rows.collect(), listing.next.map(|number| number.0)))
     })
     .await
@@ -41,7 +42,7 @@ async fn releases_of(app: App, Path(name): Path<String>, Params(which): Params<L
 async fn release(app: App, Path(of): Path<(String, String)>, Params(read): Params<Read>) -> Answer {
     one_of(&app, "release", of, read.fresh, |view, name, number| {
         let number = releases::Number(number);
-        Ok(releases::get(view, name, number)?.map(|row| Release::new(name, number, row)))
+        Ok(releases::get(view, name, number)?.map(|row| wire_release(name, number, row)))
     })
     .await
 }

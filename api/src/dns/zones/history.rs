@@ -1,7 +1,7 @@
 //! Zones in `diff` and `revert`: changed records, and the state that manifests do not declare.
 
 use super::routes::written;
-use crate::secrets::with_vault;
+use crate::secrets::routes::with_vault;
 use crate::server::app::App;
 use crate::server::problem::Problem;
 use crate::wire::manifest::Difference;

@@ -1,17 +1,19 @@
 //! `/v1/zones/ZONE/signing`, `/v1/zones/ZONE/origin` and `/v1/dns-keys`.
 
-use super::keys_wire::{Key, KeySecret, Origin, SetKey, Sign, named};
+use super::convert::name;
+use super::convert_keys::{algorithm_number, follow_command, named, set_key_command};
 use super::routes::{check_free, missing};
-use super::wire::name;
-use crate::endpoint::endpoints;
-use crate::secrets::{keep, with_vault};
+use crate::convert::{Convert, ConvertFrom};
+use crate::secrets::routes::{keep, with_vault};
 use crate::server::access::{Kind, forbidden};
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::problem::{Coded, Problem, SECRET_UNREADABLE};
 use crate::server::request::{Call, Conditional, Fresh, Json, Params, Path};
+use crate::wire::zones::{Key, KeySecret, Origin, SetKey, Sign};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onward_access::{DnsSeed, tsig_secret};
@@ -24,43 +26,43 @@ endpoints! {
     tag "services", and super::query::routes;
 
     /// Signs a zone with DNSSEC
-    ZONE_SIGN = PUT "/v1/zones/{zone}/signing" => sign,
+    ZONE_SIGN => sign,
         Named(Write, Zone), writes_if_match, body<Sign>, done;
 
     /// Begins to unsign a zone, or finishes that once the parent zone has removed its `DS` records
-    ZONE_UNSIGN = DELETE "/v1/zones/{zone}/signing" => unsign,
+    ZONE_UNSIGN => unsign,
         Named(Write, Zone), writes_if_match, done;
 
     /// Begins a key rollover of a zone, or finishes it once the parent zone has the new `DS` record
-    ZONE_ROLL_KEY = POST "/v1/zones/{zone}/signing/roll" => roll,
+    ZONE_ROLL_KEY => roll,
         Named(Write, Zone), writes_if_match, done;
 
     /// Reads the primary servers of a secondary zone
-    ZONE_ORIGIN = GET "/v1/zones/{zone}/origin" => get_origin,
+    ZONE_ORIGIN => get_origin,
         Named(Read, Zone), query<Read>, answer<Origin>;
 
     /// Makes a zone a secondary of other name servers
-    ZONE_FOLLOW = PUT "/v1/zones/{zone}/origin" => follow,
+    ZONE_FOLLOW => follow,
         Named(Write, Zone), writes_if_match, body<Origin>, done;
 
     /// Makes a secondary zone a primary one, with its current records
-    ZONE_UNFOLLOW = DELETE "/v1/zones/{zone}/origin" => unfollow,
+    ZONE_UNFOLLOW => unfollow,
         Named(Write, Zone), writes_if_match, done;
 
     /// Lists TSIG keys
-    DNS_KEY_LIST = GET "/v1/dns-keys" => list_keys,
+    DNS_KEY_LIST => list_keys,
         All(Read, Zone), query<List>, list<Key>;
 
     /// Creates or updates a TSIG key
-    DNS_KEY_SET = PUT "/v1/dns-keys/{key}" => set_key,
+    DNS_KEY_SET => set_key,
         All(Write, Zone), writes, body<SetKey>, done;
 
     /// Deletes a TSIG key
-    DNS_KEY_REMOVE = DELETE "/v1/dns-keys/{key}" => remove_key,
+    DNS_KEY_REMOVE => remove_key,
         All(Write, Zone), writes, done;
 
     /// Reads the secret of a TSIG key
-    DNS_KEY_SECRET = GET "/v1/dns-keys/{key}/secret" => key_secret,
+    DNS_KEY_SECRET => key_secret,
         All(Write, Zone), answer<KeySecret>;
 }
 
@@ -120,17 +122,20 @@ async fn sign(
         .signing
         .as_ref()
         .map_or(Vec::new(), |signing| signing.keys.clone());
-    if !keys.iter().any(|key| key.algorithm == algorithm.number()) {
+    if !keys
+        .iter()
+        .any(|key| key.algorithm == algorithm_number(algorithm))
+    {
         let stage = if keys.is_empty() {
             Stage::Present
         } else {
             Stage::New
         };
-        keys.extend(new_key(&seed, &zone, &keys, algorithm.number(), stage));
+        keys.extend(new_key(&seed, &zone, &keys, algorithm_number(algorithm), stage));
     }
     let denial = match denial {
-        super::keys_wire::Denial::Nsec => Denial::Nsec,
-        super::keys_wire::Denial::Nsec3 => Denial::Nsec3,
+        crate::wire::zones::Denial::Nsec => Denial::Nsec,
+        crate::wire::zones::Denial::Nsec3 => Denial::Nsec3,
     };
     propose(&app, call, (zone, found), denial, keys, expect).await
 }
@@ -202,7 +207,7 @@ async fn get_origin(app: App, Path(zone): Path<String>, Params(read): Params<Rea
         let refusal = zones::Refusal::NoCopy { zone: zone.clone() };
         refusal.code().because(refusal.to_string())
     };
-    found.or_else(refusal)?.map(Origin::from).answer()
+    found.or_else(refusal)?.map(Origin::convert_from).answer()
 }
 
 async fn follow(
@@ -213,7 +218,7 @@ async fn follow(
 ) -> Answer {
     let zone = name(&zone)?;
     check_free(&app, &zone)?;
-    let command = origin.command(zone)?;
+    let command = follow_command(&origin, zone)?;
     app.propose(call, AnyCommand::Zones(command)).await?.answer()
 }
 
@@ -235,7 +240,7 @@ async fn list_keys(app: App, Params(List { fresh, page: which }): Params<List>) 
     listing
         .map(|listing| {
             let next = listing.next.map(|name| KEYS.cursor(name.to_string().as_bytes()));
-            page(listing.items, next, Key::from)
+            page(listing.items, next, Key::convert_from)
         })
         .answer()
 }
@@ -249,7 +254,7 @@ async fn set_key(app: App, Path(key): Path<String>, call: Call, Json(set): Json<
             return Err(forbidden(&app.session, (Kind::Secret, name.into())));
         }
     }
-    let command = set.command(named("key", &key)?)?;
+    let command = set_key_command(set, named("key", &key)?)?;
     // Without the seed, the key could not sign.
     seed(&app).await?;
     app.propose(call, AnyCommand::Zones(command)).await?.answer()
@@ -287,7 +292,7 @@ async fn key_secret(app: App, Path(key): Path<String>) -> Answer {
     found
         .map(|row| KeySecret {
             name: name.to_string(),
-            algorithm: row.hmac.into(),
+            algorithm: row.hmac.convert(),
             secret: STANDARD.encode(secret),
         })
         .answer()

@@ -1,11 +1,12 @@
 //! Zones in manifests.
 
+use super::convert::name;
 use super::master;
 use super::routes::written;
-use super::wire::{Spec, name};
-use crate::manifest::{EXPORT_BYTES_MAX, Kind, PAGE_ROWS, TooMuch};
+use crate::kinds::{EXPORT_BYTES_MAX, Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
 use crate::wire::Invalid;
+use crate::wire::zones::Spec;
 use onward_statemachine::dns::zones::{self, Name, RrsetKey, Set, kind, serial_of, with_serial_of};
 use onward_statemachine::{Command, Fault, Revision, View};
 

@@ -1,30 +1,28 @@
 //! Zones of DNS: `/v1/zones`.
 
-mod client;
+mod convert;
+mod convert_keys;
 pub(crate) mod history;
 mod import;
 mod keys;
-mod keys_wire;
 mod manifest;
 mod master;
-mod names;
 mod plan;
 mod query;
 mod routes;
-pub mod wire;
 
-use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life, named, shown, whole};
+use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
-use onward_statemachine::dns::zones::{self, Event as Happening, Name};
+use crate::subjects::{AffectedObjects, HistoryObject, Life, Subject, Zone, named, whole};
+use crate::wire::zones as wire;
+use onward_statemachine::dns::zones::{self, Event as Happening};
 use onward_statemachine::{Event as Logged, Fault, View};
 pub(crate) use routes::routes;
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::Event;
 
 codes!(zones::Refusal {
     NotFound => 404 "zone_not_found",
@@ -60,10 +58,6 @@ impl AffectedObjects for Happening {
     }
 }
 
-/// A zone, by its name.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Zone(pub(crate) Name);
-
 impl HistoryObject for Zone {
     const FORM: &'static str = "zone/NAME";
 
@@ -83,6 +77,6 @@ impl HistoryObject for Zone {
         Ok(zones::get(view, &self.0)?.map(|zone| whole(zone.created, zone.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        Ok(zones::get(view, &self.0)?.map(|zone| shown(&wire::Zone::from((self.0.clone(), zone)))))
+        Ok(zones::get(view, &self.0)?.map(|zone| shown(&wire::Zone::convert_from((self.0.clone(), zone)))))
     }
 }

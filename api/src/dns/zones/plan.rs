@@ -1,11 +1,11 @@
 //! Plans a change of records: what would be stored, and what it would replace.
 
 use super::master;
-use super::names::AmbiguousTarget;
 use super::routes::missing;
-use super::wire::{Change, Records, RecordsChange, RecordsPlan};
+use crate::convert::{ConvertFrom, TryConvertFrom};
 use crate::manifest::tried;
 use crate::server::problem::{self, Problem};
+use crate::wire::zones::{AmbiguousTarget, Change, Records, RecordsChange, RecordsPlan};
 use onward_statemachine::dns::zones::{self, Command, Name, Node, RrsetKey, Sets};
 use onward_statemachine::{Command as AnyCommand, Fault, Outcome, View};
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ pub(super) fn plan(
         zone: zone.to_string(),
         records: records.clone(),
     };
-    let command = match Command::try_from(change) {
+    let command = match Command::try_convert_from(change) {
         Ok(command) => command,
         Err(invalid) => return Ok(Err(invalid.into())),
     };
@@ -76,7 +76,7 @@ fn qualify_targets(view: &dyn View, zone: &Name, records: &mut [Records]) -> Res
 fn stored(view: &dyn View, zone: &Name, key: &RrsetKey) -> Result<Option<Records>, Fault> {
     let (name, kind) = key;
     let set = sets_at(view, zone, name)?.remove(kind);
-    Ok(set.map(|set| Records::from((key.clone(), set))))
+    Ok(set.map(|set| Records::convert_from((key.clone(), set))))
 }
 
 fn sets_at(view: &dyn View, zone: &Name, name: &Name) -> Result<Sets, Fault> {

@@ -1,14 +1,15 @@
 //! `/v1/dns/query`: explains this node's answer to a DNS query.
 
-use super::keys_wire::named;
+use super::convert_keys::named;
 use super::master;
-use super::wire::{Explained, Query, Question, Recent, Records};
-use crate::endpoint::endpoints;
+use crate::convert::{ConvertFrom, time};
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::problem::NOT_READY;
 use crate::server::request::{Fresh, Json};
-use crate::wire::{Invalid, time};
+use crate::wire::Invalid;
+use crate::wire::zones::{Explained, Query, Question, Recent, Records};
 use onward_node::RecentQuery;
 use onward_statemachine::Millis;
 use std::net::{IpAddr, Ipv4Addr};
@@ -17,11 +18,11 @@ endpoints! {
     tag "services";
 
     /// Explains this node's answer to a DNS query
-    DNS_QUERY = POST "/v1/dns/query" => query,
+    DNS_QUERY => query,
         All(Read, Zone), body<Question>, answer<Explained>;
 
     /// Lists a sample of this node's recent DNS queries, newest first
-    DNS_RECENT = GET "/v1/dns/recent" => recent,
+    DNS_RECENT => recent,
         All(Read, Zone), answer<Recent>;
 }
 
@@ -62,7 +63,7 @@ async fn query(app: App, Json(Question { name, kind, client }): Json<Question>) 
     let found = names.explain(name, kind, client).await;
     let records = |sets: Vec<_>| {
         let sets = sets.into_iter();
-        sets.map(|(name, kind, set)| Records::from(((name, kind), set)))
+        sets.map(|(name, kind, set)| Records::convert_from(((name, kind), set)))
             .collect()
     };
     let explained = Explained {

@@ -1,17 +1,19 @@
 //! `/v1/zones`.
 
+use super::convert::name;
 use super::import::import;
 use super::master;
-use super::wire::{Change, Changes, Difference, Records, RecordsPlan, Text, Zone, name};
-use crate::endpoint::endpoints;
+use crate::convert::{ConvertFrom, TryConvertFrom};
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, ReadResult, page};
 use crate::server::app::App;
 use crate::server::cursor::{self, List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{self, List, Read, query};
 use crate::server::problem::{Coded, Problem, QUERY_INVALID, ZONE_RESERVED};
 use crate::server::request::{Conditional, Fresh, Json, LargeJson, Params, Path, TextOr};
 use crate::wire::Invalid;
+use crate::wire::zones::{Change, Changes, Difference, Records, RecordsPlan, Text, Zone};
 use onward_statemachine::dns::zones::{self, Command, Content, Name, Node, RrsetKey, Set, kind};
 use onward_statemachine::{Command as AnyCommand, Fault, Page, View, every};
 use std::borrow::Cow;
@@ -26,35 +28,35 @@ endpoints! {
     tag "services", and super::keys::routes;
 
     /// Lists DNS zones
-    ZONE_LIST = GET "/v1/zones" => list,
+    ZONE_LIST => list,
         Some(Read, Zone), query<List>, list<Zone>;
 
     /// Reads a zone without its records
-    ZONE_GET = GET "/v1/zones/{zone}" => get,
+    ZONE_GET => get,
         Named(Read, Zone), query<Read>, answer<Zone>;
 
     /// Creates or replaces a zone from a master file
-    ZONE_REPLACE = PUT "/v1/zones/{zone}" => replace,
+    ZONE_REPLACE => replace,
         Named(Write, Zone), query<Import>, writes_if_match, body<Text>, body_bytes, done;
 
     /// Removes a zone with all of its records
-    ZONE_REMOVE = DELETE "/v1/zones/{zone}" => remove,
+    ZONE_REMOVE => remove,
         Named(Write, Zone), writes_if_match, done;
 
     /// Compares a zone with a master file
-    ZONE_DIFF = POST "/v1/zones/{zone}/diff" => diff,
+    ZONE_DIFF => diff,
         Named(Read, Zone), query<Read>, body<Text>, answer<Difference>;
 
     /// Lists the records of a zone, without its start of authority
-    ZONE_RECORDS = GET "/v1/zones/{zone}/records" => list_records,
+    ZONE_RECORDS => list_records,
         Named(Read, Zone), query<WhichRecords>, list<Records>;
 
     /// Changes records of a zone
-    ZONE_CHANGE = POST "/v1/zones/{zone}/records" => change,
+    ZONE_CHANGE => change,
         Named(Write, Zone), writes_if_match, body<Changes>, done;
 
     /// Shows what a change of records would store, or fails as the change would
-    ZONE_PLAN = POST "/v1/zones/{zone}/records/plan" => plan,
+    ZONE_PLAN => plan,
         Named(Read, Zone), query<Read>, body<Changes>, answer<RecordsPlan>;
 }
 
@@ -75,7 +77,7 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
     listing
         .map(|listing| {
             let next = listing.next.map(|name| ZONES.cursor(name.to_string().as_bytes()));
-            page(listing.items, next, Zone::from)
+            page(listing.items, next, Zone::convert_from)
         })
         .answer()
 }
@@ -91,7 +93,7 @@ async fn get(app: App, Path(zone): Path<String>, Params(read): Params<Read>) -> 
     let found = app.read(read.fresh, |view| zones::get(view, &zone)).await?;
     found
         .or_else(|| missing(&zone))?
-        .map(|found| Zone::from((zone, found)))
+        .map(|found| Zone::convert_from((zone, found)))
         .answer()
 }
 
@@ -141,7 +143,7 @@ async fn list_records(app: App, Path(zone): Path<String>, Params(query): Params<
         .map(|listing| {
             let next = listing.next;
             let next = next.map(|(name, kind)| RECORDS.cursor(format!("{kind} {name}").as_bytes()));
-            page(listing.items, next, Records::from)
+            page(listing.items, next, Records::convert_from)
         })
         .answer()
 }
@@ -227,7 +229,7 @@ async fn change(
     Conditional { call, expect }: Conditional,
     Json(Changes { records }): Json<Changes>,
 ) -> Answer {
-    let mut command = Command::try_from(Change { zone, records })?;
+    let mut command = Command::try_convert_from(Change { zone, records })?;
     if let Command::Change { expect: expected, .. } = &mut command {
         *expected = expect;
     }

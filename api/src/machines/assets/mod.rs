@@ -1,13 +1,13 @@
 //! Assets: `/v1/assets`.
 
-mod client;
+mod convert;
 mod routes;
-pub mod wire;
 
-use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life, named, shown, whole};
+use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
+use crate::subjects::{AffectedObjects, AssetName, HistoryObject, Life, Subject, named, whole};
+use crate::wire::assets as wire;
 use onward_statemachine::machines::assets::{self, Event as Happening};
 use onward_statemachine::{Event as Logged, Fault, View};
 pub(crate) use routes::routes;
@@ -15,7 +15,6 @@ use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::Event;
 
 codes!(assets::Refusal {
     Name => 400 "asset_name",
@@ -35,19 +34,15 @@ codes!(assets::Refusal {
 
 impl AffectedObjects for Happening {
     fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
-        found.insert(Subject::Asset(Name(self.name().to_owned())));
+        found.insert(Subject::Asset(AssetName(self.name().to_owned())));
     }
 }
 
-/// The name of an asset.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Name(String);
-
-impl HistoryObject for Name {
+impl HistoryObject for AssetName {
     const FORM: &'static str = "asset/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
-        Ok(named(text, "asset").map(Name))
+        Ok(named(text, "asset").map(AssetName))
     }
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "asset/{}", self.0)
@@ -62,7 +57,8 @@ impl HistoryObject for Name {
         Ok(assets::get(view, &self.0)?.map(|asset| whole(asset.created, asset.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        Ok(assets::get(view, &self.0)?.map(|asset| shown(&wire::Asset::from((self.0.clone(), asset)))))
+        Ok(assets::get(view, &self.0)?
+            .map(|asset| shown(&wire::Asset::convert_from((self.0.clone(), asset)))))
     }
 }
 

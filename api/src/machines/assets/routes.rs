@@ -1,15 +1,18 @@
 //! `/v1/assets`.
 
-use super::wire::{Asset, Files, Put, Release};
-use super::{Name, files as files_of};
-use crate::endpoint::endpoints;
+use super::convert::release_command;
+use super::files as files_of;
+use crate::convert::{Convert, ConvertFrom};
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{CursorKey, List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::problem::Coded;
 use crate::server::request::{Call, Fresh, Json, Params, Path};
+use crate::subjects::AssetName;
+use crate::wire::assets::{Asset, Files, Put, Release};
 use onward_statemachine::machines::assets::{self, Command};
 use onward_statemachine::{Command as AnyCommand, Page, Reply, Stop, files};
 use std::borrow::Cow;
@@ -20,52 +23,52 @@ endpoints! {
     tag "machines";
 
     /// Lists boot assets with their versions
-    ASSET_LIST = GET "/v1/assets" => list,
+    ASSET_LIST => list,
         Some(Read, File), query<List>, list<Asset>;
 
     /// Reads an asset with its versions
-    ASSET_GET = GET "/v1/assets/{name}" => get,
+    ASSET_GET => get,
         Some(Read, File), query<Read>, answer<Asset>;
 
     /// Creates a version of an asset from uploaded files
-    ASSET_PUT = PUT "/v1/assets/{name}/versions/{version}" => put,
+    ASSET_PUT => put,
         Some(Write, File), writes, body<Files>, done;
 
     /// Removes a version of an asset with its files
-    ASSET_REMOVE = DELETE "/v1/assets/{name}/versions/{version}" => remove,
+    ASSET_REMOVE => remove,
         Some(Write, File), writes, done;
 
     /// Releases a version of an asset to all machines, or to some first
-    ASSET_RELEASE = POST "/v1/assets/{name}/release" => release,
+    ASSET_RELEASE => release,
         Some(Write, File), writes, body<Release>, done;
 
     /// Ends the trial of an asset's version, or returns to the previous version
-    ASSET_ROLL_BACK = POST "/v1/assets/{name}/rollback" => roll_back,
+    ASSET_ROLL_BACK => roll_back,
         Some(Write, File), writes, done;
 }
 
 async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
-    let after = ASSETS.text(which.cursor.as_deref())?.map(Name);
+    let after = ASSETS.text(which.cursor.as_deref())?.map(AssetName);
     let listing = app
         .read(fresh, |view| {
-            let read = |after: Option<&Name>| {
+            let read = |after: Option<&AssetName>| {
                 let Page { items, next } = assets::list(view, after.map(|name| &name.0), which.limit)?;
-                let next = next.map(Name);
+                let next = next.map(AssetName);
                 Ok(Page { items, next })
             };
-            visible(view, Kind::File, after, read, |(name, _)| Name(name.clone()))
+            visible(view, Kind::File, after, read, |(name, _)| AssetName(name.clone()))
         })
         .await?;
     listing
         .map(|listing| {
             let next = listing.next.map(|name| ASSETS.cursor(name.0.as_bytes()));
-            page(listing.items, next, Asset::from)
+            page(listing.items, next, Asset::convert_from)
         })
         .answer()
 }
 
 /// An asset is visible to callers who may read its files.
-impl CursorKey for Name {
+impl CursorKey for AssetName {
     fn name(&self) -> Cow<'_, [u8]> {
         files_of(&self.0).into_bytes().into()
     }
@@ -82,7 +85,7 @@ async fn get(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> 
         let refusal = assets::Refusal::NotFound { name: name.clone() };
         refusal.code().because(refusal.to_string())
     })?;
-    found.map(|asset| Asset::from((name, asset))).answer()
+    found.map(|asset| Asset::convert_from((name, asset))).answer()
 }
 
 async fn put(
@@ -92,7 +95,9 @@ async fn put(
     Json(Files { files }): Json<Files>,
 ) -> Answer {
     let put = Put { name, version, files };
-    app.propose(call, AnyCommand::Assets(put.into())).await?.answer()
+    app.propose(call, AnyCommand::Assets(put.convert()))
+        .await?
+        .answer()
 }
 
 async fn remove(app: App, Path((name, version)): Path<(String, String)>, call: Call) -> Answer {
@@ -129,7 +134,7 @@ async fn remove(app: App, Path((name, version)): Path<(String, String)>, call: C
 }
 
 async fn release(app: App, Path(name): Path<String>, call: Call, Json(release): Json<Release>) -> Answer {
-    let command = release.command(name)?;
+    let command = release_command(release, name)?;
     app.propose(call, AnyCommand::Assets(command)).await?.answer()
 }
 

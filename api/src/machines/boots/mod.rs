@@ -1,22 +1,21 @@
 //! Boots of machines, which let them fetch documents with secrets.
 
-pub mod wire;
+mod convert;
 
-use super::names;
-use crate::areas::Subject;
-use crate::client::{Client, Done};
-use crate::endpoint::endpoints;
-use crate::history::AffectedObjects;
+use crate::convert::Convert;
+use crate::machines::names;
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::problem::codes;
 use crate::server::request::{Call, Json, Path};
+use crate::subjects::{AffectedObjects, Subject};
+use crate::wire::boots as wire;
+use crate::wire::boots::{Once, OnceOf};
 use onward_statemachine::Command;
 use onward_statemachine::machines::boots;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-pub(crate) use wire::Event;
-use wire::{Once, OnceOf};
 
 codes!(boots::Refusal {
     NotFound => 404 "boot_machine_not_found",
@@ -42,15 +41,15 @@ endpoints! {
     tag "machines";
 
     /// Announces a boot: for an hour, the machine may fetch each document with secrets once
-    BOOT_ANNOUNCE = POST "/v1/machines/{serial}/boot" => announce,
+    BOOT_ANNOUNCE => announce,
         Named(Write, Machine), writes, done;
 
     /// Overrides a boot document of a machine for its next request
-    BOOT_ONCE_SET = PUT "/v1/machines/{serial}/boot/{document}" => set_once,
+    BOOT_ONCE_SET => set_once,
         Named(Write, Machine), writes, body<Once>, done;
 
     /// Removes the one-time override of a machine's boot document
-    BOOT_ONCE_CLEAR = DELETE "/v1/machines/{serial}/boot/{document}" => clear_once,
+    BOOT_ONCE_CLEAR => clear_once,
         Named(Write, Machine), writes, done;
 }
 
@@ -65,7 +64,7 @@ async fn set_once(
         document,
         body: Some(body),
     };
-    app.propose(call, Command::Boots(once.try_into()?))
+    app.propose(call, Command::Boots(once.try_convert()?))
         .await?
         .answer()
 }
@@ -76,31 +75,13 @@ async fn clear_once(app: App, Path((serial, document)): Path<(String, String)>, 
         document,
         body: None,
     };
-    app.propose(call, Command::Boots(once.try_into()?))
+    app.propose(call, Command::Boots(once.try_convert()?))
         .await?
         .answer()
 }
 
 async fn announce(app: App, Path(serial): Path<String>, call: Call) -> Answer {
     let serial = names::serial(&app, &serial).await?.0;
-    let command = wire::Announce { serial }.into();
+    let command = wire::Announce { serial }.convert();
     app.propose(call, Command::Boots(command)).await?.answer()
-}
-
-/// Boots.
-impl Client {
-    /// Announces a boot: for an hour, the machine may fetch each document with secrets once.
-    pub async fn boot_announce(&self, serial: &str) -> Done {
-        self.call(BOOT_ANNOUNCE.with(&[&serial])?).await
-    }
-
-    /// Overrides a boot document (`ipxe`, `ignition`, `user-data`, `meta-data` or `network-config`) with the template
-    /// `body` for the machine's next request; `None` removes the override.
-    pub async fn boot_once(&self, serial: &str, document: &str, body: Option<String>) -> Done {
-        let call = match body {
-            Some(body) => BOOT_ONCE_SET.with(&[&serial, &document])?.json(&Once { body }),
-            None => BOOT_ONCE_CLEAR.with(&[&serial, &document])?,
-        };
-        self.call(call).await
-    }
 }

@@ -1,13 +1,15 @@
 //! The address plan in manifests.
 
-use super::wire::AddressPlan;
-use crate::manifest::{Kind, TooMuch};
-use crate::server::access;
+use crate::convert::Convert;
+use crate::kinds::{self, TooMuch};
+use crate::server::access::{self, Kind};
 use crate::wire::Invalid;
-use onward_statemachine::machines::ipam;
+use crate::wire::ipam::AddressPlan;
+use onward_access::AuthorizedView;
+use onward_statemachine::machines::{ipam, registry};
 use onward_statemachine::{Command, Fault, Revision, View};
 
-impl Kind for AddressPlan {
+impl kinds::Kind for AddressPlan {
     type Desired = ipam::AddressPlan;
     const OF: access::Kind = access::Kind::AddressPlan;
 
@@ -19,13 +21,13 @@ impl Kind for AddressPlan {
         Ok(String::new())
     }
     fn wanted(self) -> Result<Self::Desired, Invalid> {
-        self.try_into()
+        self.try_convert()
     }
     fn present(_wanted: &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
-        Ok(ipam::plan(view)?.map(|stored| (stored.plan.into(), stored.modified)))
+        Ok(ipam::plan(view)?.map(|stored| (stored.plan.convert(), stored.modified)))
     }
     fn shown(wanted: &Self::Desired, _present: Option<&Self>) -> Self {
-        wanted.clone().into()
+        wanted.clone().convert()
     }
     fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
         let set = |(plan, modified)| {
@@ -36,8 +38,32 @@ impl Kind for AddressPlan {
     }
     fn all(view: &dyn View, _prefix: &[u8]) -> Result<Result<Vec<Self>, TooMuch>, Fault> {
         Ok(Ok(ipam::plan(view)?
-            .map(|stored| stored.plan.into())
+            .map(|stored| stored.plan.convert())
             .into_iter()
             .collect()))
     }
+}
+
+/// A line for each machine that `command` would give another index, if it sets the plan.
+pub(crate) fn moves(view: &AuthorizedView<'_>, command: &Command) -> Result<Vec<String>, Fault> {
+    let Command::Ipam(ipam::Command::SetPlan { plan, .. }) = command else {
+        return Ok(Vec::new());
+    };
+    let mut moves = registry::moves(view, plan)?;
+    moves.retain(|(machine, _)| view.may_read(Kind::Machine, machine.serial.0.as_bytes()));
+    let line = |(before, after): &(registry::Machine, registry::Machine)| {
+        let address = after
+            .addresses
+            .first()
+            .map(|own| format!(", and gets {}", own.ip));
+        format!(
+            "machine `{}` moves from index {} to {} of rack {}{}",
+            before.serial,
+            before.index,
+            after.index,
+            after.rack,
+            address.unwrap_or_default()
+        )
+    };
+    Ok(moves.iter().map(line).collect())
 }

@@ -1,23 +1,21 @@
 //! The address plan.
 
-mod client;
-mod manifest;
+mod convert;
+pub(crate) mod manifest;
 mod routes;
-pub mod wire;
 
-use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life, shown, whole};
+use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
-use onward_access::AuthorizedView;
-use onward_statemachine::machines::{ipam, registry};
-use onward_statemachine::{Command, Event as Logged, Fault, View};
+use crate::subjects::{AffectedObjects, HistoryObject, Life, Subject, ThePlan, whole};
+use crate::wire::ipam as wire;
+use onward_statemachine::machines::ipam;
+use onward_statemachine::{Event as Logged, Fault, View};
 pub(crate) use routes::routes;
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::Event;
 
 codes!(ipam::Refusal {
     Unsound => 400 "address_plan_unsound",
@@ -27,39 +25,11 @@ codes!(ipam::Refusal {
     Unsuited => 409 "address_plan_unsuited",
 });
 
-/// A line for each machine that `command` would give another index, if it sets the plan.
-pub(crate) fn moves(view: &AuthorizedView<'_>, command: &Command) -> Result<Vec<String>, Fault> {
-    let Command::Ipam(ipam::Command::SetPlan { plan, .. }) = command else {
-        return Ok(Vec::new());
-    };
-    let mut moves = registry::moves(view, plan)?;
-    moves.retain(|(machine, _)| view.may_read(Kind::Machine, machine.serial.0.as_bytes()));
-    let line = |(before, after): &(registry::Machine, registry::Machine)| {
-        let address = after
-            .addresses
-            .first()
-            .map(|own| format!(", and gets {}", own.ip));
-        format!(
-            "machine `{}` moves from index {} to {} of rack {}{}",
-            before.serial,
-            before.index,
-            after.index,
-            after.rack,
-            address.unwrap_or_default()
-        )
-    };
-    Ok(moves.iter().map(line).collect())
-}
-
 impl AffectedObjects for ipam::Event {
     fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.insert(Subject::AddressPlan(ThePlan));
     }
 }
-
-/// The only address plan.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ThePlan;
 
 impl HistoryObject for ThePlan {
     const FORM: &'static str = "address_plan";
@@ -80,6 +50,6 @@ impl HistoryObject for ThePlan {
         Ok(ipam::plan(view)?.map(|plan| whole(plan.created, plan.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        Ok(ipam::plan(view)?.map(|row| shown(&wire::StoredPlan::from(row))))
+        Ok(ipam::plan(view)?.map(|row| shown(&wire::StoredPlan::convert_from(row))))
     }
 }

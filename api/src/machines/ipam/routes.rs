@@ -1,12 +1,13 @@
 //! `/v1/address-plan`.
 
-use super::wire::{AddressPlan, StoredPlan};
-use crate::endpoint::endpoints;
+use crate::convert::{Convert, ConvertFrom};
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
 use crate::server::problem::NOT_FOUND;
 use crate::server::request::{Conditional, Json, Params};
+use crate::wire::ipam::{AddressPlan, StoredPlan};
 use onward_statemachine::Command as AnyCommand;
 use onward_statemachine::machines::ipam;
 
@@ -14,22 +15,22 @@ endpoints! {
     tag "machines";
 
     /// Reads the address plan
-    ADDRESS_PLAN_GET = GET "/v1/address-plan" => plan,
+    ADDRESS_PLAN_GET => plan,
         Only(Read, AddressPlan), query<Read>, answer<StoredPlan>;
 
     /// Sets the address plan
-    ADDRESS_PLAN_SET = PUT "/v1/address-plan" => set_plan,
+    ADDRESS_PLAN_SET => set_plan,
         Only(Write, AddressPlan), writes_if_match, body<AddressPlan>, done;
 
     /// Deletes the address plan
-    ADDRESS_PLAN_CLEAR = DELETE "/v1/address-plan" => clear_plan,
+    ADDRESS_PLAN_CLEAR => clear_plan,
         Only(Write, AddressPlan), writes_if_match, done;
 }
 
 async fn plan(app: App, Params(read): Params<Read>) -> Answer {
     let found = app.read(read.fresh, |view| ipam::plan(view)).await?;
     let found = found.or_else(|| NOT_FOUND.because("there is no address plan"))?;
-    found.map(StoredPlan::from).answer()
+    found.map(StoredPlan::convert_from).answer()
 }
 
 async fn set_plan(
@@ -37,7 +38,7 @@ async fn set_plan(
     Conditional { call, expect }: Conditional,
     Json(plan): Json<AddressPlan>,
 ) -> Answer {
-    let plan = plan.try_into()?;
+    let plan = plan.try_convert()?;
     app.propose(call, AnyCommand::Ipam(ipam::Command::SetPlan { plan, expect }))
         .await?
         .answer()

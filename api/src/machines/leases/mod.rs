@@ -1,24 +1,21 @@
 //! DHCP leases of unregistered machines: `/v1/leases`.
 
-pub mod wire;
+mod convert;
 
-use crate::areas::Subject;
-use crate::client::{Client, Done, List as Listed, Paging};
-use crate::endpoint::endpoints;
-use crate::history::AffectedObjects;
+use crate::convert::ConvertFrom;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
+use crate::server::endpoints::endpoints;
 use crate::server::params::List;
 use crate::server::problem::codes;
 use crate::server::request::{Call, Params, Path};
+use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::Invalid;
+use crate::wire::leases::Lease;
 use onward_statemachine::Command;
 use onward_statemachine::machines::leases;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
-pub(crate) use wire::Event;
-use wire::Lease;
 
 const LEASES: Cursors = Cursors("leases");
 
@@ -38,11 +35,11 @@ endpoints! {
     tag "machines";
 
     /// Lists the addresses that DHCP gave to machines which are not registered
-    LEASE_LIST = GET "/v1/leases" => list,
+    LEASE_LIST => list,
         All(Read, Machine), query<List>, list<Lease>;
 
     /// Returns an address that a client declined to its pool
-    LEASE_FREE = DELETE "/v1/leases/{address}" => free,
+    LEASE_FREE => free,
         All(Write, Machine), writes, done;
 }
 
@@ -57,7 +54,7 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
             let next = listing
                 .next
                 .map(|address| LEASES.cursor(address.to_string().as_bytes()));
-            page(listing.items, next, Lease::from)
+            page(listing.items, next, Lease::convert_from)
         })
         .answer()
 }
@@ -68,17 +65,4 @@ async fn free(app: App, Path(address): Path<String>, call: Call) -> Answer {
         address: address.parse().map_err(invalid)?,
     };
     app.propose(call, Command::Leases(command)).await?.answer()
-}
-
-/// Leases.
-impl Client {
-    /// Lists the addresses that DHCP gave to machines which are not registered.
-    pub async fn lease_list(&self, page: Paging) -> Listed<Lease> {
-        self.read(LEASE_LIST.call().page(page)).await
-    }
-
-    /// Returns an address that a client declined to its pool.
-    pub async fn lease_free(&self, address: IpAddr) -> Done {
-        self.call(LEASE_FREE.with(&[&address.to_string()])?).await
-    }
 }

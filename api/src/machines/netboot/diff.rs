@@ -1,15 +1,16 @@
 //! `/v1/boot-diff`: the effect of a change on the boot documents of machines.
 
-use super::wire::{Change, Changes, Difference};
-use crate::endpoint::endpoints;
-use crate::manifest::{Manifest, draft, shown};
+use crate::manifest::routes::shown;
+use crate::manifest::{Manifest, draft};
 use crate::server::access::Kind as BuildId;
 use crate::server::answer::Answer;
 use crate::server::app::{App, BootDocument};
+use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
 use crate::server::problem;
 use crate::server::request::{LargeJson, Params};
 use crate::wire::Invalid;
+use crate::wire::netboot::{Change, Changes, Difference};
 use onward_statemachine::machines::netboot::Kind;
 use onward_statemachine::machines::registry::{self, Machine, Selector};
 use onward_statemachine::{Fault, Outcome, View};
@@ -25,7 +26,7 @@ endpoints! {
     tag "machines";
 
     /// Shows how a manifest would change the boot documents of machines
-    BOOT_DIFF = POST "/v1/boot-diff" => diff,
+    BOOT_DIFF => diff,
         Some(Read, Machine), query<Read>, body<Change>, answer<Changes>;
 }
 

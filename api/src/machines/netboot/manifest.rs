@@ -1,15 +1,17 @@
 //! Boot templates in manifests.
 
-use super::wire::Spec;
-use crate::manifest::{Kind, PAGE_ROWS, TooMuch};
+use super::convert::{parse_spec, set_command};
+use crate::convert::ConvertFrom;
+use crate::kinds::{Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
 use crate::wire::Invalid;
+use crate::wire::netboot::Spec;
 use onward_statemachine::machines::netboot::{self, Template};
 use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::{Command, Fault, Revision, View};
 
-impl From<(Template, Option<String>)> for Spec {
-    fn from((row, body): (Template, Option<String>)) -> Self {
+impl ConvertFrom<(Template, Option<String>)> for Spec {
+    fn convert_from((row, body): (Template, Option<String>)) -> Self {
         Spec {
             name: row.name,
             makes: row.kind.to_string(),
@@ -29,7 +31,7 @@ impl Kind for Spec {
         Ok(self.name.clone())
     }
     fn wanted(self) -> Result<Self::Desired, Invalid> {
-        let parsed = self.parsed()?;
+        let parsed = parse_spec(&self)?;
         let spec = Spec {
             makes: parsed.0.to_string(),
             selector: parsed.1.to_string(),
@@ -42,14 +44,15 @@ impl Kind for Spec {
         let row = netboot::get(view, &spec.name)?;
         Ok(row.map(|row| {
             let modified = row.modified;
-            (Spec::from((row, body)), modified)
+            (Spec::convert_from((row, body)), modified)
         }))
     }
     fn shown((spec, _): &Self::Desired, _present: Option<&Self>) -> Self {
         spec.clone()
     }
     fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
-        let set = |((spec, parsed), modified): (Self::Desired, Revision)| spec.set(parsed, Some(modified));
+        let set =
+            |((spec, parsed), modified): (Self::Desired, Revision)| set_command(spec, parsed, Some(modified));
         changes.into_iter().map(set).map(Command::Netboot).collect()
     }
     fn all(view: &dyn View, _prefix: &[u8]) -> Result<Result<Vec<Self>, TooMuch>, Fault> {
@@ -58,12 +61,20 @@ impl Kind for Spec {
             let listing = netboot::list(view, after.as_ref(), PAGE_ROWS)?;
             for row in listing.items {
                 let body = netboot::body(view, &row.name)?;
-                found.push(Spec::from((row, body)));
+                found.push(Spec::convert_from((row, body)));
             }
             after = listing.next;
             if after.is_none() {
                 return Ok(Ok(found));
             }
         }
+    }
+}
+
+/// The template that a command sets.
+pub(crate) fn template_set(command: &Command) -> Option<&str> {
+    match command {
+        Command::Netboot(netboot::Command::SetTemplate { name, .. }) => Some(name),
+        _ => None,
     }
 }

@@ -1,23 +1,22 @@
 //! Boot templates.
 
-mod client;
+mod convert;
 mod diff;
-mod manifest;
+pub(crate) mod manifest;
 mod routes;
-pub mod wire;
 
-use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life, named, shown, whole};
+use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
+use crate::subjects::{AffectedObjects, BootTemplateName, HistoryObject, Life, Subject, named, whole};
+use crate::wire::netboot as wire;
 use onward_statemachine::machines::netboot;
-use onward_statemachine::{Command, Event as Logged, Fault, View};
+use onward_statemachine::{Event as Logged, Fault, View};
 pub(crate) use routes::routes;
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::Event;
 
 codes!(netboot::Refusal {
     Name => 400 "boot_template_name",
@@ -28,14 +27,6 @@ codes!(netboot::Refusal {
     RevisionMismatch => 412 "boot_template_revision_mismatch",
 });
 
-/// The template that a command sets.
-pub(crate) fn template_set(command: &Command) -> Option<&str> {
-    match command {
-        Command::Netboot(netboot::Command::SetTemplate { name, .. }) => Some(name),
-        _ => None,
-    }
-}
-
 fn name(event: &netboot::Event) -> &str {
     match event {
         netboot::Event::TemplateSet { name, .. } | netboot::Event::TemplateDeleted { name } => name,
@@ -44,19 +35,15 @@ fn name(event: &netboot::Event) -> &str {
 
 impl AffectedObjects for netboot::Event {
     fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
-        found.insert(Subject::BootTemplate(Name(name(self).to_owned())));
+        found.insert(Subject::BootTemplate(BootTemplateName(name(self).to_owned())));
     }
 }
 
-/// The name of a template.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Name(pub(crate) String);
-
-impl HistoryObject for Name {
+impl HistoryObject for BootTemplateName {
     const FORM: &'static str = "boot_template/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
-        Ok(named(text, "boot_template").map(Name))
+        Ok(named(text, "boot_template").map(BootTemplateName))
     }
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "boot_template/{}", self.0)
@@ -72,6 +59,6 @@ impl HistoryObject for Name {
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
         let body = netboot::body(view, &self.0)?;
-        Ok(netboot::get(view, &self.0)?.map(|row| shown(&wire::Template::from((row, body)))))
+        Ok(netboot::get(view, &self.0)?.map(|row| shown(&wire::Template::convert_from((row, body)))))
     }
 }

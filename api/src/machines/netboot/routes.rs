@@ -1,16 +1,18 @@
 //! `/v1/boot-templates`.
 
+use super::convert::{parse_spec, set_command};
 use super::diff;
-use super::wire::{Spec, Template, Versions};
-use crate::endpoint::endpoints;
+use crate::convert::ConvertFrom;
 use crate::machines::same_name;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::problem::NOT_FOUND;
 use crate::server::request::{Conditional, Json, Params, Path};
+use crate::wire::netboot::{Spec, Template, Versions};
 use onward_statemachine::Command as AnyCommand;
 use onward_statemachine::machines::netboot;
 
@@ -20,23 +22,23 @@ endpoints! {
     tag "machines", and diff::routes;
 
     /// Lists the earlier versions of a boot template, newest first
-    BOOT_TEMPLATE_VERSIONS = GET "/v1/boot-templates/{name}/versions" => versions,
+    BOOT_TEMPLATE_VERSIONS => versions,
         Named(Read, BootTemplate), query<Read>, answer<Versions>;
 
     /// Lists boot templates, without their bodies
-    BOOT_TEMPLATE_LIST = GET "/v1/boot-templates" => templates,
+    BOOT_TEMPLATE_LIST => templates,
         Some(Read, BootTemplate), query<List>, list<Template>;
 
     /// Reads a boot template with its body
-    BOOT_TEMPLATE_GET = GET "/v1/boot-templates/{name}" => template,
+    BOOT_TEMPLATE_GET => template,
         Named(Read, BootTemplate), query<Read>, answer<Template>;
 
     /// Creates or replaces a boot template
-    BOOT_TEMPLATE_SET = PUT "/v1/boot-templates/{name}" => set_template,
+    BOOT_TEMPLATE_SET => set_template,
         Named(Write, BootTemplate), writes_if_match, body<Spec>, done;
 
     /// Deletes a boot template
-    BOOT_TEMPLATE_DELETE = DELETE "/v1/boot-templates/{name}" => delete_template,
+    BOOT_TEMPLATE_DELETE => delete_template,
         Named(Write, BootTemplate), writes_if_match, done;
 }
 
@@ -53,7 +55,9 @@ async fn templates(app: App, Params(List { fresh, page: which }): Params<List>) 
     listing
         .map(|listing| {
             let next = listing.next.map(|name| TEMPLATES.cursor(name.as_bytes()));
-            page(listing.items, next, |template| Template::from((template, None)))
+            page(listing.items, next, |template| {
+                Template::convert_from((template, None))
+            })
         })
         .answer()
 }
@@ -66,7 +70,7 @@ async fn template(app: App, Path(name): Path<String>, Params(read): Params<Read>
         })
         .await?;
     let found = found.or_else(|| NOT_FOUND.because(format!("there is no boot template `{name}`")))?;
-    found.map(Template::from).answer()
+    found.map(Template::convert_from).answer()
 }
 
 async fn versions(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
@@ -77,7 +81,7 @@ async fn versions(app: App, Path(name): Path<String>, Params(read): Params<Read>
         })
         .await?;
     let found = found.or_else(|| NOT_FOUND.because(format!("there is no boot template `{name}`")))?;
-    let template = |version: netboot::Version| Template::from((version.template, Some(version.body)));
+    let template = |version: netboot::Version| Template::convert_from((version.template, Some(version.body)));
     found
         .map(|versions| Versions {
             versions: versions.into_iter().map(template).collect(),
@@ -93,8 +97,8 @@ async fn set_template(
 ) -> Answer {
     same_name("name", &name, &spec.name)?;
     let command = {
-        let parsed = spec.parsed()?;
-        spec.set(parsed, expect)
+        let parsed = parse_spec(&spec)?;
+        set_command(spec, parsed, expect)
     };
     app.propose(call, AnyCommand::Netboot(command)).await?.answer()
 }

@@ -1,22 +1,20 @@
 //! Power of machines: `/v1/machines/{serial}/power`.
 
-pub mod wire;
+mod convert;
 
-use super::names;
-use crate::areas::Subject;
-use crate::client::{Answer as Answered, Client, Done};
-use crate::endpoint::endpoints;
-use crate::history::AffectedObjects;
+use crate::convert::{Convert, ConvertFrom};
+use crate::machines::names;
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::endpoints::endpoints;
 use crate::server::params::query;
 use crate::server::problem::{CONTROLLER_SILENT, NOT_FOUND, NOT_READY, codes};
 use crate::server::request::{Call, Fresh, Json, Params, Path};
+use crate::subjects::{AffectedObjects, Subject};
+use crate::wire::power::{Hardware, Order, OrderOf, Power};
 use onward_statemachine::Command;
 use onward_statemachine::machines::power;
 use std::collections::BTreeSet;
-pub(crate) use wire::Event;
-use wire::{Hardware, Order, OrderOf, Power};
 
 codes!(power::Refusal {
     NotFound => 404 "power_machine_not_found",
@@ -35,15 +33,15 @@ endpoints! {
     tag "machines";
 
     /// Reads identity, firmware and sensors of a machine from its management controller
-    MACHINE_HARDWARE = GET "/v1/machines/{serial}/hardware" => hardware,
+    MACHINE_HARDWARE => hardware,
         Named(Read, Machine), answer<Hardware>;
 
     /// Reads the last power order and the power state of a machine
-    POWER_GET = GET "/v1/machines/{serial}/power" => get,
+    POWER_GET => get,
         Named(Read, Machine), query<PowerQuery>, answer<Power>;
 
     /// Switches a machine on or off through its management controller
-    POWER_ORDER = POST "/v1/machines/{serial}/power" => order,
+    POWER_ORDER => order,
         Named(Write, Machine), writes, body<Order>, done;
 }
 
@@ -56,7 +54,7 @@ async fn hardware(app: App, Path(serial): Path<String>) -> Answer {
     let controllers =
         controllers.ok_or_else(|| NOT_READY.because("this node asks no management controllers"))?;
     match controllers.look(&found.value.serial).await {
-        Ok(hardware) => found.map(|_| Hardware::from(hardware)).answer(),
+        Ok(hardware) => found.map(|_| Hardware::convert_from(hardware)).answer(),
         Err(why) => Err(CONTROLLER_SILENT.because(format!("the management controller of `{serial}`: {why}"))),
     }
 }
@@ -80,12 +78,12 @@ async fn get(app: App, Path(serial): Path<String>, Params(read): Params<PowerQue
         })
         .await?;
     if read.optional == Some(true) {
-        return found.map(|power| power.map(Power::from)).answer();
+        return found.map(|power| power.map(Power::convert_from)).answer();
     }
     let what = || format!("nobody asked for anything of the power of machine `{serial}` yet");
     found
         .or_else(|| NOT_FOUND.because(what()))?
-        .map(Power::from)
+        .map(Power::convert_from)
         .answer()
 }
 
@@ -97,25 +95,7 @@ async fn order(app: App, Path(serial): Path<String>, call: Call, Json(order): Js
         boot,
         reason,
     };
-    app.propose(call, Command::Power(order.try_into()?))
+    app.propose(call, Command::Power(order.try_convert()?))
         .await?
         .answer()
-}
-
-/// Power of machines.
-impl Client {
-    /// Reads the last power order and the power state of a machine.
-    pub async fn power_get(&self, serial: &str) -> Answered<Power> {
-        self.read(POWER_GET.with(&[&serial])?).await
-    }
-
-    /// Reads identity, firmware and sensors of a machine from its management controller.
-    pub async fn machine_hardware(&self, serial: &str) -> Answered<Hardware> {
-        self.read(MACHINE_HARDWARE.with(&[&serial])?.long()).await
-    }
-
-    /// Switches a machine on or off through its management controller.
-    pub async fn power_order(&self, serial: &str, order: &Order) -> Done {
-        self.call(POWER_ORDER.with(&[&serial])?.json(order)).await
-    }
 }

@@ -1,25 +1,23 @@
 //! Machines that are seen without being registered: `/v1/discovered-machines`. The progress of a registered machine is
 //! shown with the machine.
 
-pub mod wire;
+mod convert;
 
-use crate::areas::Subject;
-use crate::client::{Client, Done, List as Listed, Paging};
-use crate::endpoint::endpoints;
-use crate::history::AffectedObjects;
+use crate::convert::{Convert, ConvertFrom, TryConvertFrom};
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
+use crate::server::endpoints::endpoints;
 use crate::server::params::List;
 use crate::server::problem::codes;
 use crate::server::request::{Call, Params, Path};
+use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::Invalid;
+use crate::wire::progress::{Discovered, Forget};
 use onward_statemachine::Command;
 use onward_statemachine::machines::progress;
 use onward_statemachine::machines::registry::MacAddress;
 use std::collections::BTreeSet;
-pub(crate) use wire::Event;
-use wire::{Discovered, Forget};
 
 const DISCOVERED: Cursors = Cursors("discovered machines");
 
@@ -35,9 +33,8 @@ impl AffectedObjects for progress::Event {
     }
 }
 
-impl TryFrom<Forget> for progress::Command {
-    type Error = Invalid;
-    fn try_from(Forget { mac }: Forget) -> Result<Self, Invalid> {
+impl TryConvertFrom<Forget> for progress::Command {
+    fn try_convert_from(Forget { mac }: Forget) -> Result<Self, Invalid> {
         let mac: Result<MacAddress, _> = mac.parse();
         let mac = mac.map_err(|error| Invalid::new("mac", error.to_string()))?;
         Ok(progress::Command::Forget { mac })
@@ -48,11 +45,11 @@ endpoints! {
     tag "machines";
 
     /// Lists machines that were seen and are not registered
-    DISCOVERED_LIST = GET "/v1/discovered-machines" => list,
+    DISCOVERED_LIST => list,
         All(Read, Machine), query<List>, list<Discovered>;
 
     /// Forgets a machine that was discovered, until it is seen again
-    DISCOVERED_FORGET = DELETE "/v1/discovered-machines/{mac}" => forget,
+    DISCOVERED_FORGET => forget,
         All(Write, Machine), writes, done;
 }
 
@@ -67,25 +64,12 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
             let next = listing
                 .next
                 .map(|mac| DISCOVERED.cursor(mac.to_string().as_bytes()));
-            page(listing.items, next, Discovered::from)
+            page(listing.items, next, Discovered::convert_from)
         })
         .answer()
 }
 
 async fn forget(app: App, Path(mac): Path<String>, call: Call) -> Answer {
-    let command = Forget { mac }.try_into()?;
+    let command = Forget { mac }.try_convert()?;
     app.propose(call, Command::Progress(command)).await?.answer()
-}
-
-/// Machines that are not registered.
-impl Client {
-    /// Lists machines that were seen and are not registered.
-    pub async fn discovered_list(&self, page: Paging) -> Listed<Discovered> {
-        self.read(DISCOVERED_LIST.call().page(page)).await
-    }
-
-    /// Forgets a machine that was discovered, until it is seen again.
-    pub async fn discovered_forget(&self, mac: &str) -> Done {
-        self.call(DISCOVERED_FORGET.with(&[&mac])?).await
-    }
 }

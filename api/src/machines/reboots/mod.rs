@@ -1,24 +1,23 @@
 //! Rounds of reboots: `/v1/reboots`.
 
-pub mod wire;
+mod convert;
 
-use super::names;
-use crate::areas::Subject;
-use crate::client::{Answer as Answered, Client, Done, Error, List as Listed, Paging};
-use crate::endpoint::endpoints;
-use crate::history::{AffectedObjects, shown};
+use crate::convert::{Convert, ConvertFrom, shown};
+use crate::machines::names;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::problem::{NOT_FOUND, codes};
 use crate::server::request::{Call, LargeJson, Params, Path};
+use crate::subjects::{AffectedObjects, Subject};
+use crate::wire::reboots::{Round, Start, Started};
+use convert::with_members;
 use onward_statemachine::machines::reboots::{self, Command};
 use onward_statemachine::{Command as AnyCommand, Reply};
 use serde_json::Value;
 use std::collections::BTreeSet;
-pub(crate) use wire::Event;
-use wire::{Round, Start, Started};
 
 const ROUNDS: Cursors = Cursors("rounds of reboots");
 
@@ -47,27 +46,27 @@ endpoints! {
     tag "machines";
 
     /// Lists rounds of reboots, newest first
-    REBOOT_LIST = GET "/v1/reboots" => list,
+    REBOOT_LIST => list,
         All(Read, Machine), query<List>, list<Round>;
 
     /// Reboots machines, a few at a time
-    REBOOT_START = POST "/v1/reboots" => start,
+    REBOOT_START => start,
         Some(Write, Machine), writes, body<Start>, answer<Started>;
 
     /// Reads the progress of a round of reboots
-    REBOOT_GET = GET "/v1/reboots/{round}" => get,
+    REBOOT_GET => get,
         All(Read, Machine), query<Read>, answer<Round>;
 
     /// Pauses a round of reboots
-    REBOOT_PAUSE = POST "/v1/reboots/{round}/pause" => pause,
+    REBOOT_PAUSE => pause,
         All(Write, Machine), writes, done;
 
     /// Resumes a paused round of reboots
-    REBOOT_RESUME = POST "/v1/reboots/{round}/resume" => resume,
+    REBOOT_RESUME => resume,
         All(Write, Machine), writes, done;
 
     /// Cancels a round of reboots
-    REBOOT_CANCEL = POST "/v1/reboots/{round}/cancel" => cancel,
+    REBOOT_CANCEL => cancel,
         All(Write, Machine), writes, done;
 }
 
@@ -79,7 +78,7 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
     listing
         .map(|listing| {
             let next = listing.next.map(|round| ROUNDS.cursor(&round.to_be_bytes()));
-            page(listing.items, next, Round::from)
+            page(listing.items, next, Round::convert_from)
         })
         .answer()
 }
@@ -91,7 +90,7 @@ async fn get(app: App, Path(round): Path<u64>, Params(read): Params<Read>) -> An
                 return Ok(None);
             };
             let members = reboots::members(view, round)?;
-            Ok(Some(Round::from((round, row)).with_members(members)))
+            Ok(Some(with_members(Round::convert_from((round, row)), members)))
         })
         .await?;
     let what = || format!("there is no round {round} of reboots");
@@ -100,7 +99,9 @@ async fn get(app: App, Path(round): Path<u64>, Params(read): Params<Read>) -> An
 
 async fn start(app: App, call: Call, LargeJson(mut start): LargeJson<Start>) -> Answer {
     start.serials = names::serials(&app, start.serials).await?;
-    let done = app.propose(call, AnyCommand::Reboots(start.try_into()?)).await?;
+    let done = app
+        .propose(call, AnyCommand::Reboots(start.try_convert()?))
+        .await?;
     match &done.reply {
         Reply::Reboots(told) => done.answer_with(&reply(told)),
         _ => done.answer(),
@@ -120,37 +121,4 @@ async fn resume(app: App, Path(round): Path<u64>, call: Call) -> Answer {
 async fn cancel(app: App, Path(round): Path<u64>, call: Call) -> Answer {
     let command = Command::Cancel { round };
     app.propose(call, AnyCommand::Reboots(command)).await?.answer()
-}
-
-/// Rounds of reboots.
-impl Client {
-    /// Reboots machines, a few at a time.
-    pub async fn reboot_start(&self, start: &Start) -> Answered<Started> {
-        self.call(REBOOT_START.call().json(start)).await
-    }
-
-    /// Reads the progress of a round of reboots.
-    pub async fn reboot_get(&self, round: u64) -> Answered<Round> {
-        self.read(REBOOT_GET.with(&[&round])?).await
-    }
-
-    /// Lists rounds of reboots, newest first.
-    pub async fn reboot_list(&self, page: Paging) -> Listed<Round> {
-        self.read(REBOOT_LIST.call().page(page)).await
-    }
-
-    /// Applies `pause`, `resume` or `cancel` to a round of reboots.
-    pub async fn reboot_control(&self, round: u64, what: &str) -> Done {
-        let endpoint = match what {
-            "pause" => REBOOT_PAUSE,
-            "resume" => REBOOT_RESUME,
-            "cancel" => REBOOT_CANCEL,
-            _ => {
-                return Err(Error::Usage(format!(
-                    "`{what}` is none of pause, resume and cancel"
-                )));
-            }
-        };
-        self.call(endpoint.with(&[&round])?).await
-    }
 }

@@ -1,7 +1,5 @@
 //! A few fields of each machine, for lists of thousands.
 
-use super::routes::MACHINE_LIST;
-use crate::client::{Client, List, Paging};
 use crate::server::problem::{Problem, QUERY_INVALID};
 use onward_statemachine::machines::registry::{self, Alias, Machine};
 use onward_statemachine::{Fault, View};
@@ -50,21 +48,5 @@ impl Columns {
         cells
             .map(|(name, read)| Ok(((*name).to_owned(), read(view, machine)?)))
             .collect()
-    }
-}
-
-impl Client {
-    /// Lists only these fields of the machines that `selector` chooses.
-    pub async fn machine_columns(
-        &self,
-        selector: &str,
-        fields: &[&str],
-        page: Paging,
-    ) -> List<Map<String, Value>> {
-        let call = MACHINE_LIST
-            .call()
-            .query("selector", selector)
-            .query("show", fields.join(","));
-        self.read(call.page(page)).await
     }
 }

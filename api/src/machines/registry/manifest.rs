@@ -1,9 +1,11 @@
 //! Machines in manifests.
 
-use super::wire::Spec;
-use crate::manifest::{Kind, PAGE_ROWS, TooMuch};
+use super::convert::{to_declaration, with_aliases};
+use crate::convert::ConvertFrom;
+use crate::kinds::{Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
 use crate::wire::Invalid;
+use crate::wire::latest::machines::Spec;
 use onward_statemachine::machines::registry::{self, Aliases, Declaration, Machine, REGISTER_MAX, Selector};
 use onward_statemachine::{Command, Fault, Revision, View, every, system};
 
@@ -18,8 +20,8 @@ pub(crate) struct Desired {
 }
 
 fn declared(view: &dyn View, machine: &Machine) -> Result<Spec, Fault> {
-    let spec = Spec::from((machine.spec(), registry::notes(view, &machine.serial)?));
-    Ok(spec.with_aliases(&registry::aliases(view, &machine.serial)?))
+    let spec = Spec::convert_from((machine.spec(), registry::notes(view, &machine.serial)?));
+    Ok(with_aliases(spec, &registry::aliases(view, &machine.serial)?))
 }
 
 impl Kind for Spec {
@@ -31,7 +33,7 @@ impl Kind for Spec {
     }
     fn wanted(self) -> Result<Desired, Invalid> {
         Ok(Desired {
-            machine: self.declaration(None)?,
+            machine: to_declaration(self, None)?,
             aliases: Aliases::new(),
             can_move: false,
         })
@@ -53,7 +55,7 @@ impl Kind for Spec {
         let Declaration {
             spec, notes, aliases, ..
         } = wanted.machine.clone();
-        let mut shown = Spec::from((spec, notes.clone().unwrap_or_default()));
+        let mut shown = Spec::convert_from((spec, notes.clone().unwrap_or_default()));
         if let Some(present) = present {
             shown.index = shown
                 .index
@@ -62,7 +64,10 @@ impl Kind for Spec {
                 shown.notes.clone_from(&present.notes);
             }
         }
-        shown.with_aliases(&wanted.aliases.clone().into_iter().chain(aliases).collect())
+        with_aliases(
+            shown,
+            &wanted.aliases.clone().into_iter().chain(aliases).collect(),
+        )
     }
     // Machines are declared in bulk, so that a whole site fits into one batch. A machine registered meanwhile is a conflict.
     fn commands(changes: Vec<(Desired, Revision)>) -> Vec<Command> {

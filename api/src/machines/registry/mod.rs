@@ -1,25 +1,23 @@
 //! Machines.
 
-mod client;
 mod columns;
+pub(crate) mod convert;
 mod manifest;
 mod routes;
-pub mod wire;
 
-use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life, named, shown};
+use crate::convert::shown;
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
+use crate::subjects::{AffectedObjects, HistoryObject, Life, Subject, named};
+use convert::read_machine;
 use onward_statemachine::machines::registry::{self, Serial};
 use onward_statemachine::machines::{power, reboots};
 use onward_statemachine::{Event as Logged, Fault, View};
 pub(crate) use routes::routes;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::Event;
-use wire::{Machine, Placement};
 
 codes!(registry::Refusal {
     RegisterLength => 400 "machine_register_length",
@@ -53,12 +51,6 @@ fn arrange(machines: &[registry::Declaration]) -> Vec<registry::Command> {
         may_move: true,
     };
     machines.chunks(registry::REGISTER_MAX).map(arrange).collect()
-}
-
-/// A command's reply, as its own route would return it.
-pub(crate) fn reply(registry::Reply::Registered(placements): registry::Reply) -> Value {
-    let placements: Vec<_> = placements.into_iter().map(Placement::from).collect();
-    json!({"placements": placements})
 }
 
 impl AffectedObjects for registry::Event {
@@ -102,7 +94,7 @@ impl HistoryObject for Serial {
         Ok(Some((machine.created, changes.chain([machine.modified]).max())))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        let machine = registry::get(view, self)?.map(|row| Machine::read(view, row));
+        let machine = registry::get(view, self)?.map(|row| read_machine(view, row));
         Ok(machine.transpose()?.as_ref().map(shown))
     }
 }

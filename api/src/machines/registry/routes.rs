@@ -1,20 +1,23 @@
 //! `/v1/machines`.
 
 use super::columns::Columns;
-use super::wire::{
-    Labels, Machine, Placement, Placements, Reason, Register, Rehearsal, Spec, StateChange, declarations,
-};
-use crate::endpoint::endpoints;
+use super::convert::placing::declarations;
+use super::convert::{read_with_progress, to_declaration};
+use crate::convert::{Convert, ConvertFrom};
 use crate::machines::{names, same_name};
 use crate::manifest::tried;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{CursorKey, List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{Page, Read, query};
 use crate::server::problem::{self, NOT_FOUND, QUERY_INVALID};
 use crate::server::request::{Call, Conditional, Fresh, Json, LargeJson, MaybeJson, Params, Path};
 use crate::wire::Invalid;
+use crate::wire::latest::machines::{
+    Labels, Machine, Placement, Placements, Reason, Register, Rehearsal, Spec, StateChange,
+};
 use onward_access::AuthorizedView;
 use onward_statemachine::machines::registry::{
     self, Alias, Command, REGISTER_MAX, Selector, SelectorError, Serial,
@@ -28,39 +31,39 @@ endpoints! {
     tag "machines";
 
     /// Lists machines
-    MACHINE_LIST = GET "/v1/machines" => list,
+    MACHINE_LIST => list,
         Some(Read, Machine), query<Which>, list<Machine>;
 
     /// Registers machines: all of them or none
-    MACHINE_REGISTER = POST "/v1/machines" => register,
+    MACHINE_REGISTER => register,
         Some(Write, Machine), writes, body<Register>, answer<Placements>;
 
     /// Shows where machines would be put, and changes nothing
-    MACHINE_REHEARSE = POST "/v1/placements" => rehearse,
+    MACHINE_REHEARSE => rehearse,
         All(Read, Machine), query<Read>, body<Rehearsal>, answer<Placements>;
 
     /// Reads a machine, by its serial or its host name
-    MACHINE_GET = GET "/v1/machines/{serial}" => get,
+    MACHINE_GET => get,
         Named(Read, Machine), query<Read>, answer<Machine>;
 
     /// Creates or updates a machine
-    MACHINE_DECLARE = PUT "/v1/machines/{serial}" => declare,
+    MACHINE_DECLARE => declare,
         Named(Write, Machine), writes_if_match, body<Spec>, done;
 
     /// Deletes a retired machine
-    MACHINE_DELETE = DELETE "/v1/machines/{serial}" => delete,
+    MACHINE_DELETE => delete,
         Named(Write, Machine), writes_if_match, done;
 
     /// Sets and removes labels of a machine
-    MACHINE_SET_LABELS = POST "/v1/machines/{serial}/labels" => set_labels,
+    MACHINE_SET_LABELS => set_labels,
         Named(Write, Machine), writes_if_match, body<Labels>, done;
 
     /// Sets the lifecycle state of a machine
-    MACHINE_SET_STATE = POST "/v1/machines/{serial}/state" => set_state,
+    MACHINE_SET_STATE => set_state,
         Named(Write, Machine), writes_if_match, body<StateChange>, done;
 
     /// Takes a machine out of service
-    MACHINE_RETIRE = POST "/v1/machines/{serial}/retire" => retire,
+    MACHINE_RETIRE => retire,
         Named(Write, Machine), writes_if_match, body<Reason>, done;
 }
 
@@ -145,7 +148,7 @@ async fn list(app: App, Params(which): Params<Which>) -> Answer {
         let machines = listing
             .items
             .into_iter()
-            .map(|machine| Machine::with_progress(view, machine));
+            .map(|machine| read_with_progress(view, machine));
         let next = listing.next.map(cursor);
         Ok(page(machines.collect::<Result<_, _>>()?, next, |machine| machine))
     };
@@ -167,7 +170,7 @@ async fn get(app: App, Path(serial): Path<String>, Params(read): Params<Read>) -
     let found = app
         .read(read.fresh, |view| {
             names::find(view, &serial.0)?
-                .map(|machine| Machine::with_progress(view, machine))
+                .map(|machine| read_with_progress(view, machine))
                 .transpose()
         })
         .await?;
@@ -177,7 +180,7 @@ async fn get(app: App, Path(serial): Path<String>, Params(read): Params<Read>) -
 
 async fn register(app: App, call: Call, LargeJson(register): LargeJson<Register>) -> Answer {
     let done = app
-        .propose(call, AnyCommand::Registry(register.try_into()?))
+        .propose(call, AnyCommand::Registry(register.try_convert()?))
         .await?;
     match placements(&done.reply) {
         placements if placements.is_empty() => done.answer(),
@@ -212,7 +215,7 @@ async fn rehearse(app: App, Params(read): Params<Read>, LargeJson(asked): LargeJ
 fn placements(reply: &Reply) -> Vec<Placement> {
     match reply {
         Reply::Registry(registry::Reply::Registered(all)) => {
-            all.iter().cloned().map(Placement::from).collect()
+            all.iter().cloned().map(Placement::convert_from).collect()
         }
         _ => Vec::new(),
     }
@@ -225,7 +228,7 @@ async fn declare(
     Json(spec): Json<Spec>,
 ) -> Answer {
     same_name("serial", &serial, &spec.serial)?;
-    let command = registry::Command::declare(spec.declaration(expect)?);
+    let command = registry::Command::declare(to_declaration(spec, expect)?);
     app.propose(call, AnyCommand::Registry(command)).await?.answer()
 }
 

@@ -1,16 +1,19 @@
 //! Blobs of a storage: uploaded and downloaded one by one, beside a `Data.fs`.
 
-use super::wire::{Blob, Kept};
 use super::{missing, named};
-use crate::endpoint::endpoints;
-use crate::files::{ContentRequest, receive, store};
-use crate::objects::wire::{oid as oid_of, tid as tid_of};
+use crate::convert::ConvertFrom;
+use crate::files::get::ContentRequest;
+use crate::files::put::receive;
+use crate::files::store;
+use crate::objects::convert::{oid as oid_of, tid as tid_of};
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::problem::NOT_FOUND;
 use crate::server::request::{Call, Params, Path, sent_as_it_is};
+use crate::wire::storages::{Blob, Kept};
 use axum::body::Body;
 use http::HeaderMap;
 use onward_node::UploadHeader;
@@ -22,15 +25,15 @@ endpoints! {
     tag "objects";
 
     /// Lists the revisions of a storage that have blobs
-    STORAGE_BLOBS = GET "/v1/objects/storages/{storage}/blobs" => list,
+    STORAGE_BLOBS => list,
         Named(Read, Storage), query<List>, list<Blob>;
 
     /// Reads the blob of a revision
-    STORAGE_BLOB_GET = GET "/v1/objects/storages/{storage}/blobs/{oid}/{tid}" => get,
+    STORAGE_BLOB_GET => get,
         Named(Read, Storage), query<Read>, answer_bytes;
 
     /// Uploads the blob of an imported revision
-    STORAGE_BLOB_PUT = PUT "/v1/objects/storages/{storage}/blobs/{oid}/{tid}" => put,
+    STORAGE_BLOB_PUT => put,
         Named(Write, Storage), writes, body_bytes, answer<Kept>;
 }
 
@@ -56,7 +59,7 @@ async fn list(
             let next = listing
                 .next
                 .map(|(oid, tid)| BLOBS.cursor(format!("{oid}/{tid}").as_bytes()));
-            page(listing.items, next, Blob::from)
+            page(listing.items, next, Blob::convert_from)
         })
         .answer()
 }

@@ -4,11 +4,11 @@
 //! read meanwhile, and shows each transaction as a whole. An import that broke off goes on where it was if the same file is sent
 //! again: transactions that are there are passed over.
 
-use super::wire::Imported;
 use crate::server::answer::{Answer, Done};
 use crate::server::app::App;
 use crate::server::problem::{BODY_INVALID, OBJECTS_OTHER, Problem};
 use crate::server::request::Call;
+use crate::wire::storages::Imported;
 use axum::body::Body;
 use bytes::Bytes;
 use http_body_util::BodyExt;

@@ -1,29 +1,26 @@
 //! `/v1/objects/storages`: storages for ZODB's programs.
 
 mod blobs;
-mod client;
+mod convert;
 mod export;
 mod import;
-pub mod wire;
 
-pub use client::Export;
-
-use crate::endpoint::endpoints;
+use crate::convert::{Convert, ConvertFrom, time};
 use crate::server::access::Kind;
-use crate::server::answer::{Answer, REVISION, page};
+use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
-use crate::server::problem::{Coded, Problem};
+use crate::server::problem::{Coded, Problem, REVISION};
 use crate::server::request::{Call, Fresh, Json, Params, Path, sent_as_it_is};
-use crate::wire::time;
+use crate::wire::storages::{Imported, Pack, Program, Programs, Settings, Storage};
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderMap, HeaderValue, header};
 use onward_statemachine::objects::{self, Command, Refusal, Reply as ObjectsReply, Tid};
 use onward_statemachine::{Command as AnyCommand, Millis, Reply};
 use std::net::SocketAddr;
-use wire::{Imported, Pack, Program, Programs, Settings, Storage};
 
 const STORAGES: Cursors = Cursors("storages");
 
@@ -31,35 +28,35 @@ endpoints! {
     tag "objects", and blobs::routes;
 
     /// Lists storages of objects
-    STORAGE_LIST = GET "/v1/objects/storages" => list,
+    STORAGE_LIST => list,
         Some(Read, Storage), query<List>, list<Storage>;
 
     /// Lists the programs of ZODB that are connected to this node
-    STORAGE_PROGRAMS = GET "/v1/objects/programs" => programs,
+    STORAGE_PROGRAMS => programs,
         All(Read, Storage), answer<Programs>;
 
     /// Reads a storage
-    STORAGE_GET = GET "/v1/objects/storages/{storage}" => get,
+    STORAGE_GET => get,
         Named(Read, Storage), query<Read>, answer<Storage>;
 
     /// Creates a storage, or updates its settings
-    STORAGE_PUT = PUT "/v1/objects/storages/{storage}" => put,
+    STORAGE_PUT => put,
         Named(Write, Storage), writes, body<Settings>, done;
 
     /// Drops a storage with all of its objects
-    STORAGE_DROP = DELETE "/v1/objects/storages/{storage}" => drop_storage,
+    STORAGE_DROP => drop_storage,
         Named(Write, Storage), writes, done;
 
     /// Starts a pack of a storage, which removes replaced revisions and unreferenced objects
-    STORAGE_PACK = POST "/v1/objects/storages/{storage}/pack" => pack,
+    STORAGE_PACK => pack,
         Named(Write, Storage), writes, body<Pack>, done;
 
     /// Imports the transactions of a `Data.fs`
-    STORAGE_IMPORT = POST "/v1/objects/storages/{storage}/import" => import,
+    STORAGE_IMPORT => import,
         Named(Write, Storage), writes, body_bytes, answer<Imported>;
 
     /// Reads all transactions of a storage as a `Data.fs`
-    STORAGE_EXPORT = GET "/v1/objects/storages/{storage}/export" => export,
+    STORAGE_EXPORT => export,
         Named(Read, Storage), query<Read>, answer_bytes;
 }
 
@@ -105,7 +102,7 @@ async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> An
     listing
         .map(|(items, next)| {
             let next = next.map(|name| STORAGES.cursor(name.as_bytes()));
-            page(items, next, Storage::from)
+            page(items, next, Storage::convert_from)
         })
         .answer()
 }
@@ -120,7 +117,7 @@ async fn get(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> 
             Ok(about.zip(Some(objects::head(view, storage)?)))
         })
         .await?;
-    found.or_else(missing)?.map(Storage::from).answer()
+    found.or_else(missing)?.map(Storage::convert_from).answer()
 }
 
 /// The storage of this name.
@@ -146,7 +143,7 @@ async fn open(app: &App, call: &Call, name: String) -> Result<objects::Storage, 
 
 async fn put(app: App, Path(name): Path<String>, call: Call, Json(settings): Json<Settings>) -> Answer {
     let storage = open(&app, &call, name).await?;
-    let settings = settings.into();
+    let settings = settings.convert();
     let set = AnyCommand::Objects(Command::SetStorage { storage, settings });
     app.propose(call, set).await?.answer()
 }

@@ -1,34 +1,18 @@
 //! Instances of services in manifests.
 
-use super::wire::Spec;
-use crate::manifest::{Kind, PAGE_ROWS, TooMuch};
+use crate::convert::Convert;
+use crate::kinds::{Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
 use crate::wire::Invalid;
+use crate::wire::manifest::ServiceInstance;
 use onward_statemachine::services::catalog::{self, BULK_MAX, Id, Registration};
 use onward_statemachine::{Command, Fault, Revision, View};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
-/// An instance of a service.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-#[schema(as = ManifestServiceInstance)]
-pub struct ServiceInstance {
-    /// The service's name: a DNS label, at most 63 characters.
-    pub service: String,
-    /// The instance's name in the service: a DNS label, at most 63 characters.
-    pub instance: String,
-    /// Where the instance is, and how clients are sent to it.
-    pub spec: Spec,
-}
-
-impl ServiceInstance {
-    fn new(id: Id, spec: catalog::Spec) -> Self {
-        ServiceInstance {
-            service: id.service,
-            instance: id.instance,
-            spec: spec.into(),
-        }
+fn declared_instance(id: Id, spec: catalog::Spec) -> ServiceInstance {
+    ServiceInstance {
+        service: id.service,
+        instance: id.instance,
+        spec: spec.convert(),
     }
 }
 
@@ -44,14 +28,14 @@ impl Kind for ServiceInstance {
         Ok(format!("{}/{}", self.service, self.instance))
     }
     fn wanted(self) -> Result<Self::Desired, Invalid> {
-        Ok((Id::new(self.service, self.instance), self.spec.into()))
+        Ok((Id::new(self.service, self.instance), self.spec.convert()))
     }
     fn present((id, _): &Self::Desired, view: &dyn View) -> Result<Option<(Self, Revision)>, Fault> {
         let row = catalog::get(view, id)?;
-        Ok(row.map(|row| (ServiceInstance::new(id.clone(), row.spec), row.modified)))
+        Ok(row.map(|row| (declared_instance(id.clone(), row.spec), row.modified)))
     }
     fn shown((id, spec): &Self::Desired, _present: Option<&Self>) -> Self {
-        ServiceInstance::new(id.clone(), spec.clone())
+        declared_instance(id.clone(), spec.clone())
     }
     // Many at once, so that a whole site fits into one batch.
     fn commands(changes: Vec<(Self::Desired, Revision)>) -> Vec<Command> {
@@ -73,7 +57,7 @@ impl Kind for ServiceInstance {
         loop {
             let listing = catalog::all(view, after.as_ref(), PAGE_ROWS)?;
             let instances = listing.items.into_iter();
-            found.extend(instances.map(|(id, row)| ServiceInstance::new(id, row.spec)));
+            found.extend(instances.map(|(id, row)| declared_instance(id, row.spec)));
             after = listing.next;
             if after.is_none() {
                 return Ok(Ok(found));

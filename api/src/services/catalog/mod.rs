@@ -1,15 +1,14 @@
 //! Services and their instances.
 
-mod client;
-pub(crate) mod manifest;
+mod convert;
+mod manifest;
 mod routes;
-pub mod wire;
 
-use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life, named, shown};
+use crate::convert::{Convert, ConvertFrom, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
-use crate::wire::Invalid;
+use crate::subjects::{AffectedObjects, HistoryObject, Life, ServiceName, Subject, named};
+use crate::wire::{Invalid, catalog as wire};
 use onward_statemachine::services::catalog::{self, Command, Id};
 use onward_statemachine::{Event as Logged, Fault, Revision, View};
 pub(crate) use routes::routes;
@@ -17,7 +16,6 @@ use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::Event;
 
 codes!(catalog::Refusal {
     Name => 400 "catalog_name",
@@ -38,12 +36,12 @@ pub(crate) fn renew(id: wire::Id) -> Result<Command, Invalid> {
     if id.expect_revision.is_some() {
         return Err(Invalid::new("expect_revision", "a renewal is not conditional"));
     }
-    Ok(Command::Renew { id: id.into() })
+    Ok(Command::Renew { id: id.convert() })
 }
 
 pub(crate) fn deregister(id: wire::Id) -> Result<Command, Invalid> {
     let expect = id.expect_revision.map(Revision);
-    let id = id.into();
+    let id = id.convert();
     Ok(Command::Deregister { id, expect })
 }
 
@@ -53,17 +51,13 @@ impl AffectedObjects for catalog::Event {
     }
 }
 
-/// All instances of a service.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Name(String);
-
-impl HistoryObject for Name {
+impl HistoryObject for ServiceName {
     const FORM: &'static str = "service/NAME";
 
     fn parse(text: &[u8]) -> Result<Option<Self>, Problem> {
         Ok(named(text, "service")
             .filter(|name| !name.contains('/'))
-            .map(Name))
+            .map(ServiceName))
     }
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "service/{}", self.0)
@@ -79,7 +73,7 @@ impl HistoryObject for Name {
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
         let service = catalog::service(view, &self.0)?;
-        Ok(service.map(|row| shown(&wire::Service::from((self.0.clone(), row)))))
+        Ok(service.map(|row| shown(&wire::Service::convert_from((self.0.clone(), row)))))
     }
 }
 
@@ -104,6 +98,6 @@ impl HistoryObject for Id {
         Ok(catalog::get(view, self)?.map(|instance| (instance.created, None)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        Ok(catalog::get(view, self)?.map(|row| shown(&wire::Instance::from((self.clone(), row)))))
+        Ok(catalog::get(view, self)?.map(|row| shown(&wire::Instance::convert_from((self.clone(), row)))))
     }
 }

@@ -1,14 +1,15 @@
 //! `/v1/services`: services and their instances.
 
-use super::wire::{Instance, Register, Service, SetHealth, SetMaintenance, Spec};
-use crate::endpoint::endpoints;
+use crate::convert::{Convert, ConvertFrom};
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Many, Page, Read, query};
 use crate::server::problem::NOT_FOUND;
 use crate::server::request::{Call, Conditional, Fresh, Json, LargeJson, Params, Path};
+use crate::wire::catalog::{Instance, Register, Service, SetHealth, SetMaintenance, Spec};
 use onward_statemachine::Command as AnyCommand;
 use onward_statemachine::services::catalog::{self, Command, Filter, Id, Registration};
 
@@ -19,43 +20,43 @@ endpoints! {
     tag "services";
 
     /// Lists services
-    SERVICE_LIST = GET "/v1/services" => services,
+    SERVICE_LIST => services,
         Some(Read, Service), query<List>, list<Service>;
 
     /// Registers instances of services: all of them or none
-    SERVICE_REGISTER_ALL = POST "/v1/services" => register_all,
+    SERVICE_REGISTER_ALL => register_all,
         Some(Write, Service), writes, body<Register>, done;
 
     /// Reads a service
-    SERVICE_SUMMARY = GET "/v1/services/{service}" => service,
+    SERVICE_SUMMARY => service,
         Named(Read, Service), query<Read>, answer<Service>;
 
     /// Lists the instances of a service
-    SERVICE_INSTANCES = GET "/v1/services/{service}/instances" => instances,
+    SERVICE_INSTANCES => instances,
         Named(Read, Service), query<Which>, list<Instance>;
 
     /// Reads an instance of a service
-    SERVICE_GET = GET "/v1/services/{service}/instances/{instance}" => instance,
+    SERVICE_GET => instance,
         Named(Read, Service), query<Read>, answer<Instance>;
 
     /// Registers or updates an instance of a service
-    SERVICE_REGISTER = PUT "/v1/services/{service}/instances/{instance}" => register,
+    SERVICE_REGISTER => register,
         Named(Write, Service), writes_if_match, body<Spec>, done;
 
     /// Deregisters an instance
-    SERVICE_DEREGISTER = DELETE "/v1/services/{service}/instances/{instance}" => deregister,
+    SERVICE_DEREGISTER => deregister,
         Named(Write, Service), writes_if_match, done;
 
     /// Renews the TTL of a service instance
-    SERVICE_RENEW = POST "/v1/services/{service}/instances/{instance}/renew" => renew,
+    SERVICE_RENEW => renew,
         Named(Write, Service), writes, done;
 
     /// Sets the health of a service instance
-    SERVICE_SET_HEALTH = POST "/v1/services/{service}/instances/{instance}/health" => set_health,
+    SERVICE_SET_HEALTH => set_health,
         Named(Write, Service), writes, body<SetHealth>, done;
 
     /// Takes an instance out of service, or puts it back
-    SERVICE_SET_MAINTENANCE = POST "/v1/services/{service}/instances/{instance}/maintenance" => set_maintenance,
+    SERVICE_SET_MAINTENANCE => set_maintenance,
         Named(Write, Service), writes_if_match, body<SetMaintenance>, done;
 }
 
@@ -82,7 +83,7 @@ async fn services(app: App, Params(List { fresh, page: which }): Params<List>) -
     listing
         .map(|listing| {
             let next = listing.next.map(|name| SERVICES.cursor(name.as_bytes()));
-            page(listing.items, next, Service::from)
+            page(listing.items, next, Service::convert_from)
         })
         .answer()
 }
@@ -90,7 +91,7 @@ async fn services(app: App, Params(List { fresh, page: which }): Params<List>) -
 async fn service(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
     let found = app.read(read.fresh, |view| catalog::service(view, &name)).await?;
     let found = found.or_else(|| NOT_FOUND.because(format!("service `{name}` has no instance")))?;
-    found.map(|row| Service::from((name, row))).answer()
+    found.map(|row| Service::convert_from((name, row))).answer()
 }
 
 async fn instances(app: App, Path(service): Path<String>, Params(which): Params<Which>) -> Answer {
@@ -111,7 +112,7 @@ async fn instances(app: App, Path(service): Path<String>, Params(which): Params<
     listing
         .map(|listing| {
             let next = listing.next.map(|id| INSTANCES.cursor(id.instance.as_bytes()));
-            page(listing.items, next, Instance::from)
+            page(listing.items, next, Instance::convert_from)
         })
         .answer()
 }
@@ -124,11 +125,11 @@ async fn instance(
     let id = Id::new(service, instance);
     let found = app.read(read.fresh, |view| catalog::get(view, &id)).await?;
     let found = found.or_else(|| NOT_FOUND.because(format!("service instance `{id}` is not registered")))?;
-    found.map(|row| Instance::from((id, row))).answer()
+    found.map(|row| Instance::convert_from((id, row))).answer()
 }
 
 async fn register_all(app: App, call: Call, LargeJson(register): LargeJson<Register>) -> Answer {
-    app.propose(call, AnyCommand::Catalog(register.into()))
+    app.propose(call, AnyCommand::Catalog(register.convert()))
         .await?
         .answer()
 }
@@ -141,7 +142,7 @@ async fn register(
 ) -> Answer {
     let registration = Registration {
         id: Id::new(service, instance),
-        spec: spec.into(),
+        spec: spec.convert(),
         expect,
     };
     let registrations = vec![registration];
@@ -175,7 +176,7 @@ async fn set_health(
     Json(SetHealth { health }): Json<SetHealth>,
 ) -> Answer {
     let id = Id::new(service, instance);
-    let health = health.into();
+    let health = health.convert();
     app.propose(call, AnyCommand::Catalog(Command::SetHealth { id, health }))
         .await?
         .answer()

@@ -1,14 +1,14 @@
 //! Key-value pairs.
 
-mod client;
+pub(crate) mod convert;
 pub(crate) mod manifest;
 mod routes;
-pub mod wire;
 
-use crate::areas::Subject;
-use crate::history::{AffectedObjects, HistoryObject, Life, shown, whole};
+use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
+use crate::subjects::{AffectedObjects, HistoryObject, Life, Subject, whole};
+use crate::wire::kv::Pair;
 use onward_statemachine::services::kv::{self, Key};
 use onward_statemachine::{Event as Logged, Fault, View};
 pub(crate) use routes::routes;
@@ -16,8 +16,6 @@ use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-pub(crate) use wire::Event;
-use wire::{Deleted, OpResult, Pair, TxnResult};
 
 codes!(kv::Refusal {
     KeyLength => 400 "kv_key_length",
@@ -28,17 +26,6 @@ codes!(kv::Refusal {
     DuplicateKey => 400 "kv_duplicate_key",
     DeleteTooWide => 400 "kv_delete_too_wide",
 });
-
-/// A command's reply, as its own route would return it.
-pub(crate) fn reply(reply: kv::Reply) -> Value {
-    match reply {
-        kv::Reply::Deleted { count } => shown(&Deleted { deleted: count }),
-        kv::Reply::Txn { succeeded, results } => shown(&TxnResult {
-            succeeded,
-            results: results.into_iter().map(OpResult::from).collect(),
-        }),
-    }
-}
 
 impl AffectedObjects for kv::Event {
     fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
@@ -65,6 +52,6 @@ impl HistoryObject for Key {
         Ok(kv::get(view, self)?.map(|pair| whole(pair.created, pair.modified)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        Ok(kv::get(view, self)?.map(|row| shown(&Pair::from((self.clone(), row)))))
+        Ok(kv::get(view, self)?.map(|row| shown(&Pair::convert_from((self.clone(), row)))))
     }
 }

@@ -3,16 +3,18 @@
 //! A key is the rest of the path, percent-decoded to bytes of any kind. `watch` and `txn` are operations of the same
 //! path: to read the key `watch`, encode a letter of it (`GET /v1/kv/%77atch`), as [`crate::client`] does.
 
-use super::wire;
-use crate::endpoint::endpoints;
+use super::convert;
+use crate::convert::{Convert, ConvertFrom};
 use crate::journal::stream::{Lens, follow};
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page, raw};
 use crate::server::app::{App, LIST_BYTES_MAX};
 use crate::server::cursor::{CursorKey, List, visible};
+use crate::server::endpoints::endpoints;
 use crate::server::params::{Page, Read, query};
 use crate::server::problem::{NOT_FOUND, Problem};
 use crate::server::request::{BytesOr, Call, Conditional, Fresh, LargeJson, Params, wants_bytes};
+use crate::wire::kv as wire;
 use http::{HeaderMap, Uri};
 use onward_statemachine::journal::Record;
 use onward_statemachine::services::kv::{self, Key, Selection};
@@ -27,51 +29,51 @@ endpoints! {
     tag "kv";
 
     /// Reads a key; raw bytes with `Accept: application/octet-stream`
-    KV_GET = GET "/v1/kv/{*key}" => get,
+    KV_GET => get,
         Named(Read, Kv), query<Read>, answer<wire::Pair>, answer_bytes;
 
     /// Puts a key
-    KV_PUT = PUT "/v1/kv/{*key}" => put,
+    KV_PUT => put,
         Named(Write, Kv), writes_if_match, body<wire::Value>, body_bytes, done;
 
     /// Deletes a key; a missing key is no error
-    KV_DELETE = DELETE "/v1/kv/{*key}" => delete,
+    KV_DELETE => delete,
         Named(Write, Kv), writes_if_match, answer<wire::Deleted>;
 
     /// Lists pairs by prefix
-    KV_LIST = GET "/v1/kv" => list,
+    KV_LIST => list,
         Some(Read, Kv), query<Prefix>, list<wire::Pair>;
 
     /// Deletes all keys that begin with `prefix`
-    KV_DELETE_PREFIX = DELETE "/v1/kv" => delete_prefix,
+    KV_DELETE_PREFIX => delete_prefix,
         Some(Write, Kv), query<Doomed>, writes, answer<wire::Deleted>;
 
     /// Runs a transaction: compares keys, then applies one of two branches, in one revision
-    KV_TXN = POST "/v1/kv/txn" => txn,
+    KV_TXN => txn,
         Some(Read, Kv), writes, body<wire::Txn>, answer<wire::TxnResult>;
 
     /// Reads a key; raw bytes with `Accept: application/octet-stream`
-    KV_GET_TXN = GET "/v1/kv/txn" => get,
+    KV_GET_TXN => get,
         Named(Read, Kv), query<Read>, answer<wire::Pair>, answer_bytes;
 
     /// Puts a key
-    KV_PUT_TXN = PUT "/v1/kv/txn" => put,
+    KV_PUT_TXN => put,
         Named(Write, Kv), writes_if_match, body<wire::Value>, body_bytes, done;
 
     /// Deletes a key; a missing key is no error
-    KV_DELETE_TXN = DELETE "/v1/kv/txn" => delete,
+    KV_DELETE_TXN => delete,
         Named(Write, Kv), writes_if_match, answer<wire::Deleted>;
 
     /// Streams the changes of keys that begin with `prefix`
-    KV_WATCH = GET "/v1/kv/watch" => watch,
+    KV_WATCH => watch,
         Some(Read, Kv), query<Watch>, stream<wire::Change>;
 
     /// Puts a key
-    KV_PUT_WATCH = PUT "/v1/kv/watch" => put,
+    KV_PUT_WATCH => put,
         Named(Write, Kv), writes_if_match, body<wire::Value>, body_bytes, done;
 
     /// Deletes a key; a missing key is no error
-    KV_DELETE_WATCH = DELETE "/v1/kv/watch" => delete,
+    KV_DELETE_WATCH => delete,
         Named(Write, Kv), writes_if_match, answer<wire::Deleted>;
 }
 
@@ -110,7 +112,7 @@ async fn get(app: App, uri: Uri, Params(read): Params<Read>, headers: HeaderMap)
     if wants_bytes(&headers) {
         return Ok(raw(found.value.value, found.revision, found.age_ms));
     }
-    found.map(|pair| wire::Pair::from((key, pair))).answer()
+    found.map(|pair| wire::Pair::convert_from((key, pair))).answer()
 }
 
 async fn put(
@@ -145,14 +147,14 @@ async fn delete_prefix(app: App, call: Call, Params(doomed): Params<Doomed>) -> 
 }
 
 async fn txn(app: App, call: Call, LargeJson(txn): LargeJson<wire::Txn>) -> Answer {
-    run(&app, call, txn.try_into()?).await
+    run(&app, call, txn.try_convert()?).await
 }
 
 /// Proposes a command that has a reply.
 async fn run(app: &App, call: Call, command: kv::Command) -> Answer {
     let done = app.propose(call, Command::Kv(command)).await?;
     match &done.reply {
-        Reply::Kv(reply) => done.answer_with(&super::reply(reply.clone())),
+        Reply::Kv(reply) => done.answer_with(&convert::reply(reply.clone())),
         _ => done.answer(),
     }
 }
@@ -171,7 +173,7 @@ async fn list(app: App, Params(query): Params<Prefix>) -> Answer {
     listing
         .map(|listing| {
             let next = listing.next.map(|key| PAIRS.cursor(&key.0));
-            page(listing.items, next, wire::Pair::from)
+            page(listing.items, next, wire::Pair::convert_from)
         })
         .answer()
 }
@@ -211,7 +213,7 @@ impl Lens for Prefixed {
     fn message(&self, revision: Revision, record: Record) -> wire::Change {
         let events = record.events.into_iter().filter(|event| self.wants(event));
         let events = events.filter_map(|event| match event {
-            Event::Kv(event) => Some(event.into()),
+            Event::Kv(event) => Some(event.convert()),
             _ => None,
         });
         wire::Change {

@@ -2,8 +2,8 @@
 
 use super::{Backup, unwritable};
 use crate::shell::{Failure, Result, Session, size};
-use onward_api::backup::{Header, files_folder};
-use onward_api::client::Error;
+use onward_api_client::backup::{Header, files_folder};
+use onward_api_client::client::Error;
 use std::fs::{DirBuilder, File, Permissions};
 use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};

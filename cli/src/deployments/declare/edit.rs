@@ -2,7 +2,7 @@
 
 use super::{CRLF_ADVICE, OF_CODE, Set};
 use crate::shell::{Failure, LabelChange, Result, unique};
-use onward_api::wire::latest::apps::{Route, Spec};
+use onward_api_client::wire::latest::apps::{Route, Spec};
 use serde_json::{Value, json};
 
 /// Sets the field at a path such as `resources.memory_mib`, or removes it for `null`; returns what was there.

@@ -7,9 +7,9 @@ use crate::documents;
 use crate::shell::{Failure, LabelChange, Result, Session, label_change, printable, unique};
 use clap::Args;
 use edit::{changed, parsed, put};
-use onward_api::client::{Error, Paging};
-use onward_api::wire::latest::apps::{App, Previews, PublishedPort, Spec};
-use onward_api::wire::rollouts::NewRelease;
+use onward_api_client::client::{Error, Paging};
+use onward_api_client::wire::latest::apps::{App, Previews, PublishedPort, Spec};
+use onward_api_client::wire::rollouts::NewRelease;
 use serde_json::{Map, Value, json};
 use std::path::PathBuf;
 

@@ -5,8 +5,8 @@ mod printer;
 use crate::shell::{Failure, Result, Session, moment};
 use chrono::{DateTime, Local};
 use clap::Args;
-use onward_api::client::{LogFilter, Logs as Parts, WhichLogs};
-use onward_api::wire::Time;
+use onward_api_client::client::{LogFilter, Logs as Parts, WhichLogs};
+use onward_api_client::wire::Time;
 use printer::{Printer, Style};
 use regex::bytes::Regex;
 use std::pin::pin;
@@ -114,7 +114,7 @@ async fn has_several(session: &Session<'_>, app: &str) -> bool {
     let client = session
         .client
         .clone()
-        .with_consistency(onward_api::client::Consistency::Local);
+        .with_consistency(onward_api_client::client::Consistency::Local);
     client
         .app_get(app)
         .await

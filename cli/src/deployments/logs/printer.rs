@@ -2,8 +2,8 @@
 
 use crate::shell::{Result, Session, unreadable};
 use chrono::Local;
-use onward_api::wire::Time;
-use onward_api::wire::rollouts::LogPart;
+use onward_api_client::wire::Time;
+use onward_api_client::wire::rollouts::LogPart;
 use regex::bytes::Regex;
 use serde::Serialize;
 

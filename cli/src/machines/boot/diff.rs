@@ -3,8 +3,8 @@
 use crate::documents;
 use crate::shell::{Result, Session, printable};
 use clap::Args;
-use onward_api::wire::manifest::Declaration;
-use onward_api::wire::netboot::{Change, Changes, Spec};
+use onward_api_client::wire::manifest::Declaration;
+use onward_api_client::wire::netboot::{Change, Changes, Spec};
 use std::fmt::Write;
 use std::path::PathBuf;
 

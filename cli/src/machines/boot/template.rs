@@ -4,9 +4,9 @@ use crate::documents;
 use crate::machines::chosen;
 use crate::shell::{Cell, Failure, Result, Session, Table, commands, examples, printable};
 use clap::Args;
-use onward_api::client::Error;
-use onward_api::wire::manifest::{Declaration, Manifest};
-use onward_api::wire::netboot::{Spec, Template};
+use onward_api_client::client::Error;
+use onward_api_client::wire::manifest::{Declaration, Manifest};
+use onward_api_client::wire::netboot::{Spec, Template};
 use std::path::PathBuf;
 
 commands! {

@@ -7,7 +7,7 @@ use super::merge::Entry;
 use super::places::{Address, Whereabouts};
 use super::table::{Row, Table, Wrong};
 use super::{Defaults, Machine, Report, cells, netbox, racks};
-use onward_api::wire::latest::machines::Spec;
+use onward_api_client::wire::latest::machines::Spec;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 

@@ -4,7 +4,7 @@ use super::cells::canonical;
 use super::merge::Entry;
 use super::places::{Address, Whereabouts};
 use super::{Defaults, Machine, Report};
-use onward_api::wire::latest::machines::BmcSpec;
+use onward_api_client::wire::latest::machines::BmcSpec;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 

@@ -3,7 +3,7 @@
 //! Neither has the addresses of nodes, and the list has no ports. The passwords in `driver_info` are not read.
 
 use super::hosts::{Host, Lines, items, text};
-use onward_api::wire::latest::machines::BmcSpec;
+use onward_api_client::wire::latest::machines::BmcSpec;
 use serde_json::{Map, Value};
 
 fn nodes(value: &Value) -> impl Iterator<Item = Value> {

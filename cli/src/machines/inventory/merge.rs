@@ -5,7 +5,7 @@
 use super::cells::canonical;
 use super::places::Whereabouts;
 use super::{Defaults, Machine};
-use onward_api::wire::latest::machines::{self as wire, BmcSpec, Spec};
+use onward_api_client::wire::latest::machines::{self as wire, BmcSpec, Spec};
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 

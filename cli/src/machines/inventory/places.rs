@@ -2,7 +2,7 @@
 
 use super::{Defaults, Machine, Report, proposal};
 use clap::ValueEnum;
-use onward_api::wire::ipam::AddressPlan;
+use onward_api_client::wire::ipam::AddressPlan;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;

@@ -2,7 +2,7 @@
 
 use super::Machine;
 use super::places::{Address, place};
-use onward_api::wire::ipam::{AddressPlan, Pool};
+use onward_api_client::wire::ipam::{AddressPlan, Pool};
 use std::net::Ipv4Addr;
 
 /// The sizes of a rack's block as powers of two, the likeliest first.

@@ -4,7 +4,7 @@ use super::merge::Entry;
 use super::places::{Address, Whereabouts};
 use super::{Defaults, Machine};
 use chrono::Datelike;
-use onward_api::wire::Time;
+use onward_api_client::wire::Time;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,6 +1,7 @@
 //! What other name servers refuse to load, and what nobody means.
 
-use super::{Record, Wrong, type_name};
+use super::text::type_name;
+use super::{Record, Wrong};
 use onward_statemachine::dns::zones::{Name, kind};
 
 /// The faults of records that are in the order of their names and types. What is missing counts only if `is_complete`: it may be

@@ -1,7 +1,7 @@
 //! Types of records whose text the scanner does not know, by their RFCs; and texts, which it takes up to 255 bytes only.
 
 use super::plain::absolute;
-use super::{data_text, type_name, type_number};
+use super::text::{data_text, type_name, type_number};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onward_statemachine::dns::zones::{Name, type_bitmap, types_of_bitmap};

@@ -1,8 +1,9 @@
 //! Records as people type them, one name and type at a time: no shell keeps quotation marks, and few write the last dot.
 
-use super::{Faults, origin, parse, type_number};
-use crate::dns::zones::names::{ends_with_zone, has_target};
+use super::text::type_number;
+use super::{Faults, origin, parse};
 use crate::wire::Invalid;
+use crate::wire::zones::{ends_with_zone, has_target};
 use onward_statemachine::dns::zones::{Data, Name, RrsetKey, Set, kind};
 
 /// Reads the records of one name and type; without data, the set is empty.

@@ -4,7 +4,7 @@ mod merging;
 mod moving;
 
 use super::*;
-use onward_api::wire::latest::machines::BmcSpec;
+use onward_api_client::wire::latest::machines::BmcSpec;
 
 fn wrong(text: &str) -> String {
     let failure = parse("rack.csv", text.as_bytes(), &Defaults::default()).unwrap_err();

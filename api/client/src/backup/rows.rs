@@ -1,0 +1,118 @@
+//! What a client needs to know about the rows of a backup: their hash, and the files and app data that they refer to.
+
+use crate::digest::Digest;
+use std::collections::BTreeSet;
+
+/// A key and its value.
+pub type Row = (Vec<u8>, Vec<u8>);
+
+/// The first byte of a key, which names its table. These are part of the stored format and never change.
+mod table {
+    pub(super) const SYSTEM: u8 = 0x01;
+    pub(super) const JOURNAL: u8 = 0x02;
+    pub(super) const APPS: u8 = 0x40;
+    pub(super) const APP_DATA: u8 = 0x49;
+    pub(super) const APP_BACKUPS: u8 = 0x4f;
+    pub(super) const FILE_CONTENT: u8 = 0x61;
+    pub(super) const BASE: u8 = 0x7f;
+}
+
+/// The first byte of a value, which is the version of its encoding.
+const VALUE_VERSION: u8 = 1;
+
+/// Computes the state hash in the trailer. It skips the rows that each node compacts on its own schedule.
+#[derive(Clone)]
+pub(super) struct StateHasher {
+    journal_floor: [u8; 8],
+    rows: crc32fast::Hasher,
+    framed: crc32fast::Hasher,
+}
+
+impl StateHasher {
+    pub(super) fn new(journal_floor: u64) -> Self {
+        StateHasher {
+            journal_floor: journal_floor.to_be_bytes(),
+            rows: crc32fast::Hasher::new(),
+            framed: crc32fast::Hasher::new_with_initial(table::SYSTEM.into()),
+        }
+    }
+
+    pub(super) fn row(&mut self, key: &[u8], value: &[u8]) {
+        match key {
+            [table::BASE, ..] => return,
+            [table::JOURNAL, revision @ ..] if revision < self.journal_floor.as_slice() => return,
+            _ => {}
+        }
+        self.framed.update(&(key.len() as u32).to_be_bytes());
+        for part in [key, value] {
+            self.rows.update(part);
+            self.framed.update(part);
+        }
+    }
+
+    pub(super) fn finish(self) -> u64 {
+        u64::from(self.rows.finalize()) << 32 | u64::from(self.framed.finalize())
+    }
+}
+
+/// The files and the app data that the rows of a backup refer to.
+#[derive(Debug, Default)]
+pub struct Contents {
+    files: Vec<(Digest, u64)>,
+    apps: BTreeSet<String>,
+    apps_with_data: BTreeSet<String>,
+    apps_with_backup: BTreeSet<String>,
+}
+
+impl Contents {
+    /// Records one row.
+    pub fn add(&mut self, (key, value): &Row) {
+        match key.as_slice() {
+            // The value starts with the size of the file.
+            [table::FILE_CONTENT, digest @ ..] => {
+                let digest = digest.first_chunk().copied().map(Digest);
+                self.files.extend(digest.zip(first_number(value)));
+            }
+            [table::APPS, name @ ..] => self.apps.extend(app_name(name)),
+            [table::APP_DATA, name @ ..] => self.apps_with_data.extend(app_name(name)),
+            // The value starts with the number of retained backups.
+            [table::APP_BACKUPS, name @ ..] if first_number(value).is_some_and(|count| count > 0) => {
+                self.apps_with_backup.extend(app_name(name));
+            }
+            _ => {}
+        }
+    }
+
+    /// The digest and size of each file.
+    pub fn files(&self) -> impl Iterator<Item = (String, u64)> {
+        self.files
+            .iter()
+            .map(|(digest, size)| (digest.to_string(), *size))
+    }
+
+    /// The apps that have data but no backup of it. Data that a deleted app left behind does not count.
+    pub fn apps_without_backup(&self) -> Vec<String> {
+        let apps = self.apps_with_data.intersection(&self.apps);
+        apps.filter(|app| !self.apps_with_backup.contains(*app))
+            .cloned()
+            .collect()
+    }
+}
+
+/// The name at the start of a key, which a zero byte terminates.
+fn app_name(key: &[u8]) -> Option<String> {
+    let name = key.split(|byte| *byte == 0).next()?;
+    String::from_utf8(name.to_vec()).ok()
+}
+
+/// The variable-length integer at the start of a value: one byte up to 250, or a marker and 2, 4 or 8 bytes.
+fn first_number(value: &[u8]) -> Option<u64> {
+    let (first, rest) = value.strip_prefix(&[VALUE_VERSION])?.split_first()?;
+    match *first {
+        0..=250 => Some(u64::from(*first)),
+        251 => Some(u16::from_le_bytes(*rest.first_chunk()?).into()),
+        252 => Some(u32::from_le_bytes(*rest.first_chunk()?).into()),
+        253 => Some(u64::from_le_bytes(*rest.first_chunk()?)),
+        _ => None,
+    }
+}

@@ -1,0 +1,29 @@
+//! Nodes, for clients.
+
+use crate::endpoints::{NODE_DRAIN, NODE_LABEL, NODE_LIST, NODE_RESUME};
+use crate::transport::{Answer, Client, Done};
+use crate::wire::nodes::{Labels, Nodes};
+
+/// Nodes as places for apps.
+impl Client {
+    /// Lists nodes with their apps, labels and drain state.
+    pub async fn node_list(&self) -> Answer<Nodes> {
+        self.read(NODE_LIST.call()).await
+    }
+
+    /// Drains a node: its apps move to other nodes.
+    pub async fn node_drain(&self, node: u64) -> Done {
+        self.call(NODE_DRAIN.with(&[&node])?).await
+    }
+
+    /// Sets and removes labels of a node.
+    pub async fn node_label(&self, node: u64, labels: &Labels) -> Done {
+        let call = NODE_LABEL.with(&[&node])?;
+        self.call(call.json(labels)).await
+    }
+
+    /// Ends the drain of a node, so that it runs apps again.
+    pub async fn node_resume(&self, node: u64) -> Done {
+        self.call(NODE_RESUME.with(&[&node])?).await
+    }
+}

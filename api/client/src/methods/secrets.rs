@@ -1,0 +1,29 @@
+//! Secrets, for clients.
+
+use crate::endpoints::{SEALING_KEY_ROTATE, SECRET_LIST, SECRET_PUT, SECRET_REMOVE};
+use crate::transport::{Answer, Client, Done, List, Paging};
+use crate::wire::secrets::{Rotated, Secret, Value};
+
+/// Secrets.
+impl Client {
+    /// Lists secrets, without their values.
+    pub async fn secret_list(&self, page: Paging) -> List<Secret> {
+        self.read(SECRET_LIST.call().page(page)).await
+    }
+
+    /// Creates or updates a secret.
+    pub async fn secret_put(&self, name: &str, value: Vec<u8>) -> Done {
+        let call = SECRET_PUT.with(&[&name])?;
+        self.call(call.json(&Value::from(value))).await
+    }
+
+    /// Deletes a secret.
+    pub async fn secret_remove(&self, name: &str) -> Done {
+        self.call(SECRET_REMOVE.with(&[&name])?).await
+    }
+
+    /// Seals all secrets with a new key; returns its recovery key.
+    pub async fn sealing_key_rotate(&self) -> Answer<Rotated> {
+        self.call(SEALING_KEY_ROTATE.call()).await
+    }
+}

@@ -1,0 +1,148 @@
+//! The types and encodings that all areas share.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use chrono::{DateTime, Utc};
+use serde::{Deserialize, Serialize};
+use std::convert::Infallible;
+use utoipa::ToSchema;
+use uuid::Uuid;
+
+/// How long the cluster recognises a repeated `Idempotency-Key`, in ms.
+pub const IDEMPOTENCY_WINDOW_MS: u64 = 15 * 60 * 1000;
+
+/// A moment of log time, RFC 3339 in UTC.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(transparent)]
+#[schema(value_type = String, format = DateTime)]
+pub struct Time(pub DateTime<Utc>);
+
+/// An answer with the revision of the write, or of the state that was read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stamped<T> {
+    /// The requested value.
+    #[serde(flatten)]
+    pub value: T,
+    /// The revision of the write or the read.
+    pub revision: u64,
+    /// How old a `local` answer may be, in ms.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub age_ms: Option<u64>,
+}
+
+/// One page of a list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Page<T> {
+    /// The items.
+    pub items: Vec<T>,
+    /// The `cursor` of the next page, if there is more.
+    pub next: Option<String>,
+}
+
+/// An answer with nothing to say beside its revision.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Nothing {}
+
+/// Why a request has no answer: a problem document (RFC 9457) with members of ours.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Problem {
+    /// Where the code is listed: `/v1/errors#kv_revision_mismatch`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The code in words.
+    pub title: String,
+    /// The HTTP status of the answer.
+    pub status: u16,
+    /// The stable name of the problem: `kv_revision_mismatch`.
+    pub code: String,
+    /// Which object broke which rule, and what to do.
+    pub detail: String,
+    /// The revision of the state that it was decided on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// The command whose outcome is unknown: the `Idempotency-Key` to retry with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command_id: Option<Uuid>,
+    /// Which command of a batch was refused, from 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command_index: Option<usize>,
+    /// When to try again, in ms.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_after_ms: Option<u64>,
+    /// The first revision that the journal still has, or whose state is still kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub floor: Option<u64>,
+    /// The cluster's time, if an `Idempotency-Key` is too old for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_time: Option<Time>,
+}
+
+/// A kind of problem.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ProblemCode {
+    /// The HTTP status of such problems.
+    pub status: u16,
+    /// The stable name of the problem.
+    pub code: String,
+}
+
+/// A field whose JSON has the right shape, but whose value is invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("field `{field}`: {reason}")]
+pub struct Invalid {
+    /// The name of the field.
+    pub field: String,
+    /// The reason, and the accepted values.
+    pub reason: String,
+}
+
+impl Invalid {
+    pub fn new(field: impl Into<String>, reason: impl Into<String>) -> Self {
+        Invalid {
+            field: field.into(),
+            reason: reason.into(),
+        }
+    }
+}
+
+impl From<Infallible> for Invalid {
+    fn from(never: Infallible) -> Self {
+        match never {}
+    }
+}
+
+/// Bytes as the two fields `x` and `x_base64`, of which one is there.
+pub fn split_bytes(bytes: Vec<u8>) -> (Option<String>, Option<String>) {
+    match String::from_utf8(bytes) {
+        Ok(text) => (Some(text), None),
+        Err(error) => (None, Some(STANDARD.encode(error.as_bytes()))),
+    }
+}
+
+/// The bytes of the two fields `field` and `field_base64`, of which one must be there.
+pub fn join_bytes(field: &str, text: Option<String>, base64: Option<String>) -> Result<Vec<u8>, Invalid> {
+    match (text, base64) {
+        (Some(text), None) => Ok(text.into_bytes()),
+        (None, Some(base64)) => from_base64(&format!("{field}_base64"), &base64),
+        (None, None) => Err(Invalid::new(
+            field,
+            format!("missing; give `{field}` as text or `{field}_base64`"),
+        )),
+        (Some(_), Some(_)) => Err(Invalid::new(
+            field,
+            format!("`{field}` and `{field}_base64` exclude each other"),
+        )),
+    }
+}
+
+/// Decodes the base64 value of `field`.
+pub fn from_base64(field: &str, text: &str) -> Result<Vec<u8>, Invalid> {
+    STANDARD
+        .decode(text)
+        .map_err(|error| Invalid::new(field, format!("not base64 (RFC 4648 section 4, padded): {error}")))
+}
+
+/// Encodes bytes as padded base64.
+pub fn to_base64(bytes: &[u8]) -> String {
+    STANDARD.encode(bytes)
+}

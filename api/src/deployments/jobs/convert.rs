@@ -1,0 +1,95 @@
+//! Conversions to and from [`wire::jobs`](crate::wire::jobs).
+
+use crate::convert::{TryConvertFrom, time};
+use crate::wire::jobs::{Job, Run, RunJob, Spec};
+use crate::wire::{Invalid, Time};
+use chrono_tz::Tz;
+use croner::Cron;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::jobs::{self, Number, Times};
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+/// The jobs of an app, as the log has them.
+pub(crate) fn to_log(jobs: BTreeMap<String, Spec>) -> Result<BTreeMap<String, jobs::Job>, Invalid> {
+    let checked = jobs.into_iter().map(|(name, spec)| {
+        let unsound = |field: &str, rule: String| Invalid::new(format!("jobs.{name}.{field}"), rule);
+        let parsed = spec.schedule.as_deref().map(Cron::from_str).transpose();
+        parsed.map_err(|error| {
+            let rule = format!(
+                "it is no schedule ({error}): it takes minute, hour, day, month and weekday, such as `0 3 * * *`"
+            );
+            unsound("schedule", rule)
+        })?;
+        let zone = spec.timezone.as_deref().map(Tz::from_str).transpose();
+        zone.map_err(|_| unsound("timezone", "it is no time zone: it takes names such as `Asia/Tokyo`".to_owned()))?;
+        if spec.timeout_s == Some(0) {
+            return Err(unsound("timeout_s", "it takes at least 1".to_owned()));
+        }
+        let job = jobs::Job {
+            schedule: spec.schedule,
+            timezone: spec.timezone,
+            run: spec.run,
+            timeout_s: spec.timeout_s,
+        };
+        Ok((name, job))
+    });
+    checked.collect()
+}
+
+pub(crate) fn from_log(jobs: BTreeMap<String, jobs::Job>) -> BTreeMap<String, Spec> {
+    let spec = |job: jobs::Job| Spec {
+        schedule: job.schedule,
+        timezone: job.timezone,
+        run: job.run,
+        timeout_s: job.timeout_s,
+    };
+    jobs.into_iter().map(|(name, job)| (name, spec(job))).collect()
+}
+
+pub(super) fn wire_job(name: String, job: jobs::Job, times: &Times, last: Option<Run>, now: Time) -> Job {
+    let cron = job.schedule.as_deref().and_then(|text| Cron::from_str(text).ok());
+    let zone = job.timezone.as_deref().and_then(|name| Tz::from_str(name).ok());
+    let now = now.0.with_timezone(&zone.unwrap_or(Tz::UTC));
+    let next = cron.and_then(|cron| cron.find_next_occurrence(&now, false).ok());
+    Job {
+        running: times.running.get(&name).map(|number| number.0),
+        next_at: next.map(|next| Time(next.to_utc())),
+        schedule: job.schedule,
+        timezone: job.timezone,
+        run: job.run,
+        last,
+        job: name,
+    }
+}
+
+pub(super) fn wire_run(app: &Name, number: Number, run: jobs::Run) -> Run {
+    let finished_at = run.end.as_ref().map(|end| time(end.at));
+    let (state, reason) = match run.end {
+        None => ("running", None),
+        Some(jobs::End { failure: None, .. }) => ("succeeded", None),
+        Some(jobs::End { failure, .. }) => ("failed", failure),
+    };
+    Run {
+        app: app.0.clone(),
+        run: number.0,
+        job: run.job,
+        release: run.release.0,
+        node: run.node.0,
+        state: state.to_owned(),
+        reason,
+        due_at: run.due.map(time),
+        started_at: time(run.started_at),
+        finished_at,
+    }
+}
+
+impl TryConvertFrom<RunJob> for jobs::Command {
+    fn try_convert_from(RunJob { app, job }: RunJob) -> Result<Self, Invalid> {
+        Ok(jobs::Command::Start {
+            app: Name(app),
+            job,
+            due: None,
+        })
+    }
+}
