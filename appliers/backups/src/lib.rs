@@ -157,7 +157,7 @@ impl Scheduled {
         let mut contents = BTreeMap::new();
         let sent = async {
             while let Some(piece) = backup.pieces.next().await {
-                let piece = piece.map_err(anyhow::Error::msg)?;
+                let piece = piece?;
                 reader.feed(&piece);
                 while let Some(part) = reader.next_part()? {
                     if let Part::Rows(rows) = part {

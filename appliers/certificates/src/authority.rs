@@ -136,7 +136,7 @@ impl Authority {
         let mut read = secrets
             .read(vec![name.clone()], "acme".to_owned())
             .await
-            .map_err(|why| failed(&why))?;
+            .map_err(|why| failed(&why.to_string()))?;
         let text = read
             .remove(name)
             .and_then(onward_node::Unsealed::into_text)

@@ -16,7 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::AbortOnDropHandle;
 
-use onward_node::{BoxFuture, Secrets, Unsealed};
+use onward_node::{BoxFuture, CallError, Secrets, Unsealed};
 use onward_statemachine::dns::zones::{
     self, Command as ZoneCommand, Denial, Name, Set, SigningKey, Stage, kind,
 };
@@ -28,11 +28,15 @@ use proptest::test_runner::TestRunner;
 struct Seed;
 
 impl Secrets for Seed {
-    fn read(&self, _: Vec<String>, _: String) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, String>> {
+    fn read(
+        &self,
+        _: Vec<String>,
+        _: String,
+    ) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, CallError>> {
         unreachable!("DNS reads what the servers keep for themselves")
     }
 
-    fn own(&self, _: &str) -> Result<Unsealed, String> {
+    fn own(&self, _: &str) -> Result<Unsealed, CallError> {
         Ok(Unsealed(b"seed".to_vec()))
     }
 }

@@ -6,7 +6,7 @@ use crate::platform::clock::Clock;
 use crate::platform::runtime::blocking;
 use crate::state::Checkpoint;
 use crate::types::revision_of;
-use onward_node::{Backup, BackupError, BackupPieces, Backups, BoxFuture, Freshness, Reader};
+use onward_node::{Backup, BackupError, BackupPieces, Backups, BoxFuture, CallError, Freshness, Reader};
 use onward_statemachine::backup::{Header, Writer};
 use onward_statemachine::mutant::{self, Mutant};
 use onward_statemachine::{Fault, Order, View, keys, system};
@@ -33,7 +33,7 @@ pub type SealCa = Arc<dyn Fn(&dyn View) -> Result<Option<String>, Fault> + Send 
 pub(crate) struct NodeBackups {
     core: Arc<NodeCore>,
     seal_ca: Option<SealCa>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl NodeBackups {
@@ -41,7 +41,7 @@ impl NodeBackups {
         NodeBackups {
             core,
             seal_ca,
-            places: Arc::new(Semaphore::new(BACKUPS_MAX)),
+            permits: Arc::new(Semaphore::new(BACKUPS_MAX)),
         }
     }
 }
@@ -52,7 +52,7 @@ impl Backups for NodeBackups {
             let reader = NodeReader(self.core.clone());
             reader.barrier(freshness).await?;
             let busy = |_| BackupError::Busy { max: BACKUPS_MAX };
-            let place = self.places.clone().try_acquire_owned().map_err(busy)?;
+            let permit = self.permits.clone().try_acquire_owned().map_err(busy)?;
             let core = self.core.clone();
             let seal_ca = self.seal_ca.clone();
             let begun = blocking(move || {
@@ -81,7 +81,7 @@ impl Backups for NodeBackups {
                     patience: Duration::from_millis(patience_ms),
                 };
                 outlet.send_all(&frozen, &of);
-                drop((frozen, place));
+                drop((frozen, permit));
             }));
             Ok(Backup {
                 header,
@@ -91,10 +91,10 @@ impl Backups for NodeBackups {
     }
 }
 
-struct Pieces(mpsc::Receiver<Result<Vec<u8>, String>>);
+struct Pieces(mpsc::Receiver<Result<Vec<u8>, CallError>>);
 
 impl BackupPieces for Pieces {
-    fn next(&mut self) -> BoxFuture<'_, Option<Result<Vec<u8>, String>>> {
+    fn next(&mut self) -> BoxFuture<'_, Option<Result<Vec<u8>, CallError>>> {
         Box::pin(self.0.recv())
     }
 }
@@ -127,7 +127,7 @@ fn header_of(core: &NodeCore, frozen: &Checkpoint, seal_ca: Option<&SealCa>) -> 
 
 struct Outlet<'a> {
     core: &'a NodeCore,
-    pieces: &'a mpsc::Sender<Result<Vec<u8>, String>>,
+    pieces: &'a mpsc::Sender<Result<Vec<u8>, CallError>>,
     /// How long the reader may take for one piece.
     patience: Duration,
 }
@@ -171,13 +171,13 @@ impl Outlet<'_> {
             // The copy shares its files with the state: reading there will find the same damage.
             Err(fault) => {
                 tracing::error!(revision = header.revision, %fault, "a backup failed");
-                self.send(Err(fault.to_string()));
+                self.send(Err(CallError::permanent(fault)));
             }
         }
     }
 
     /// Whether the reader took it.
-    fn send(&self, piece: Result<Vec<u8>, String>) -> bool {
+    fn send(&self, piece: Result<Vec<u8>, CallError>) -> bool {
         let sending = tokio::time::timeout(self.patience, self.pieces.send(piece));
         let sent = Handle::current().block_on(self.core.token().run_until_cancelled(sending));
         matches!(sent, Some(Ok(Ok(()))))

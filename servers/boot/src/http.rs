@@ -452,7 +452,7 @@ async fn give(
             secrets
                 .read(names.clone(), reader.clone())
                 .await
-                .map_err(failed)?,
+                .map_err(|error| failed(error.to_string()))?,
         );
     }
     let give = boots::Command::Give {
@@ -473,7 +473,10 @@ async fn give(
     let values = match values {
         Some(values) => values,
         // This node did not know yet that the boot was announced.
-        None => secrets.read(names, reader).await.map_err(failed)?,
+        None => secrets
+            .read(names, reader)
+            .await
+            .map_err(|error| failed(error.to_string()))?,
     };
     let text = |(name, value): (String, Unsealed)| match value.into_text() {
         Some(text) => Ok((name, text)),

@@ -158,7 +158,7 @@ struct Pools<'a> {
 }
 
 impl Pools<'_> {
-    fn given(&self, address: Ipv4Addr) -> Option<Assignment> {
+    fn assignment(&self, address: Ipv4Addr) -> Option<Assignment> {
         let (_, subnet) = self.pools.iter().find(|(pool, _)| pool.contains(address))?;
         Some(Assignment {
             address,
@@ -170,7 +170,7 @@ impl Pools<'_> {
     fn held(&self) -> Result<impl Iterator<Item = Assignment>, Fault> {
         let held = leases::held_by(self.view, self.client)?;
         Ok(held.into_iter().filter_map(|address| match address {
-            IpAddr::V4(address) => self.given(address),
+            IpAddr::V4(address) => self.assignment(address),
             IpAddr::V6(_) => None,
         }))
     }
@@ -183,7 +183,7 @@ impl Pools<'_> {
             ));
         };
         let is_here = self.pools.iter().any(|(_, subnet)| subnet.net.contains(&wanted));
-        Ok(match self.given(wanted) {
+        Ok(match self.assignment(wanted) {
             Some(given) if self.is_reserved(&given) => {
                 Answer::Refuse("the address is that of a server or a router")
             }
@@ -200,7 +200,10 @@ impl Pools<'_> {
     /// An address for the client: its current or previous one, the requested one, or a free one. Nodes that see the same
     /// request choose the same address.
     fn free(&self, wanted: Option<Ipv4Addr>) -> Result<Option<Assignment>, Fault> {
-        for given in self.held()?.chain(wanted.and_then(|wanted| self.given(wanted))) {
+        for given in self
+            .held()?
+            .chain(wanted.and_then(|wanted| self.assignment(wanted)))
+        {
             if self.use_of(&given)? != Use::Taken {
                 return Ok(Some(given));
             }

@@ -1,7 +1,7 @@
 //! The accounts for management controllers, from a secret that is read for each order.
 
 use super::PowerError;
-use onward_node::{Secrets, Unsealed};
+use onward_node::{CallError, Secrets, Unsealed};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -27,7 +27,9 @@ impl Accounts {
         let name = &self.secret;
         let secrets = self.secrets.as_ref();
         let secrets = secrets.ok_or_else(|| {
-            PowerError::Account("this server has no keys to open secrets with: `onward secure`".to_owned())
+            PowerError::Account(CallError::permanent(
+                "this server has no keys to open secrets with: `onward secure`",
+            ))
         })?;
         let values = secrets.read(vec![name.clone()], format!("bmc/{address}")).await;
         let mut values = values.map_err(PowerError::Account)?;
@@ -39,7 +41,7 @@ impl Accounts {
             let what = format!(
                 "secret `{name}` has no line for {address}: write `USER:PASSWORD` for all, or `{address} USER:PASSWORD`"
             );
-            PowerError::Account(what)
+            PowerError::Account(CallError::Permanent(what))
         })
     }
 }

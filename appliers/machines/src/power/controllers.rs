@@ -2,7 +2,7 @@
 
 use super::accounts::{Account, Accounts};
 use super::{ipmi, redfish};
-use onward_node::{BoxFuture, Controllers as Look, Hardware, Live, NodeContext};
+use onward_node::{BoxFuture, CallError, Controllers as Look, Hardware, Live, NodeContext};
 use onward_statemachine::machines::power::{Action, Device};
 use onward_statemachine::machines::registry::{self, Machine, Serial};
 use serde::{Deserialize, Serialize};
@@ -45,7 +45,7 @@ impl Default for Config {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PowerError {
     #[error("no account for it: {0}")]
-    Account(String),
+    Account(CallError),
     /// The controller refused the request, and would again.
     #[error("{0}")]
     Refused(String),
@@ -56,6 +56,19 @@ pub(super) enum PowerError {
 impl PowerError {
     pub(super) fn is_permanent(&self) -> bool {
         matches!(self, PowerError::Refused(_))
+    }
+}
+
+impl From<PowerError> for CallError {
+    fn from(error: PowerError) -> Self {
+        match error {
+            PowerError::Refused(_) | PowerError::Account(CallError::Permanent(_)) => {
+                CallError::permanent(error)
+            }
+            PowerError::Failed(_) | PowerError::Account(CallError::Transient(_)) => {
+                CallError::transient(error)
+            }
+        }
     }
 }
 
@@ -168,14 +181,14 @@ enum Protocol {
 }
 
 impl Look for Controllers {
-    fn look<'a>(&'a self, serial: &'a Serial) -> BoxFuture<'a, Result<Hardware, String>> {
+    fn look<'a>(&'a self, serial: &'a Serial) -> BoxFuture<'a, Result<Hardware, CallError>> {
         Box::pin(async move {
             let looked = tokio::time::timeout(LOOK_MAX, self.look_at(serial)).await;
             let looked = looked.unwrap_or_else(|_| {
                 let what = format!("it did not answer within {} s", LOOK_MAX.as_secs());
                 Err(PowerError::Failed(what))
             });
-            looked.map_err(|error| error.to_string())
+            Ok(looked?)
         })
     }
 }

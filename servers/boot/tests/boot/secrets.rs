@@ -1,7 +1,7 @@
 //! Documents that have secrets.
 
 use super::*;
-use onward_node::{BoxFuture, Secrets, Unsealed};
+use onward_node::{BoxFuture, CallError, Secrets, Unsealed};
 
 /// Opens every secret as its name and a word.
 pub(super) struct Opened;
@@ -11,13 +11,13 @@ impl Secrets for Opened {
         &self,
         names: Vec<String>,
         _: String,
-    ) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, String>> {
+    ) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, CallError>> {
         let value = |name: String| (name.clone(), Unsealed(format!("{name} opened").into_bytes()));
         Box::pin(async move { Ok(names.into_iter().map(value).collect()) })
     }
 
-    fn own(&self, name: &str) -> Result<Unsealed, String> {
-        Err(format!("nothing here is called {name}"))
+    fn own(&self, name: &str) -> Result<Unsealed, CallError> {
+        Err(CallError::Permanent(format!("no secret {name}")))
     }
 }
 
