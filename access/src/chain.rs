@@ -4,7 +4,9 @@ use crate::certificates::provider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::sign::CertifiedKey;
 use std::time::Duration;
-use webpki::{EndEntityCert, KeyUsage};
+use webpki::EndEntityCert;
+use x509_parser::parse_x509_certificate;
+use x509_parser::time::ASN1Time;
 
 /// Why certificates and a key cannot be used together.
 #[derive(Debug, thiserror::Error)]
@@ -84,18 +86,15 @@ pub(crate) fn missing_issuer(chain: &[CertificateDer<'_>]) -> Option<String> {
             let root = webpki::anchor_from_trusted_cert(root);
             root.is_ok_and(|root| root.subject.as_ref() == issuer)
         });
-    (!is_known).then(|| common_name(&issuer))
-}
-
-/// The common name in a distinguished name, which is in DER: behind its object identifier and the type of the text.
-fn common_name(name: &[u8]) -> String {
-    const COMMON_NAME: [u8; 5] = [0x06, 0x03, 0x55, 0x04, 0x03];
-    let at = name.windows(5).position(|part| part == COMMON_NAME);
-    let value = at.and_then(|at| match name.get(at + 5..)? {
-        [_, length, value @ ..] => value.get(..usize::from(*length)),
-        _ => None,
-    });
-    String::from_utf8_lossy(value.unwrap_or(b"another authority")).into_owned()
+    if is_known {
+        return None;
+    }
+    let (_, parsed) = parse_x509_certificate(own).ok()?;
+    let name = parsed
+        .issuer()
+        .iter_common_name()
+        .find_map(|name| name.as_str().ok());
+    Some(name.unwrap_or("another CA").to_owned())
 }
 
 /// The validity period of a certificate.
@@ -106,25 +105,16 @@ pub(crate) struct Validity {
 }
 
 impl Validity {
-    /// webpki reports the period only in its errors, so the certificate is checked at the earliest and the latest time.
     pub(crate) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
-        let certificate = EndEntityCert::try_from(certificate).ok()?;
-        let refused = |seconds| {
-            let time = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
-            let usage = KeyUsage::server_auth();
-            let judged = certificate.verify_for_usage(&[], &[], &[], time, usage, None, None);
-            judged.err()
+        let (_, parsed) = parse_x509_certificate(certificate).ok()?;
+        let unix_time = |time: ASN1Time| {
+            let seconds = time.timestamp().try_into().unwrap_or(0);
+            UnixTime::since_unix_epoch(Duration::from_secs(seconds))
         };
-        match (refused(0)?, refused(u64::MAX)?) {
-            (
-                webpki::Error::CertNotValidYet { not_before, .. },
-                webpki::Error::CertExpired { not_after, .. },
-            ) => Some(Validity {
-                begins: not_before,
-                ends: not_after,
-            }),
-            _ => None,
-        }
+        Some(Validity {
+            begins: unix_time(parsed.validity().not_before),
+            ends: unix_time(parsed.validity().not_after),
+        })
     }
 }
 

@@ -1,6 +1,8 @@
 //! The benchmark machine and the resource usage of processes: read from `/proc`, Linux only.
 
 use anyhow::{Context, Result};
+use procfs::process::Process;
+use procfs::{CpuInfo, Current, CurrentSI, KernelStats, LoadAverage, Meminfo};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
@@ -9,40 +11,32 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// Linux counts CPU time for `/proc` in hundredths of a second on every platform that this builds for.
-const TICKS_PER_SECOND: u64 = 100;
+fn process(pid: u32) -> Result<Process> {
+    Process::new(pid.cast_signed()).with_context(|| format!("process {pid} is gone"))
+}
 
-/// Whether a process goes on; one that has ended and was not waited for yet does not.
+/// Whether a process is running. A zombie is not.
 pub fn is_running(pid: u32) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    // The name of the program, which may hold anything, ends with the last bracket.
-    let state = stat.rsplit_once(") ").map(|(_, rest)| rest);
+    let stat = Process::new(pid.cast_signed()).and_then(|process| process.stat());
     // The first thread of a killed process may be gone while another waits for the disk, and keeps its files and ports open.
-    let threads = fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
-    state.is_some_and(|state| !state.starts_with('Z')) || threads > 1
+    stat.is_ok_and(|stat| stat.state != 'Z' || stat.num_threads > 1)
 }
 
 /// A line for the report: cores, CPU, memory, kernel.
 pub fn describe() -> Result<String> {
-    let cpus = fs::read_to_string("/proc/cpuinfo")?;
-    let model = field(&cpus, "model name").unwrap_or("unknown CPU");
-    let memory = fs::read_to_string("/proc/meminfo")?;
-    let kib: u64 = field(&memory, "MemTotal")
-        .and_then(|total| total.split(' ').next()?.parse().ok())
-        .unwrap_or(0);
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease")?;
     Ok(format!(
-        "{} cores of {model}, {} GiB, Linux {}",
+        "{} cores of {}, {} GiB, Linux {}",
         std::thread::available_parallelism()?,
-        kib >> 20,
+        CpuInfo::current()?.model_name(0).unwrap_or("unknown CPU"),
+        Meminfo::current()?.mem_total >> 30,
         kernel.trim(),
     ))
 }
 
-/// How many processes wanted a core, over the last minute.
+/// The load average of the last minute.
 pub fn load_average() -> Result<String> {
-    let load = fs::read_to_string("/proc/loadavg")?;
-    Ok(load.split(' ').next().unwrap_or("unknown").to_owned())
+    Ok(format!("{:.2}", LoadAverage::current()?.one))
 }
 
 /// The time of all processors since the machine started, in hundredths of a second.
@@ -53,15 +47,12 @@ pub struct ProcessorTime {
 }
 
 impl ProcessorTime {
-    /// Reads the first line of `/proc/stat`, whose eighth number is the steal time: the host ran other guests while
-    /// there was work (`proc_stat(5)`).
     pub fn now() -> Result<Self> {
-        let stat = fs::read_to_string("/proc/stat")?;
-        let times = stat.lines().next().unwrap_or_default().split_whitespace().skip(1);
-        let times: Vec<u64> = times.map(str::parse).collect::<Result<_, _>>()?;
-        // The later fields are already included in the first two.
-        let all = times.iter().take(8).sum();
-        let stolen = *times.get(7).context("malformed stat")?;
+        let cpu = KernelStats::current()?.total;
+        let stolen = cpu.steal.context("the kernel reports no steal time")?;
+        let other: u64 = [cpu.iowait, cpu.irq, cpu.softirq].iter().flatten().sum();
+        // Guest time is already included in `user` and `nice`.
+        let all = cpu.user + cpu.nice + cpu.system + cpu.idle + other + stolen;
         Ok(ProcessorTime { all, stolen })
     }
 
@@ -73,50 +64,29 @@ impl ProcessorTime {
     }
 }
 
-fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    let line = text.lines().find(|line| line.starts_with(name))?;
-    Some(line.split_once(':')?.1.trim())
-}
-
 /// The type of the file system that holds `dir`: the mount with the longest matching path.
 pub fn file_system(dir: &Path) -> Result<String> {
     let dir = dir.canonicalize()?;
-    let mounts = fs::read_to_string("/proc/self/mounts")?;
-    let holder = mounts
-        .lines()
-        .filter_map(|line| {
-            let mut fields = line.split(' ').skip(1);
-            Some((fields.next()?, fields.next()?))
-        })
-        .filter(|(path, _)| dir.starts_with(path))
-        .max_by_key(|(path, _)| path.len());
-    Ok(holder.map_or("unknown file system", |(_, kind)| kind).to_owned())
+    let mount = procfs::mounts()?
+        .into_iter()
+        .filter(|mount| dir.starts_with(&mount.fs_file))
+        .max_by_key(|mount| mount.fs_file.len());
+    Ok(mount.map_or_else(|| "unknown file system".to_owned(), |mount| mount.fs_vfstype))
 }
 
 /// CPU time that the processes have used so far, in user space and in the kernel.
 pub fn cpu_time(pids: &[u32]) -> Result<Duration> {
     let mut ticks = 0;
-    for pid in pids {
-        let path = format!("/proc/{pid}/stat");
-        let stat = fs::read_to_string(&path).with_context(|| format!("process {pid} is gone"))?;
-        // The name of the program is in parentheses and may hold anything; fields 14 and 15 are counted from after it.
-        let after_name = stat.rsplit_once(')').context("malformed stat")?.1;
-        let fields: Vec<&str> = after_name.split_whitespace().collect();
-        for index in [11, 12] {
-            let field = fields.get(index).context("malformed stat")?;
-            ticks += field.parse::<u64>()?;
-        }
+    for &pid in pids {
+        let stat = process(pid)?.stat()?;
+        ticks += stat.utime + stat.stime;
     }
-    Ok(Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND))
+    Ok(Duration::from_millis(ticks * 1000 / procfs::ticks_per_second()))
 }
 
 /// The memory that each process holds, in MiB.
 pub fn resident_mib(pids: &[u32]) -> Result<Vec<u64>> {
-    let resident = |pid: &u32| -> Result<u64> {
-        let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-        let kib = field(&status, "VmRSS").and_then(|size| size.split(' ').next()?.parse::<u64>().ok());
-        Ok(kib.context("no VmRSS")? >> 10)
-    };
+    let resident = |&pid: &u32| Ok(process(pid)?.status()?.vmrss.context("no VmRSS")? >> 10);
     pids.iter().map(resident).collect()
 }
 
