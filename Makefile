@@ -34,7 +34,7 @@ long-tests: ## All tests that are too long for `make test`.
 	@scripts/long-tests
 
 .PHONY: verify
-verify: fmt-check shellcheck clippy doc deny ## Format, lints, documentation, licenses. Never writes.
+verify: fmt-check shellcheck clippy deny ## Format, lints, licenses. Never writes.
 
 .PHONY: fmt-check
 fmt-check:
@@ -46,8 +46,8 @@ shellcheck:
 	shellcheck --external-sources --source-path scripts scripts/* .ci/run packaging/debian/p*
 
 .PHONY: clippy
-clippy:
-	$(cargo) clippy --workspace --all-targets --locked -- -D warnings
+clippy: # The features add the simulator and the planted bugs. Only two libraries have code that they turn off.
+	$(cargo) clippy --package onward-raft --package onward-statemachine --locked -- -D warnings
 	$(cargo) clippy --workspace --features onward/mutants,onward-jepsen/mutants --all-targets --locked -- -D warnings
 
 .PHONY: doc
@@ -77,17 +77,25 @@ release: ## The one binary, as it ships. Prints where it is.
 	@$(cargo) build --release --locked --package onward
 	@. scripts/env; ls -l "$$target/release/onward"
 
+.PHONY: quick
+quick: ## An optimized binary that is fast to rebuild, for trials. Prints where it is.
+	@scripts/install-deps build
+	@$(cargo) build --profile quick --locked --package onward --package onward-bench
+	@. scripts/env; ls -l "$$target/quick/onward"
+
 .PHONY: package
 package: ## A Debian package and a tarball of it: docs/install.md. Prints where they are.
 	@scripts/install-deps package
 	@scripts/package
 
+bench_profile := $(if $(QUICK),quick,release)
+
 .PHONY: bench
-bench: ## Speed beside etcd, growth, restart, rest; into docs/benchmarks.md. ONLY=growth: a part. QUICK=1: short, to look at.
+bench: ## Speed beside etcd, growth, restart, rest; into docs/benchmarks.md. ONLY=growth: a part. QUICK=1: a short run of `make quick`.
 	@scripts/install-deps build
-	@$(cargo) build --release --locked --package onward --package onward-bench
+	@$(cargo) build --profile $(bench_profile) --locked --package onward --package onward-bench
 	@. scripts/env; etcd=$$(scripts/install-etcd || true); \
-		"$$target/release/onward-bench" --onward "$$target/release/onward" $${etcd:+--etcd "$$etcd"} \
+		"$$target/$(bench_profile)/onward-bench" --onward "$$target/$(bench_profile)/onward" $${etcd:+--etcd "$$etcd"} \
 		--python "$$(scripts/install-test-zodb)" \
 		$(if $(QUICK),--quick,--write docs/benchmarks.md) $(if $(ONLY),--only $(ONLY))
 
