@@ -151,42 +151,24 @@ fn the_core_imports_nothing_around_it() {
 }
 
 #[test]
-fn only_the_driver_of_appliers_asks_who_leads() {
+fn appliers_and_servers_do_not_read_the_raft_role() {
     only_in(
         &["node", "raft", "api", "cli", "bench", "jepsen"],
         &["Role::Leader"],
     );
 }
 
-/// Wire types know neither server nor client, and these know no area.
+/// A runner must be able to run on a machine that has no replica.
 #[test]
-fn the_api_has_layers() {
-    for (path, text) in sources("api/src") {
-        let code = text
-            .split("mod tests {")
-            .next()
-            .unwrap_or_default()
-            .lines()
-            .map(str::trim_start);
-        // Released paths of types are kept by `pub use`.
-        let code = code.filter(|line| !line.starts_with("//") && !line.starts_with("pub use"));
-        for used in code.flat_map(|line| line.split("crate::").skip(1)) {
-            let is_in = |modules: &[&str]| modules.iter().any(|module| used.starts_with(module));
-            let is_allowed = match path.to_str().expect("UTF-8") {
-                // The list of areas has the codes of their refusals.
-                "api/src/server/problem.rs" => is_in(&["server", "{areas, wire}"]),
-                path if path.starts_with("api/src/server") => {
-                    is_in(&["server", "client", "endpoint", "wire"])
-                }
-                path if path.starts_with("api/src/client") => is_in(&["client", "endpoint", "wire"]),
-                path if path.contains("wire") => !is_in(&["server", "client", "router"]),
-                _ => {
-                    !is_in(&["router"])
-                        || path.starts_with("api/src/tests")
-                        || path.starts_with("api/src/cluster/status")
-                }
-            };
-            assert!(is_allowed, "{} uses crate::{used}", path.display());
+fn the_runner_neither_reads_state_nor_proposes() {
+    for (path, text) in sources("runner") {
+        let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+        for word in code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric())) {
+            assert!(
+                !["Reader", "View", "Proposer", "Cluster", "NodeContext"].contains(&word),
+                "{} uses {word}",
+                path.display()
+            );
         }
     }
 }
@@ -201,8 +183,8 @@ const GIVEN_UP: &str = "Announced Asked Ballot Begun Compared Counted Explained 
 fn types_are_nouns_of_the_field() {
     // The client library has released these.
     let released = [
-        ("api/src/dns/zones/wire.rs", "Explained"),
-        ("api/src/objects/storages/wire.rs", "Kept"),
+        ("api/client/src/wire/zones/mod.rs", "Explained"),
+        ("api/client/src/wire/storages.rs", "Kept"),
     ];
     for (path, text) in all_sources() {
         let words: Vec<_> = text.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
