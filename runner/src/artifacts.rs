@@ -66,7 +66,7 @@ impl Artifacts {
         if let Some(id) = self.images.of_build(&build).await.map_err(BuildError::from)? {
             return Ok(Artifact::Image(id));
         }
-        self.disk_space.reclaim().await;
+        let _ = self.disk_space.reclaim().await;
         if let Some(id) = self.fetch_image(code, &build).await {
             return Ok(Artifact::Image(id));
         }
@@ -114,7 +114,7 @@ impl Artifacts {
         if self.builds.has(inputs) {
             return Ok(self.builds.tree(inputs));
         }
-        self.disk_space.reclaim().await;
+        let _ = self.disk_space.reclaim().await;
         if inputs.recipe != Recipe::Tree
             && let Some(tree) = self.fetch_tree(code, inputs).await
         {

@@ -109,6 +109,21 @@ impl Assignment {
         Some((app, app.instances.get(id)?))
     }
 
+    /// The app and the instance for `backup.run`, if the backup requested at `revision` is still due on this node.
+    pub(crate) fn backup_task(
+        &self,
+        app: &Name,
+        revision: Revision,
+    ) -> Option<(&AssignedApp, Option<Ordinal>)> {
+        let assigned = self.apps.get(app)?;
+        match assigned.data_task {
+            Some(DataTask::Backup { requested, instance }) if requested == revision => {
+                Some((assigned, instance))
+            }
+            _ => None,
+        }
+    }
+
     pub(crate) fn data(&self, app: &Name) -> &DataLocation {
         self.catalog
             .get(app)

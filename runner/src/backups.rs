@@ -121,16 +121,17 @@ impl Backups {
     pub(crate) async fn take(&self, app: &Name, revision: Revision) -> Result<(), CallError> {
         // An earlier report whose outcome is unknown may have completed the task.
         let assignment = self.link.confirmed_assignment().await?;
-        let Some(assigned) = assignment.apps.get(app) else {
+        if assignment.backup_task(app, revision).is_none() {
             return Ok(());
-        };
-        let instance = match assigned.data_task {
-            Some(DataTask::Backup { requested, instance }) if requested == revision => instance,
-            _ => return Ok(()),
-        };
+        }
         self.link
             .report(Report::BackupStarted { app: app.clone() })
             .await?;
+        // An instance that started meanwhile must be paused too.
+        let assignment = self.link.assignment();
+        let Some((assigned, instance)) = assignment.backup_task(app, revision) else {
+            return Ok(());
+        };
         let why = match self.upload(app, assigned, instance, revision).await {
             Ok(report) => match self.link.report(report).await? {
                 Receipt::Refused(why) => why,

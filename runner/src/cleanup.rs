@@ -2,7 +2,7 @@
 
 use crate::disk_space::DiskSpace;
 use crate::failure::show_error;
-use crate::jobs::remove_old_runs;
+use crate::jobs::{remove_old_runs, run_files};
 use crate::logs::REQUESTS;
 use crate::{Link, Settings};
 use onward_node::{CallError, Live, Tasks};
@@ -40,7 +40,10 @@ impl Cleanup {
         loop {
             task.set("rotates large logs");
             self.drivers.maintain().await;
-            task.set_alarms("disks", self.disk_space.reclaim_or_alarm().await.into_iter());
+            match self.disk_space.reclaim().await {
+                Ok(images) => task.set_alarms("disks", self.disk_space.alarm(images).await.into_iter()),
+                Err(error) => show_error(&task, NAME, format!("cannot free disk space: {error}")),
+            }
             if let Err(error) = self.remove_preview_data().await {
                 let error = format!("the data of a preview that is gone stay until the next look: {error}");
                 show_error(&task, NAME, error);
@@ -59,11 +62,12 @@ impl Cleanup {
 
     pub(crate) async fn remove_unneeded(&self) -> Result<(), CallError> {
         let kept = self.settings.get().builds_kept;
+        // Listed first, so that a job that starts meanwhile keeps its files.
+        let run_files = run_files(&self.directory).await;
         let retention = self.link.retention(kept).await.map_err(|error| {
             CallError::Transient(format!("sources and builds stay until the next look: {error}"))
         })?;
-        // First, because a job that starts meanwhile is not in the list.
-        remove_old_runs(&self.directory, &retention).await;
+        remove_old_runs(&self.directory, run_files, &retention).await;
         for name in [CACHES, REQUESTS] {
             retain_apps(&self.directory.join(name), &retention.apps).await;
         }

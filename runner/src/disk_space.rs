@@ -56,27 +56,27 @@ impl DiskSpace {
         link_error.into_inner().map_or(Ok(images), Err)
     }
 
-    /// Gives up what can be had again, where a disk is tight; returns how many images stay then.
-    pub(crate) async fn reclaim(&self) -> Option<usize> {
+    /// If disk space is low, removes what can be rebuilt and returns how many images remain.
+    pub(crate) async fn reclaim(&self) -> Result<Option<usize>, CallError> {
         let engine_is_tight = self
             .images
             .folder()
             .await
             .is_some_and(|folder| shortage(&folder, TIGHT).is_some());
-        if !engine_is_tight {
-            shortage(&self.directory, TIGHT)?;
+        if !engine_is_tight && shortage(&self.directory, TIGHT).is_none() {
+            return Ok(None);
         }
 
-        let images = self.remove_builds(1).await.ok()?;
+        let images = self.remove_builds(1).await?;
         if engine_is_tight && images > 0 {
             self.images.forget_cache().await;
         }
-        Some(images)
+        Ok(Some(images))
     }
 
-    /// Makes room, and returns the alarm for a disk of the engine that stays nearly full.
-    pub(crate) async fn reclaim_or_alarm(&self) -> Option<String> {
-        self.reclaim().await.filter(|images| *images > 0)?;
+    /// The alarm if the container runtime's disk is still nearly full, given the result of [`Self::reclaim`].
+    pub(crate) async fn alarm(&self, images: Option<usize>) -> Option<String> {
+        images.filter(|images| *images > 0)?;
         let folder = self.images.folder().await?;
         Some(format!(
             "the disk of the container engine ({}) has {} MiB left, and no images of old releases: `docker system df` shows what \

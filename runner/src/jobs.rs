@@ -94,28 +94,37 @@ impl Jobs {
     }
 }
 
-/// Removes the files of runs that are no longer retained.
-pub(crate) async fn remove_old_runs(directory: &Path, retention: &Retention) {
+/// The files of all runs on this node.
+pub(crate) async fn run_files(directory: &Path) -> Vec<PathBuf> {
+    let jobs = directory.join("jobs");
+    let entries = |path: PathBuf| {
+        fs::read_dir(path)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+    };
+    let listed = tokio::task::spawn_blocking(move || entries(jobs).flat_map(entries).collect());
+    listed.await.unwrap_or_default()
+}
+
+/// Removes those of `files` whose runs are not retained.
+pub(crate) async fn remove_old_runs(directory: &Path, files: Vec<PathBuf>, retention: &Retention) {
     let kept: BTreeSet<_> = retention
         .runs
         .iter()
         .map(|(app, number, created)| output_of(directory, app, *number, *created))
         .collect();
-    let folder = directory.join("jobs");
-    let removed = tokio::task::spawn_blocking(move || {
-        let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
-        for app in entries(&folder) {
-            for file in entries(&app.path()) {
-                if !kept.contains(&file.path().with_extension("log")) {
-                    // A failed removal is retried later.
-                    let _ = fs::remove_file(file.path());
-                }
-            }
-            // The app's folder is removed with its last file.
-            let _ = fs::remove_dir(app.path());
+    for file in files {
+        if kept.contains(&file.with_extension("log")) {
+            continue;
         }
-    });
-    let _ = removed.await;
+        // A failed removal is retried later. The app's directory is removed with its last file.
+        let _ = tokio::fs::remove_file(&file).await;
+        if let Some(app) = file.parent() {
+            let _ = tokio::fs::remove_dir(app).await;
+        }
+    }
 }
 
 /// Begins the output of a run, which no other run has.

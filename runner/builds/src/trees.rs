@@ -194,6 +194,9 @@ impl Builds {
                 leaving.push((name, tree, marker, whole, alone));
             }
         }
+        if leaving.is_empty() {
+            return;
+        }
         let seen = needed().await;
         for (name, tree, marker, whole, _alone) in leaving {
             let is_needed = seen.as_ref().is_none_or(|seen| seen.has(&name));

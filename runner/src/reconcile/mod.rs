@@ -83,6 +83,8 @@ impl Reconciler {
             for error in actions.take_errors() {
                 show_error(&task, NAME, error);
             }
+            // While apps change continuously nothing above waits, and lease renewal shares this task.
+            tokio::task::yield_now().await;
         }
     }
 

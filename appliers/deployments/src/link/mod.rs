@@ -179,7 +179,11 @@ impl Link for ReplicaLink {
     }
 
     fn retention(&self, builds_kept: usize) -> Call<'_, Retention> {
-        Box::pin(self.read_confirmed(move |view| queries::retention(view, builds_kept)))
+        Box::pin(async move {
+            // Read last, to include the rollouts that start during the confirmation.
+            self.read_confirmed(|_| Ok(())).await?;
+            Ok(self.reader.read(|view| queries::retention(view, builds_kept)))
+        })
     }
 
     fn archive(&self, app: Name, file: String, reference: String) -> Call<'_, Option<(Digest, u64)>> {

@@ -30,6 +30,8 @@ pub(crate) struct Scheduler {
     desired: Desired,
     /// The last change to deployments that `desired` includes; `None` on a follower.
     seen: Option<Revision>,
+    /// The revision of the replica before the last pass.
+    applied: Revision,
     /// When the scheduler first saw each instance draining.
     draining: BTreeMap<InstanceId, Instant>,
     /// Keyed by the encoded command. A slow proposal must not delay other apps.
@@ -43,12 +45,14 @@ impl Scheduler {
             lost_after,
             desired: Desired::default(),
             seen: None,
+            applied: Revision(0),
             draining: BTreeMap::new(),
             proposals: InFlight::default(),
         }
     }
 
     fn observe(&mut self, pass: &Pass) -> Observed {
+        self.applied = pass.status.applied;
         pass.read(|view| {
             let changed = Some(deployments::changed(view)?);
             if self.seen != changed {
@@ -116,7 +120,7 @@ impl Applier for Scheduler {
         };
         tokio::select! {
             () = self.proposals.finished() => {}
-            () = deployments_changed(&*self.reader, seen, Some(seen)) => {}
+            () = deployments_changed(&*self.reader, self.applied, Some(seen)) => {}
         }
     }
 }
