@@ -3,8 +3,8 @@
 //! Works on the parser's events rather than through serde, which would lose the spelling of scalars.
 
 use super::written::is_text;
+use granit_parser::{Event, Parser, ScalarStyle, ScanError, Tag};
 use serde_json::{Map, Value};
-use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, ScanError, Tag};
 use std::borrow::Cow;
 use std::collections::HashMap;
 

@@ -460,10 +460,24 @@ fn json_line<T: Serialize>(value: &T) -> Result<String> {
 
 /// A value as a YAML document.
 pub(crate) fn yaml<T: Serialize>(value: &T) -> Result<String> {
-    // Long strings stay on one line, for grep and diff.
-    let options = serde_saphyr::ser_options! { folded_wrap_chars: usize::MAX };
-    serde_saphyr::to_string_with_options(value, options)
-        .map_err(|error| Failure::Output(io::Error::other(error)))
+    let text = serde_norway::to_string(value).map_err(|error| Failure::Output(io::Error::other(error)))?;
+    // The writer follows YAML 1.1, where these are line breaks, and indents after them. A YAML 1.2 parser would read that
+    // indentation as content. JSON means the same in both versions.
+    if text.contains(['\u{85}', '\u{2028}', '\u{2029}']) {
+        return Ok(escape_for_yaml(&json_line(value)?));
+    }
+    Ok(text)
+}
+
+/// Escapes the characters that JSON allows in a string and YAML does not.
+fn escape_for_yaml(json: &str) -> String {
+    let escape = |character| match character {
+        '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}' => {
+            format!("\\u{:04x}", u32::from(character))
+        }
+        _ => character.to_string(),
+    };
+    json.chars().map(escape).collect()
 }
 
 #[cfg(test)]

@@ -76,9 +76,7 @@ fn command_value(text: &str) -> Result<Value, String> {
     if body.trim().is_empty() {
         return Ok(json!({ area: variant }));
     }
-    let options = serde_saphyr::options! { strict_booleans: true, leading_zero_numbers_as_strings: true };
-    let fields: Value =
-        serde_saphyr::from_str_with_options(body, options).map_err(|error| format!("`{body}`: {error}"))?;
+    let fields: Value = serde_norway::from_str(body).map_err(|error| format!("`{body}`: {error}"))?;
     Ok(json!({ area: { variant: fields } }))
 }
 

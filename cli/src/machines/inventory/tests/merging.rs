@@ -22,7 +22,7 @@ fn site(registered: machines::Machine) -> Defaults {
     let plan = "{index_offset: 2, machines_per_rack_max: 42, addresses_per_machine: 1,
         machines: {cidr: 10.20.0.0/16, range_bits: 8, mask_bits: 16, gateway_offset: 1}}";
     Defaults {
-        plan: Some(serde_saphyr::from_str(plan).unwrap()),
+        plan: Some(serde_norway::from_str(plan).unwrap()),
         registered: Arc::new(Registered::new(vec![registered])),
         ..Defaults::default()
     }

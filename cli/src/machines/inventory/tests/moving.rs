@@ -8,7 +8,7 @@ fn site() -> Defaults {
         machines: {cidr: 10.20.0.0/16, range_bits: 8, mask_bits: 16, gateway_offset: 1}}";
     Defaults {
         role: Some("worker".to_owned()),
-        plan: Some(serde_saphyr::from_str(plan).unwrap()),
+        plan: Some(serde_norway::from_str(plan).unwrap()),
         ..Defaults::default()
     }
 }
@@ -43,7 +43,7 @@ fn places(inventory: &Inventory) -> Vec<String> {
 /// The plan that a message proposes.
 fn proposed(message: &str) -> Defaults {
     let plan = &message[message.find("index_offset").expect(message)..message.find("}}").expect(message)];
-    let plan = Some(serde_saphyr::from_str(&format!("{{{plan}}}}}")).unwrap());
+    let plan = Some(serde_norway::from_str(&format!("{{{plan}}}}}")).unwrap());
     Defaults { plan, ..site() }
 }
 
