@@ -2,7 +2,7 @@
 
 use crate::certificates::Renewed;
 use crate::chain::{NoPair, Validity, missing_issuer, pair};
-use crate::pem::{NotInFile, certificates, private_key};
+use onward_formats::pem::{NotInFile, certificates, private_key};
 use onward_statemachine::Span;
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::{ClientHello, ResolvesServerCert};

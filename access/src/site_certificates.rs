@@ -6,10 +6,10 @@
 use crate::certificates::{Authority, LIFE, Purpose, provider};
 use crate::chain::{NoPair, pair};
 use crate::chain_check::{self, ChainError, CheckedChain};
-use crate::pem::{self, NotInFile};
 use crate::site_keys::SiteKeys;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use onward_formats::pem::{self, NotInFile};
 use onward_node::{Freshness, Live};
 use onward_statemachine::certificates::{self, Challenge, Issued, Pair};
 use onward_statemachine::{Millis, Revision};

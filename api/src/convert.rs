@@ -27,8 +27,8 @@ pub(crate) fn time(at: Millis) -> Time {
     Time(DateTime::from_timestamp_millis(ms).unwrap_or(DateTime::<Utc>::MAX_UTC))
 }
 
-/// The counterpart of `From`.
-pub(crate) trait ConvertFrom<T> {
+/// The counterpart of `From`, for conversions between wire types and the types of the state machine.
+pub trait ConvertFrom<T> {
     fn convert_from(value: T) -> Self;
 }
 

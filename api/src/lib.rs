@@ -44,15 +44,10 @@ mod system;
 #[cfg(test)]
 mod tests;
 
-pub use onward_api_client::{client, wire};
+pub use convert::ConvertFrom;
+pub use onward_api_client::{backup, client, wire};
 pub use router::{boot_files, guard_past_documents, router};
 pub use server::app::{Dependencies, Limits};
 pub use server::hosts::{Hosts, is_browser};
 pub use server::problem;
 pub use server::request::{ForeignCertificate, Peer};
-
-/// The format of backup files.
-pub mod backup {
-    pub use onward_api_client::backup::*;
-    pub use onward_statemachine::backup::Writer;
-}

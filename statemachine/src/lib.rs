@@ -44,6 +44,7 @@ pub use crate::core::{
     check_label_value, check_length, codec, every, mutant,
 };
 pub use crate::log::{
-    Envelope, Outcome, backup, backup_checksum, history, idempotency, journal, membership, replica_hash,
-    retention, system,
+    Envelope, Outcome, backup_checksum, history, idempotency, journal, membership, replica_hash, retention,
+    system,
 };
+pub use onward_formats::backup;

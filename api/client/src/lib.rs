@@ -1,6 +1,6 @@
 //! The wire types of the HTTP API, its endpoints, and the client library.
 //!
-//! This crate depends on no other crate of Onward, so a change to the server does not rebuild it or the CLI. The few
+//! This crate depends on none of the server's crates, so a change to the server does not rebuild it or the CLI. The few
 //! rules that both sides need are implemented on both, and the tests of `onward-api` check that they agree.
 
 pub mod backup;

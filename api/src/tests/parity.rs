@@ -1,6 +1,6 @@
 //! The client crate cannot depend on the server, so it repeats a few rules. These tests check that both sides agree.
 
-use crate::client::{self, Error, Trust};
+use crate::client;
 use crate::convert::Convert;
 use crate::wire;
 use onward_api_client::{backup, endpoints, spelling};
@@ -8,8 +8,7 @@ use onward_statemachine::deployments::{apps, data};
 use onward_statemachine::dns::zones;
 use onward_statemachine::machines::registry::{Alias, MacAddress};
 use onward_statemachine::services::kv;
-use onward_statemachine::{Millis, NodeId, Span, backup as stored, codec, files, idempotency, keys};
-use serde_json::json;
+use onward_statemachine::{Millis, NodeId, Span, codec, files, idempotency, keys};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[test]
@@ -30,9 +29,6 @@ fn every_endpoint_has_a_handler() {
 fn constants_and_defaults_are_equal() {
     assert_eq!(wire::IDEMPOTENCY_WINDOW_MS, idempotency::WINDOW_MS);
     assert_eq!(wire::app_figures::LATENCY_BOUNDS_US, onward_node::BOUNDS_US);
-    assert_eq!(backup::VERSION, stored::VERSION);
-    let cluster = uuid::Uuid::from_u128(7);
-    assert_eq!(backup::files_folder(cluster), stored::files_folder(cluster));
     let spec = wire::latest::apps::Spec::default();
     assert_eq!(spec.stop_grace_ms, apps::STOP_GRACE_MS_DEFAULT);
     assert_eq!(spec.drain_ms, apps::DRAIN_MS_DEFAULT);
@@ -107,93 +103,6 @@ fn names_are_spelled_alike() {
 fn durations_are_spelled_alike() {
     for ms in (0..40).map(|power| 1 << power).chain([0, 1499, 1500]) {
         assert_eq!(spelling::duration(ms), Span(ms).to_string());
-    }
-}
-
-#[test]
-fn certificate_files_are_read_alike() {
-    let key = rcgen::KeyPair::generate().expect("a key");
-    let certificate = rcgen::CertificateParams::default()
-        .self_signed(&key)
-        .expect("a certificate");
-    let pem = certificate.pem();
-    let files: [Vec<u8>; _] = [
-        certificate.der().to_vec(),
-        pem.replace('\n', "\r\n  ").into(),
-        pem.replace('\n', "\\n").into(),
-        format!("\u{feff}{pem}")
-            .encode_utf16()
-            .flat_map(u16::to_le_bytes)
-            .collect(),
-        pem.replace("CERTIFICATE", "CERTIFICATE REQUEST").into(),
-        pem.replace("CERTIFICATE", "PKCS7").into(),
-        pem[..100].into(),
-        key.serialize_pem().into(),
-        key.serialize_der(),
-        "text".into(),
-        Vec::new(),
-    ];
-    let trust = Trust::in_file(pem.as_bytes()).expect("plain PEM");
-    for file in files {
-        let expected = match onward_access::certificates_in(&file) {
-            Ok(_) => Ok(trust.clone()),
-            Err(reason) => Err(Error::Usage(reason.to_string())),
-        };
-        assert_eq!(Trust::in_file(&file), expected);
-    }
-}
-
-/// A backup with rows in every table, on both sides of the journal floor.
-fn backup_file() -> Vec<u8> {
-    let header = stored::Header {
-        cluster_id: uuid::Uuid::from_u128(7),
-        cluster_name: "site".to_owned(),
-        node: 1,
-        release: "0.1.0".to_owned(),
-        revision: 9,
-        term: 2,
-        feature_level: 3,
-        log_time_ms: 4,
-        taken_at_ms: 6,
-        journal_floor: 5,
-        node_max: 8,
-        sealed_ca: Some("AAAA".to_owned()),
-    };
-    let mut rows: BTreeSet<_> = (0..=u8::MAX).map(|table| vec![table]).collect();
-    rows.extend((4..7_u64).map(|revision| [&[keys::JOURNAL][..], &revision.to_be_bytes()].concat()));
-    let mut file = Vec::new();
-    let mut writer = stored::Writer::new(&header, &mut file);
-    for key in rows {
-        writer.row(&key, b"v", &mut file);
-    }
-    writer.end(&mut file);
-    file
-}
-
-#[test]
-fn backups_are_verified_alike() {
-    macro_rules! verify {
-        ($module:ident) => {
-            |file: &[u8]| {
-                let mut reader = $module::Reader::new();
-                reader.feed(file);
-                while reader.next_part().map_err(|it| it.to_string())?.is_some() {}
-                let summary = reader.finish().map_err(|it| it.to_string())?;
-                Ok::<_, String>(json!([summary.header, summary.trailer, summary.bytes]))
-            }
-        };
-    }
-    let by_client = verify!(backup);
-    let by_server = verify!(stored);
-    let file = backup_file();
-    assert_eq!(by_client(&file), Ok(by_server(&file).expect("undamaged")));
-    let longer = [&file[..], b"x"].concat();
-    assert_eq!(by_client(&longer), by_server(&longer));
-    for index in 0..file.len() {
-        let mut damaged = file.clone();
-        damaged[index] ^= 0x10;
-        assert_eq!(by_client(&damaged), by_server(&damaged));
-        assert_eq!(by_client(&file[..index]), by_server(&file[..index]));
     }
 }
 

@@ -147,6 +147,17 @@ async fn a_manifest_declares_all_settings() {
 }
 
 #[tokio::test]
+async fn a_manifest_with_an_unknown_setting_is_refused() {
+    let site = site().await;
+    let manifest = json!({"objects": [{"kind": "settings", "dns": {"prot": 53}}]});
+    for path in ["/v1/plan", "/v1/apply"] {
+        site.json("POST", path, &manifest)
+            .await
+            .problem(400, "field_invalid", &["dns.prot"]);
+    }
+}
+
+#[tokio::test]
 async fn an_alarm_names_the_servers_and_the_settings_that_differ() {
     let site = site().await;
     let alarms = async || site.get("/v1/cluster").await.ok()["alarms"].clone();

@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use onward_node::{Freshness, Proposal, Role};
 use onward_raft::{Config, InitialMember, Node, PeerTls, SnapshotPolicy};
-use onward_statemachine::backup_checksum::StateHasher;
+use onward_statemachine::backup::StateHasher;
 use onward_statemachine::services::kv;
 use onward_statemachine::{Actor, Command, NodeId, Order, Outcome, Revision, journal, keys};
 use std::net::TcpListener;
@@ -91,7 +91,7 @@ pub fn count(node: &Node, name: &str) -> Option<u64> {
 /// A hash over the rows of the domains: the members settle some things among themselves at any time.
 pub fn hash(node: &Node) -> u64 {
     node.reader().read(|view| {
-        let mut hasher = StateHasher::new(Revision(0));
+        let mut hasher = StateHasher::new(0);
         view.scan(
             &[keys::MACHINES],
             &[keys::BASE],

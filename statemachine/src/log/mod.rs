@@ -1,6 +1,5 @@
 //! The log: its entries, their retention, and the hashes and backups of the whole state.
 
-pub mod backup;
 pub mod backup_checksum;
 mod envelope;
 pub mod history;

@@ -4,7 +4,7 @@ use super::authority::pem;
 use super::clock;
 use super::error::Error;
 use super::send::innermost;
-use super::tls::{self, use_ring};
+use super::tls::use_ring;
 use percent_encoding::percent_decode_str;
 use reqwest::{Certificate, Url};
 use std::ffi::OsStr;
@@ -29,7 +29,7 @@ pub enum Trust {
 impl Trust {
     /// Trust in the authorities whose certificates are in a file, however that was saved.
     pub fn in_file(file: &[u8]) -> Result<Trust, Error> {
-        let found = tls::certificates(file).map_err(|why| Error::Usage(why.to_string()))?;
+        let found = onward_formats::pem::certificates(file).map_err(|why| Error::Usage(why.to_string()))?;
         Ok(Trust::Authority(found.iter().map(pem).collect()))
     }
 }

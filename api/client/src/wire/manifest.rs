@@ -225,7 +225,10 @@ mod tests {
         };
         let event = serde_json::from_str::<Event>(r#"{"area": "?"}"#).expect_err("no area");
         assert!(event.to_string().contains(&listed(&Event::AREAS)), "{event}");
-        for kind in KINDS {
+        // Only the server has the catalog of settings, so it checks their names.
+        let settings = serde_json::from_value(serde_json::json!({"kind": "settings"}));
+        assert!(matches!(settings, Ok(Declaration::Settings(_))));
+        for kind in KINDS.iter().filter(|kind| **kind != "settings") {
             let object = serde_json::json!({"kind": kind, "?": 1});
             let error = serde_json::from_value::<Declaration>(object).expect_err("a field is unknown");
             assert!(!error.to_string().contains("variant"), "{error}");

@@ -10,7 +10,7 @@ use crate::checker::log_index::{self, Claim, Demand, Keys, Level, Query, Stateme
 use crate::checker::watch::{self, Watch};
 use crate::final_state::Entry;
 use crate::verdict::Verdict;
-use onward_api::wire;
+use onward_api::{ConvertFrom, wire};
 use onward_node::Freshness;
 use onward_statemachine::journal::Record;
 use onward_statemachine::machines::registry;
@@ -59,7 +59,7 @@ fn entries(journal: &[(Revision, Record)]) -> Vec<Entry> {
 
 /// A revision as the API streams it.
 fn streamed(record: &(Revision, Record)) -> Value {
-    json!(wire::Entry::from(record.clone()))
+    json!(wire::Entry::convert_from(record.clone()))
 }
 
 fn claim(call: u64, op: &Op) -> Option<Claim> {
@@ -104,7 +104,7 @@ fn claim(call: u64, op: &Op) -> Option<Claim> {
 fn answered((key, pair): (&kv::Key, &Option<kv::Pair>)) -> Option<(Query, Value)> {
     let pair = pair
         .as_ref()
-        .map(|pair| wire::kv::Pair::from((key.clone(), pair.clone())));
+        .map(|pair| wire::kv::Pair::convert_from((key.clone(), pair.clone())));
     Some((Query::KvGet(text(key)?), json!(pair)))
 }
 
@@ -171,7 +171,11 @@ fn demand(command: &Command, reply: &Reply) -> Option<Demand> {
             let body = json!({"compare": compare, "then": ops(then)?, "else": ops(otherwise)?});
             let answer = wire::kv::TxnResult {
                 succeeded: *succeeded,
-                results: results.iter().cloned().map(wire::kv::OpResult::from).collect(),
+                results: results
+                    .iter()
+                    .cloned()
+                    .map(wire::kv::OpResult::convert_from)
+                    .collect(),
             };
             Demand::KvTxn(body, json!(answer))
         }

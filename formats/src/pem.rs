@@ -1,8 +1,8 @@
 //! Certificates and private keys in files, as people save them: in PEM or DER, with Windows line ends, in UTF-16,
 //! indented. Errors name other content by its kind, and never print it.
 
-use crate::certificates::provider;
 use encoding_rs::UTF_8;
+use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -84,7 +84,7 @@ fn is_der(file: &[u8]) -> bool {
 /// The private key in a DER file, if it is one. PKCS #12 files start like a key.
 fn key_in_der(file: &[u8]) -> Option<PrivateKeyDer<'static>> {
     let key = PrivateKeyDer::try_from(file).ok()?.clone_key();
-    let loaded = provider().key_provider.load_private_key(key.clone_key());
+    let loaded = default_provider().key_provider.load_private_key(key.clone_key());
     loaded.is_ok().then_some(key)
 }
 
@@ -122,7 +122,7 @@ pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, NotInFi
 }
 
 /// The first private key in a file.
-pub(crate) fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, NotInFile> {
+pub fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, NotInFile> {
     if is_der(file) {
         return key_in_der(file).ok_or_else(|| match certificates(file) {
             Ok(_) => NotInFile::CertificateAlone,

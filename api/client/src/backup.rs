@@ -1,59 +1,22 @@
-//! What a client needs to know about the rows of a backup: their hash, and the files and app data that they refer to.
+//! The format of backup files, and the files and app data that a backup refers to.
 
 use crate::digest::Digest;
 use std::collections::BTreeSet;
 
-/// A key and its value.
-pub type Row = (Vec<u8>, Vec<u8>);
+pub use onward_formats::backup::{
+    Damage, Header, MAGIC, Part, Reader, Row, Summary, Trailer, VERSION, Writer, files_folder,
+};
 
 /// The first byte of a key, which names its table. These are part of the stored format and never change.
 mod table {
-    pub(super) const SYSTEM: u8 = 0x01;
-    pub(super) const JOURNAL: u8 = 0x02;
     pub(super) const APPS: u8 = 0x40;
     pub(super) const APP_DATA: u8 = 0x49;
     pub(super) const APP_BACKUPS: u8 = 0x4f;
     pub(super) const FILE_CONTENT: u8 = 0x61;
-    pub(super) const BASE: u8 = 0x7f;
 }
 
 /// The first byte of a value, which is the version of its encoding.
 const VALUE_VERSION: u8 = 1;
-
-/// Computes the state hash in the trailer. It skips the rows that each node compacts on its own schedule.
-#[derive(Clone)]
-pub(super) struct StateHasher {
-    journal_floor: [u8; 8],
-    rows: crc32fast::Hasher,
-    framed: crc32fast::Hasher,
-}
-
-impl StateHasher {
-    pub(super) fn new(journal_floor: u64) -> Self {
-        StateHasher {
-            journal_floor: journal_floor.to_be_bytes(),
-            rows: crc32fast::Hasher::new(),
-            framed: crc32fast::Hasher::new_with_initial(table::SYSTEM.into()),
-        }
-    }
-
-    pub(super) fn row(&mut self, key: &[u8], value: &[u8]) {
-        match key {
-            [table::BASE, ..] => return,
-            [table::JOURNAL, revision @ ..] if revision < self.journal_floor.as_slice() => return,
-            _ => {}
-        }
-        self.framed.update(&(key.len() as u32).to_be_bytes());
-        for part in [key, value] {
-            self.rows.update(part);
-            self.framed.update(part);
-        }
-    }
-
-    pub(super) fn finish(self) -> u64 {
-        u64::from(self.rows.finalize()) << 32 | u64::from(self.framed.finalize())
-    }
-}
 
 /// The files and the app data that the rows of a backup refer to.
 #[derive(Debug, Default)]

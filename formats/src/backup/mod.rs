@@ -1,4 +1,34 @@
-//! The constants, header and trailer of a backup file.
+//! The format of backup files: the whole state of one replica at one revision, in rows.
+//!
+//! ```text
+//! file    = magic "ONWARDBK" | version u32 | frame*
+//! frame   = kind u8 | length u32 | crc32 u32 | body
+//! kind 1  = header, the first frame and no other: JSON, see [`Header`]
+//! kind 2  = rows: (key length u32 | value length u32 | key | value)*, keys strictly ascending over the whole file
+//! kind 3  = trailer, the last frame and no other: JSON, see [`Trailer`]; nothing follows it
+//! ```
+//! Integers are little endian. The checksum covers the number of the frame (u64, from 0), its kind, its length and its
+//! body, so that a frame that is damaged, missing, repeated or out of place is told; a file that ends before its trailer
+//! was cut. The trailer counts the rows and has the hash of the state that they make up
+//! ([`StateHasher`]). All of it finds damage, not forgery.
+//!
+//! Rows are those of the store, byte for byte, including the journal and the replies to duplicates. Node-local state is
+//! left out: the node's identity, its log, its vote, the membership.
+//!
+//! Fields of the header and the trailer are only ever added; a reader ignores those that it does not know. The version is raised
+//! when an older reader would misunderstand a file.
+//!
+//! Nothing here reads or writes a file: [`Writer`] fills a buffer, [`Reader`] is fed with pieces of any length.
+
+mod hash;
+mod read;
+#[cfg(test)]
+mod tests;
+mod write;
+
+pub use hash::{StateHasher, table};
+pub use read::{Damage, Part, Reader, Row, Summary};
+pub use write::Writer;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -8,16 +38,18 @@ pub const MAGIC: [u8; 8] = *b"ONWARDBK";
 /// The version of the format that this build writes, and the newest that it reads.
 pub const VERSION: u32 = 1;
 
-pub(super) const PREFIX_BYTES: usize = MAGIC.len() + 4;
-pub(super) const FRAME_HEAD_BYTES: usize = 1 + 4 + 4;
-pub(super) const ROW_HEAD_BYTES: usize = 4 + 4;
+const PREFIX_BYTES: usize = MAGIC.len() + 4;
+const FRAME_HEAD_BYTES: usize = 1 + 4 + 4;
+const ROW_HEAD_BYTES: usize = 4 + 4;
+/// A frame of rows is closed when it reaches this size. A larger row gets its own frame.
+const FRAME_BYTES: usize = 256 << 10;
 /// The largest frame: far above the largest row, and small enough that damage does not exhaust the memory.
-pub(super) const FRAME_BYTES_MAX: usize = 64 << 20;
+const FRAME_BYTES_MAX: usize = 64 << 20;
 
-pub(super) mod kind {
-    pub(crate) const HEADER: u8 = 1;
-    pub(crate) const ROWS: u8 = 2;
-    pub(crate) const TRAILER: u8 = 3;
+mod kind {
+    pub(super) const HEADER: u8 = 1;
+    pub(super) const ROWS: u8 = 2;
+    pub(super) const TRAILER: u8 = 3;
 }
 
 /// The origin of a backup: its cluster, node and revision.
@@ -64,7 +96,7 @@ pub struct Trailer {
     pub state_hash: String,
 }
 
-pub(super) fn checksum(number: u64, kind: u8, body: &[u8]) -> u32 {
+fn checksum(number: u64, kind: u8, body: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&number.to_le_bytes());
     hasher.update(&[kind]);

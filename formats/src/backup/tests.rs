@@ -1,5 +1,4 @@
 use super::*;
-use crate::log::backup_checksum::StateHasher;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -151,7 +150,7 @@ fn bytes_are_pinned() {
         (3, br#"{"rows":1,"state_hash":"HASH"}"#),
     ];
     for (number, (kind, body)) in bodies.into_iter().enumerate() {
-        let mut hasher = StateHasher::new(crate::Revision(4));
+        let mut hasher = StateHasher::new(4);
         hasher.row(b"k", b"value");
         let hash = format!("{:016x}", hasher.finish());
         let body = String::from_utf8_lossy(body).replace("HASH", &hash).into_bytes();

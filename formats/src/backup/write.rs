@@ -1,6 +1,7 @@
-use super::{FRAME_BYTES, FRAME_HEAD_BYTES, Header, MAGIC, ROW_HEAD_BYTES, Trailer, VERSION, checksum, kind};
-use crate::core::Revision;
-use crate::log::backup_checksum::StateHasher;
+use super::{
+    FRAME_BYTES, FRAME_HEAD_BYTES, Header, MAGIC, ROW_HEAD_BYTES, StateHasher, Trailer, VERSION, checksum,
+    kind,
+};
 
 /// Writes a backup into buffers that its caller empties as it likes.
 pub struct Writer {
@@ -19,7 +20,7 @@ impl Writer {
             frames: 0,
             pending: Vec::new(),
             rows: 0,
-            hasher: StateHasher::new(Revision(header.journal_floor)),
+            hasher: StateHasher::new(header.journal_floor),
         };
         let body = serde_json::to_vec(header).expect("a header is a map with text keys");
         writer.frame(kind::HEADER, &body, out);

@@ -1,9 +1,7 @@
 use super::{
-    FRAME_BYTES_MAX, FRAME_HEAD_BYTES, Header, MAGIC, PREFIX_BYTES, ROW_HEAD_BYTES, Trailer, VERSION,
-    checksum, kind,
+    FRAME_BYTES_MAX, FRAME_HEAD_BYTES, Header, MAGIC, PREFIX_BYTES, ROW_HEAD_BYTES, StateHasher, Trailer,
+    VERSION, checksum, kind,
 };
-use crate::core::Revision;
-use crate::log::backup_checksum::StateHasher;
 
 /// Why bytes are not a whole backup.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -204,7 +202,7 @@ impl Reader {
         match (kind, self.frames) {
             (kind::HEADER, 0) => {
                 let header: Header = self.json(body)?;
-                let hasher = StateHasher::new(Revision(header.journal_floor));
+                let hasher = StateHasher::new(header.journal_floor);
                 self.header = Some((header.clone(), hasher));
                 Ok(Part::Header(header))
             }
