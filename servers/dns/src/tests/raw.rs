@@ -173,8 +173,11 @@ fn a_public_network_is_sent_no_flood() {
         (replies.iter().filter(whole).count(), replies)
     };
     let plain = query.to_vec().expect("it encodes");
-    // The test may go on into the next second.
-    assert!((200..=400).contains(&count(&responder, &plain, client).0));
+    let started = std::time::Instant::now();
+    let answered = count(&responder, &plain, client).0;
+    // The limit is 200 in each second that the queries reach into.
+    let seconds = started.elapsed().as_secs() as usize + 2;
+    assert!((200..=200 * seconds).contains(&answered), "{answered}");
     assert_eq!(
         count(&responder, &plain, "10.0.0.1".parse().expect("an address")).0,
         2000
