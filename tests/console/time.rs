@@ -97,6 +97,12 @@ fn use_the_time_bar(browser: &Browser) {
         at.as_str().map(|at| at.parse::<u64>().expect("a revision"))
     };
     browser.go("keys");
+    // The bar must also fill on a page that has never shown the past.
+    browser.run("window.isStale = true; location.reload()", &[]);
+    browser.until(
+        "the time bar shows changes",
+        "return !window.isStale && document.querySelector('.track path')?.getAttribute('d') > ''",
+    );
     browser.run(
         "window.slider = document.querySelector(arguments[0]); slider.focus()",
         &[HANDLE],

@@ -23,7 +23,7 @@ export async function readTime() {
   const at = past();
   const [{ spans }, last] = await Promise.all([
     readPresent("journal/counts", { spans: SPANS }),
-    isRevision(at) && readPresent("timeline", { before: Number(at) + 1, limit: 1 }),
+    isRevision(at) ? readPresent("timeline", { before: Number(at) + 1, limit: 1 }) : null,
   ]);
   // A response for a moment that is no longer shown can arrive last.
   if (bar.dragged == null && at === past()) Object.assign(bar, { spans, shown: { at, time: last?.items[0]?.at } });
