@@ -1,0 +1,83 @@
+//! What the detector of one language reports.
+
+use crate::source::Source;
+use crate::{Install, Requirement, Site, shell};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How to build and run the part of a tree that is in one language.
+pub(crate) struct Plan {
+    pub(crate) requirement: Requirement,
+    pub(crate) framework: Option<&'static str>,
+    pub(crate) installs: Vec<Install>,
+    pub(crate) build: Option<String>,
+    pub(crate) run: Option<String>,
+    pub(crate) site: Option<Site>,
+    /// Whether there clearly is a server: a server framework and an entry point.
+    pub(crate) is_server: bool,
+    /// The names of the programs that the build creates, as a Procfile would use them.
+    pub(crate) programs: Vec<String>,
+    pub(crate) dependencies: BTreeSet<String>,
+    pub(crate) path: Vec<&'static str>,
+    pub(crate) build_env: BTreeMap<&'static str, &'static str>,
+    pub(crate) env: BTreeMap<&'static str, &'static str>,
+    pub(crate) notes: Vec<String>,
+}
+
+impl Plan {
+    pub(crate) fn new(requirement: Requirement) -> Self {
+        Plan {
+            requirement,
+            framework: None,
+            installs: Vec::new(),
+            build: None,
+            run: None,
+            site: None,
+            is_server: false,
+            programs: Vec::new(),
+            dependencies: BTreeSet::new(),
+            path: Vec::new(),
+            build_env: BTreeMap::new(),
+            env: BTreeMap::new(),
+            notes: Vec::new(),
+        }
+    }
+
+    pub(crate) fn depends_on(&self, name: &str) -> bool {
+        self.dependencies.contains(name)
+    }
+
+    /// The display name of the first dependency in the table that the app has.
+    pub(crate) fn find_framework(&self, table: &[(&str, &'static str)]) -> Option<&'static str> {
+        let found = table.iter().find(|(dependency, _)| self.depends_on(dependency));
+        found.map(|(_, name)| *name)
+    }
+
+    /// Sets a variable at build time and at run time.
+    pub(crate) fn set_everywhere(&mut self, name: &'static str, value: &'static str) {
+        self.build_env.insert(name, value);
+        self.env.insert(name, value);
+    }
+
+    /// Adds an install step, which is cached if `inputs` is not empty.
+    pub(crate) fn install(
+        &mut self,
+        source: &Source<'_>,
+        tool: &str,
+        scripts: &[&str],
+        mut inputs: Vec<String>,
+        outputs: &[&str],
+    ) {
+        // A committed output is an input too, and would overwrite the installed files in an image.
+        let is_committed = source.first(outputs).is_some();
+        let is_unusual = |input: &String| !shell::is_plain(input) || input.starts_with('-');
+        if is_committed || inputs.iter().any(is_unusual) {
+            inputs.clear();
+        }
+        self.installs.push(Install {
+            tool: tool.to_owned(),
+            command: shell::one_line(scripts),
+            inputs,
+            outputs: outputs.iter().map(|output| (*output).to_owned()).collect(),
+        });
+    }
+}

@@ -1,0 +1,161 @@
+//! Python: the version and the installation into `.venv`.
+
+mod dependencies;
+mod server;
+
+use crate::plan::Plan;
+use crate::shell::{print, words};
+use crate::source::{Source, string};
+use crate::{DetectError, Language, Requirement};
+use dependencies::{Dependencies, Manager};
+use serde_json::Value;
+
+pub(crate) const PROGRAMS: &[&str] = &[
+    "python",
+    "python3",
+    "gunicorn",
+    "uvicorn",
+    "hypercorn",
+    "daphne",
+    "granian",
+    "waitress-serve",
+    "uwsgi",
+    "flask",
+    "fastapi",
+    "streamlit",
+    "celery",
+    "uv",
+    "poetry",
+    "pipenv",
+];
+
+const FUNCTIONS: &str = include_str!("../scripts/python.sh");
+const RELOCATE: &str = include_str!("../scripts/relocate.py");
+
+pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
+    let project = match source.toml("pyproject.toml") {
+        Err(_) if source.exists("requirements.txt") => None,
+        other => other?,
+    };
+    let project = project.unwrap_or_default();
+    let pipfile = source.toml("Pipfile")?.unwrap_or_default();
+    let mut plan = Plan::new(requirement(source, &project, &pipfile));
+    let Some(dependencies) = Dependencies::find(source, &project, &pipfile) else {
+        let script = source
+            .first(&["main.py", "app.py"])
+            .filter(|_| source.procfile.is_none());
+        plan.run = script.map(|script| format!("exec python3 {script}"));
+        let is_alone = source
+            .first(&["package.json", "go.mod", "Cargo.toml", "Gemfile"])
+            .is_none();
+        return Ok((plan.run.is_some() && is_alone).then_some(plan));
+    };
+    plan.dependencies.clone_from(&dependencies.names);
+    plan.path.push(".venv/bin");
+    plan.build_env.insert("PIP_DISABLE_PIP_VERSION_CHECK", "1");
+    let server = server::configure(source, &mut plan);
+    if source.exists(".venv") && source.procfile_contains(".venv/") {
+        plan.notes
+            .push("The Procfile uses the committed .venv, so no Python packages are installed.".to_owned());
+    } else {
+        install(source, &mut plan, &dependencies, server);
+    }
+    Ok(Some(plan))
+}
+
+fn requirement(source: &Source<'_>, project: &Value, pipfile: &Value) -> Requirement {
+    let requires = &pipfile["requires"];
+    let runtime = source
+        .version_file("runtime.txt")
+        .filter(|text| text.starts_with("python-"));
+    Requirement::first_of(
+        Language::Python,
+        [
+            (".python-version", source.version_file(".python-version")),
+            ("runtime.txt", runtime),
+            (".tool-versions", source.tool_version(&["python"])),
+            ("Pipfile", string(&requires["python_full_version"])),
+            ("Pipfile", string(&requires["python_version"])),
+            ("pyproject.toml", string(&project["project"]["requires-python"])),
+            (
+                "pyproject.toml",
+                string(&project["tool"]["poetry"]["dependencies"]["python"]),
+            ),
+        ],
+    )
+}
+
+/// `server` is a package that the start command needs and the app does not list.
+fn install(source: &Source<'_>, plan: &mut Plan, dependencies: &Dependencies, server: Option<&str>) {
+    let tool = dependencies.manager.name();
+    let inputs = dependencies.inputs.clone();
+    if dependencies.is_empty {
+        // This needs neither pip nor a network, and provides `python` on nodes that only have `python3`.
+        let script = "rm -rf .venv\npython3 -m venv --without-pip --system-site-packages .venv";
+        plan.install(source, "venv", &[script], inputs, &[".venv"]);
+        return;
+    }
+    let pip = ".venv/bin/python -m pip install --progress-bar off";
+    let uv = "with_uv sync --frozen --no-dev --compile-bytecode";
+    let poetry = "with_tool poetry install --no-interaction";
+    let create = "\"$python\" -m venv .venv";
+    let (packages, project) = match &dependencies.manager {
+        Manager::Requirements => (format!("{create}\n{pip} -r requirements.txt"), String::new()),
+        Manager::Pip(arguments) => (
+            format!("{create}\n{pip} {}", words(arguments)),
+            format!("{pip} --no-deps -e ."),
+        ),
+        Manager::Uv => (format!("{uv} --no-install-project"), format!("{uv} --inexact")),
+        Manager::Poetry => (
+            format!("{create}\n{poetry} --only main --no-root"),
+            format!("{poetry} --only-root"),
+        ),
+        Manager::Pipenv if source.exists("Pipfile.lock") => {
+            (format!("{create}\nwith_tool pipenv sync"), String::new())
+        }
+        Manager::Pipenv => (
+            format!("{create}\nwith_tool pipenv install --skip-lock"),
+            String::new(),
+        ),
+    };
+    let server = match (server, &dependencies.manager) {
+        (None, _) => String::new(),
+        (Some(server), Manager::Uv) => format!("with_uv pip install --python .venv/bin/python {server}"),
+        (Some(server), _) => format!("{pip} {server}"),
+    };
+    let file = if dependencies.manager == Manager::Requirements {
+        "requirements.txt"
+    } else {
+        "''"
+    };
+    let fallback = format!(
+        "[ $status = 0 ] || use_system_packages {file} {} || exit $status",
+        words(&dependencies.unconditional)
+    );
+    let relocate = format!("{} | .venv/bin/python -", print(RELOCATE));
+    // `set -e` has no effect in a subshell whose status is tested, hence the variable.
+    let scripts = [
+        "rm -rf .venv",
+        FUNCTIONS,
+        "set +e\n(\nset -e",
+        &packages,
+        &server,
+        ")\nstatus=$?\nset -e",
+        &fallback,
+        &relocate,
+    ];
+    plan.install(source, tool, &scripts, inputs, &[".venv"]);
+
+    // A step of its own, so that a change to the source does not invalidate the cached dependencies.
+    if dependencies.is_package && !project.is_empty() {
+        let project = format!("{project} || echo 'Warning: cannot install the project itself as a package'");
+        let tool = format!("{tool} for the project itself");
+        plan.install(
+            source,
+            &tool,
+            &[FUNCTIONS, &project, &relocate],
+            Vec::new(),
+            &[".venv"],
+        );
+    }
+}
