@@ -1,29 +1,16 @@
-# To deploy: onward apply -f onward.yaml && onward deploy db shop --from .
-kind: app
-name: db
-spec:
-  archive: db.tar.gz
-  run: exec ./database serve
-  protocol: tcp
-  single: true
-  # On a secured cluster, store the password as a secret and use `secrets: {PGPASSWORD: NAME}` in both apps.
-  env: {PGPASSWORD: change-me}
-  backup:
-    run: ./database dump
-    restore: ./database load
-    every_s: 900
-    failover: true
----
+# Onward reads this file on every `git push` to the app. It detects Python, installs requirements.txt, and runs the
+# processes in the Procfile.
 kind: app
 name: shop
 spec:
-  archive: shop.tar.gz
-  # The Procfile defines the processes to run.
-  build: python3 -m pip install --quiet --no-compile --target site-packages --requirement requirements.txt
+  # The add-on gives the app its own database, and sets DATABASE_URL and the PG* variables.
+  needs: [postgres]
   replicas: 2
   routes: [{host: shop.localhost}]
   health: {http_path: /}
-  env: {PYTHONPATH: site-packages, TITLE: Corner shop, PGPASSWORD: change-me}
+  env: {TITLE: Corner shop}
+  # The shop has no static files.
+  build_env: {DISABLE_COLLECTSTATIC: '1'}
   jobs:
     report: {schedule: '0 3 * * *', run: python3 manage.py report}
   backup: {every_s: 900, failover: true}

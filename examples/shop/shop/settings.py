@@ -8,13 +8,14 @@ DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 MEDIA_ROOT = environ["DATA_DIR"]
 LOGGING = {"version": 1, "handlers": {"log": {"class": "logging.StreamHandler"}}, "root": {"handlers": ["log"]}}
 
-# Onward says where the app `db` is. Stage and production each have a database there; the password is `PGPASSWORD`.
+# The `postgres` add-on sets these variables. Stage and production each get their own database.
 DATABASES = {
     "default": {
         "ENGINE": "django.db.backends.postgresql",
-        "HOST": environ["DB_HOST"],
-        "PORT": environ["DB_PORT"],
-        "NAME": environ["ONWARD_APP"],
-        "USER": "postgres",
+        "HOST": environ["PGHOST"],
+        "PORT": environ["PGPORT"],
+        "NAME": environ["PGDATABASE"],
+        "USER": environ["PGUSER"],
+        "PASSWORD": environ["PGPASSWORD"],
     }
 }

@@ -1,0 +1,563 @@
+//! Conformance tests for the add-on hooks. They call the verbs directly, against real servers and without a cluster.
+
+use crate::support::{eventually, free_ports};
+use nix::sys::signal::{Signal, kill, killpg};
+use nix::unistd::Pid;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Child, Command, Output, Stdio};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+
+/// Not ASCII, so that it also tests the encoding.
+const VALUE: &str = "café😀";
+
+/// A hook, and the arguments of its `shell` that store and read a value.
+struct Service {
+    hook: &'static str,
+    /// Whether the programs come from `scripts/install-test-addons`.
+    from_cache: bool,
+    option: Option<&'static str>,
+    write: &'static str,
+    read: &'static str,
+}
+
+const POSTGRES: Service = Service {
+    hook: "appliers/deployments/hooks/postgres",
+    from_cache: false,
+    option: Some("-XAtc"),
+    write: "CREATE TABLE KEY (v text); INSERT INTO KEY VALUES ('CONTENT')",
+    read: "SELECT v FROM KEY",
+};
+const MARIADB: Service = Service {
+    hook: "appliers/deployments/hooks/mariadb",
+    option: Some("-Ne"),
+    // A view has a DEFINER, which another user cannot restore.
+    write: "CREATE TABLE KEY_rows (v text); INSERT INTO KEY_rows VALUES ('CONTENT'); \
+            CREATE VIEW KEY AS SELECT v FROM KEY_rows",
+    ..POSTGRES
+};
+const REDIS: Service = Service {
+    hook: "appliers/deployments/hooks/redis",
+    from_cache: false,
+    option: None,
+    write: "SET KEY CONTENT",
+    read: "GET KEY",
+};
+const VALKEY: Service = Service {
+    from_cache: true,
+    ..REDIS
+};
+const MONGODB: Service = Service {
+    hook: "appliers/deployments/hooks/mongodb",
+    from_cache: true,
+    option: Some("--eval"),
+    write: "db.KEY.insertOne({v: 'CONTENT'})",
+    read: "print(db.KEY.findOne().v)",
+};
+const MAIL: Service = Service {
+    hook: "appliers/deployments/hooks/mail",
+    from_cache: true,
+    option: None,
+    write: "",
+    read: "",
+};
+const EXAMPLE: Service = Service {
+    hook: "examples/addon-hook/shared-directory",
+    from_cache: false,
+    ..MAIL
+};
+
+/// A process that leads its own process group, and is stopped when the test ends.
+struct Process(Child);
+
+impl Process {
+    fn spawn(command: &mut Command) -> Self {
+        Process(command.process_group(0).spawn().expect("the program starts"))
+    }
+
+    fn pid(&self) -> Pid {
+        Pid::from_raw(self.0.id().cast_signed())
+    }
+
+    fn has_exited(&mut self) -> bool {
+        !matches!(self.0.try_wait(), Ok(None))
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        if self.has_exited() {
+            return;
+        }
+        // A killed PostgreSQL would leave its shared memory behind.
+        let _ = killpg(self.pid(), Signal::SIGTERM);
+        let deadline = Instant::now() + Duration::from_secs(20);
+        while !self.has_exited() {
+            if Instant::now() > deadline {
+                let _ = killpg(self.pid(), Signal::SIGKILL);
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+}
+
+struct Addon {
+    /// Declared first, so that it stops before its directory is deleted.
+    server: Option<Process>,
+    service: &'static Service,
+    environment: BTreeMap<&'static str, String>,
+    /// The administrator's URL of an external server.
+    external: Option<String>,
+    /// What `ensure` printed.
+    variables: BTreeMap<String, String>,
+    directory: TempDir,
+}
+
+impl Addon {
+    fn new(service: &'static Service, name: &str, external: Option<&str>) -> Self {
+        // The path is too long for a Unix socket.
+        let directory = tempfile::Builder::new()
+            .prefix(&"d".repeat(110))
+            .tempdir()
+            .unwrap();
+        let mut path = std::env::var("PATH").unwrap();
+        if service.from_cache {
+            let programs = succeeded(Command::new("scripts/install-test-addons").output().unwrap());
+            path = format!("{}:{path}", text(&programs));
+        }
+        let password: String = name
+            .bytes()
+            .cycle()
+            .take(24)
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
+        let mode = if external.is_some() { "external" } else { "managed" };
+        let mut environment = BTreeMap::from([
+            ("PATH", path),
+            ("LANG", "C.UTF-8".to_owned()),
+            ("ADDON_NAME", name.to_owned()),
+            ("ADDON_PASSWORD", password),
+            ("ADDON_MODE", mode.to_owned()),
+        ]);
+        for variable in ["DATA_DIR", "TMPDIR"] {
+            let path = directory.path().join(variable);
+            fs::create_dir(&path).unwrap();
+            environment.insert(variable, path.display().to_string());
+        }
+        Addon {
+            server: None,
+            service,
+            environment,
+            external: external.map(str::to_owned),
+            variables: BTreeMap::new(),
+            directory,
+        }
+    }
+
+    fn managed(service: &'static Service, name: &str) -> Self {
+        let mut addon = Addon::new(service, name, None);
+        addon.ok("check", &[]);
+        addon.serve();
+        addon.ensure();
+        addon
+    }
+
+    fn external(service: &'static Service, name: &str, url: &str) -> Self {
+        let mut addon = Addon::new(service, name, Some(url));
+        addon.ensure();
+        addon
+    }
+
+    /// Starts the managed server, on a new port each time.
+    fn serve(&mut self) {
+        let [address] = free_ports();
+        for (host, port) in [("HOST", "PORT"), ("ADDON_HOST", "ADDON_PORT")] {
+            self.environment.insert(host, address.ip().to_string());
+            self.environment.insert(port, address.port().to_string());
+        }
+        self.server = Some(Process::spawn(self.command("serve").stdin(Stdio::null())));
+    }
+
+    fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.environment["PORT"])
+    }
+
+    fn admin_password(&self, kind: &str) -> String {
+        fs::read_to_string(format!("{}/{kind}/admin-password", self.environment["DATA_DIR"])).unwrap()
+    }
+
+    /// The hook, with only the variables that the contract gives to this verb.
+    fn command(&self, verb: &str) -> Command {
+        let mut command = Command::new(self.service.hook);
+        command.arg(verb).env_clear().envs(&self.environment);
+        if let Some(url) = &self.external {
+            if matches!(verb, "ensure" | "remove") {
+                command.env("ADDON_SERVER", url).env_remove("DATA_DIR");
+            } else {
+                command.envs(&self.variables);
+            }
+        }
+        command
+    }
+
+    fn run(&self, verb: &str, arguments: &[&str]) -> Output {
+        self.command(verb).args(arguments).output().unwrap()
+    }
+
+    #[track_caller]
+    fn ok(&self, verb: &str, arguments: &[&str]) -> Vec<u8> {
+        succeeded(self.run(verb, arguments))
+    }
+
+    fn ensure(&mut self) {
+        let printed = text(&self.ok("ensure", &[]));
+        let variables = printed
+            .lines()
+            .map(|line| line.split_once('=').expect("NAME=VALUE"));
+        self.variables = variables
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect();
+    }
+
+    fn restore(&self, dump: &[u8]) -> Output {
+        let path = self.directory.path().join("input");
+        fs::write(&path, dump).unwrap();
+        self.command("restore")
+            .stdin(File::open(path).unwrap())
+            .output()
+            .unwrap()
+    }
+
+    fn query(&self, query: &str) -> Output {
+        match self.service.option {
+            Some(option) => self.run("shell", &[option, query]),
+            None => self.run("shell", &Vec::from_iter(query.split(' '))),
+        }
+    }
+
+    fn write(&self, key: &str) {
+        succeeded(self.query(&self.service.write.replace("KEY", key).replace("CONTENT", VALUE)));
+    }
+
+    fn has(&self, key: &str) -> bool {
+        text(&self.query(&self.service.read.replace("KEY", key)).stdout) == VALUE
+    }
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).trim().to_owned()
+}
+
+#[track_caller]
+fn succeeded(output: Output) -> Vec<u8> {
+    assert!(
+        output.status.success(),
+        "{}: {}",
+        output.status,
+        text(&output.stderr)
+    );
+    output.stdout
+}
+
+/// Checks what a managed server must survive, and returns it running, with the key `kept`.
+fn check_managed(service: &'static Service) -> Addon {
+    let mut addon = Addon::managed(service, "managed");
+    assert_eq!(addon.run("unknown", &[]).status.code(), Some(64));
+    let empty = addon.ok("dump", &[]);
+    addon.write("dropped");
+    succeeded(addon.restore(&empty));
+    addon.write("kept");
+
+    addon.environment.insert("ADDON_PASSWORD", "0f".repeat(24));
+    assert!(!addon.has("kept"), "the server accepts a wrong password");
+    addon.ensure();
+
+    let killed = addon.server.take().unwrap();
+    killpg(killed.pid(), Signal::SIGKILL).unwrap();
+    drop(killed);
+    addon.serve();
+    assert!(addon.has("kept"));
+    assert!(!addon.has("dropped"), "the restore did not survive a crash");
+    addon
+}
+
+fn check_stops_with_a_client(mut addon: Addon) {
+    let _client = TcpStream::connect(addon.address()).unwrap();
+    let server = addon.server.as_mut().unwrap();
+    kill(server.pid(), Signal::SIGTERM).unwrap();
+    eventually("the server exits", || server.has_exited());
+    assert!(server.0.wait().unwrap().success());
+}
+
+/// Restores the dump of `source`, which has the key `kept`, into `target`.
+fn check_restore(source: &Addon, target: &Addon) {
+    let dump = source.ok("dump", &[]);
+    target.write("replaced");
+    for invalid in [&b""[..], &b"garbage\n"[..], &dump[..dump.len() / 2]] {
+        assert!(!target.restore(invalid).status.success());
+    }
+    assert!(target.has("replaced"));
+    succeeded(target.restore(&dump));
+    assert!(target.has("kept"));
+    assert!(!target.has("replaced"));
+}
+
+/// Checks two add-ons on one server. `trespass` returns the `shell` arguments that would read `kept` from the given add-on.
+fn check_external(service: &'static Service, url: &str, trespass: impl Fn(&Addon) -> Vec<String>) -> Addon {
+    // In MariaDB, the first name is a pattern that matches the second.
+    let mut first = Addon::external(service, "my_shop", url);
+    let mut second = Addon::external(service, "myxshop", url);
+    first.write("kept");
+    let variables = first.variables.clone();
+    first.ensure();
+    assert_eq!(first.variables, variables);
+    check_restore(&first, &second);
+
+    let read = |addon: &Addon| {
+        text(
+            &addon
+                .command("shell")
+                .args(trespass(&second))
+                .output()
+                .unwrap()
+                .stdout,
+        )
+    };
+    assert_eq!(read(&second), VALUE);
+    assert_ne!(read(&first), VALUE);
+
+    second.ok("remove", &[]);
+    second.ok("remove", &[]);
+    assert!(!second.run("dump", &[]).status.success());
+    second.ensure();
+    assert!(!second.has("kept"));
+    assert!(first.has("kept"));
+
+    let refused = Addon::new(service, "other", Some(&url.replace('@', "xyzzy@"))).run("ensure", &[]);
+    assert!(!refused.status.success());
+    assert!(!text(&refused.stderr).contains("xyzzy"));
+    first
+}
+
+fn words(words: &[&str]) -> Vec<String> {
+    words.iter().map(|&word| word.to_owned()).collect()
+}
+
+/// Starts a site's own Redis or Valkey. Returns it with its administrator's URL.
+fn site_redis(service: &'static Service) -> (Addon, String) {
+    let mut site = Addon::new(service, "site", None);
+    let [address] = free_ports();
+    let config = site.directory.path().join("server.conf");
+    fs::write(
+        &config,
+        format!(
+            "bind 127.0.0.1\nport {}\nrequirepass sesame\nsave \"\"\n",
+            address.port()
+        ),
+    )
+    .unwrap();
+    let mut command = Command::new("redis-server");
+    command
+        .arg(config)
+        .env("PATH", &site.environment["PATH"])
+        .current_dir(site.directory.path());
+    site.server = Some(Process::spawn(&mut command));
+    eventually("the server listens", || TcpStream::connect(address).is_ok());
+    (site, format!("redis://:sesame@{address}"))
+}
+
+#[test]
+fn postgres_conforms() {
+    let server = check_managed(&POSTGRES);
+    let login = format!(
+        "postgresql://postgres:{}@{}/postgres",
+        server.admin_password("postgres"),
+        server.address()
+    );
+    let create_admin = "CREATE ROLE site LOGIN CREATEDB CREATEROLE PASSWORD 'p@ss/%'";
+    server.ok("shell", &["-X", "-d", &login, "-c", create_admin]);
+    let url = format!(
+        "postgresql://site:p%40ss%2F%25@{}/postgres?sslmode=require",
+        server.address()
+    );
+    let addon = check_external(&POSTGRES, &url, |_| {
+        words(&["-d", "myxshop", "-XAtc", "SELECT v FROM kept"])
+    });
+    assert!(addon.variables["DATABASE_URL"].ends_with("/my_shop?sslmode=require"));
+
+    // Statements about other roles are skipped, but not rows that look like them.
+    let plain = "CREATE TABLE public.notes (v text);\nALTER TABLE public.notes OWNER TO someone;\n\
+                 COPY public.notes (v) FROM stdin;\nGRANT a wish;\n\\.\nGRANT ALL ON public.notes TO someone;\n";
+    let end = "-- PostgreSQL database dump complete\n";
+    assert!(
+        !addon
+            .restore(format!("{plain}COMMIT;\nSELECT 1 / 0;\n{end}").as_bytes())
+            .status
+            .success()
+    );
+    assert!(addon.has("kept"));
+    succeeded(addon.restore(format!("{plain}{end}").as_bytes()));
+    assert_eq!(
+        text(&succeeded(addon.query("SELECT v FROM notes"))),
+        "GRANT a wish;"
+    );
+
+    // Only an authenticated session delays PostgreSQL's default shutdown.
+    let _session = Process::spawn(addon.command("shell").args(["-Xc", "SELECT pg_sleep(600)"]));
+    eventually("the session is open", || {
+        text(
+            &addon
+                .query("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
+                .stdout,
+        ) == "1"
+    });
+    check_stops_with_a_client(server);
+}
+
+#[test]
+fn redis_conforms() {
+    let addon = check_managed(&REDIS);
+    for forbidden in ["CONFIG SET maxmemory 1", "MODULE LIST", "DEBUG SLEEP 0"] {
+        assert!(
+            text(&addon.query(forbidden).stdout).starts_with("NOPERM"),
+            "{forbidden}"
+        );
+    }
+    check_restore(&addon, &Addon::managed(&REDIS, "copy"));
+    check_stops_with_a_client(addon);
+}
+
+#[test]
+fn redis_refuses_a_shared_server_that_cannot_isolate_apps() {
+    let (_site, url) = site_redis(&REDIS);
+    let addon = Addon::new(&REDIS, "shop", Some(&url));
+    let refused = addon.run("ensure", &[]);
+    assert!(!refused.status.success());
+    assert!(text(&refused.stderr).contains("use Valkey 9.1 or later"));
+    addon.ok("remove", &[]);
+}
+
+#[test]
+#[ignore = "takes minutes: make nightly"]
+fn valkey_conforms() {
+    let managed = check_managed(&VALKEY);
+    let (_site, url) = site_redis(&VALKEY);
+    let external = check_external(&VALKEY, &url, |other| {
+        let script = "redis.call('SELECT', ARGV[1]) return redis.call('GET', 'kept')";
+        words(&["EVAL", script, "0", &other.variables["REDIS_DB"]])
+    });
+    // The two modes have different dump formats.
+    check_restore(&managed, &external);
+    check_restore(&external, &managed);
+    check_stops_with_a_client(managed);
+}
+
+#[test]
+#[ignore = "takes minutes: make nightly"]
+fn mariadb_conforms() {
+    let server = check_managed(&MARIADB);
+    let url = format!(
+        "mysql://onward-admin:{}@{}",
+        server.admin_password("mariadb"),
+        server.address()
+    );
+    check_external(&MARIADB, &url, |_| words(&["-Ne", "SELECT v FROM myxshop.kept"]));
+    check_stops_with_a_client(server);
+}
+
+#[test]
+#[ignore = "takes minutes: make nightly"]
+fn mongodb_conforms() {
+    let server = check_managed(&MONGODB);
+    let transaction = "const session = db.getMongo().startSession(); \
+                       session.withTransaction(() => session.getDatabase(db.getName()).kept.insertOne({}))";
+    succeeded(server.query(transaction));
+    let url = format!(
+        "mongodb://__system:{}@{}/?authSource=local&directConnection=true",
+        server.admin_password("mongodb"),
+        server.address()
+    );
+    check_external(&MONGODB, &url, |_| {
+        words(&["--eval", "print(db.getSiblingDB('myxshop').kept.findOne().v)"])
+    });
+    check_stops_with_a_client(server);
+}
+
+#[test]
+fn mail_prints_the_relay() {
+    const RELAY: Service = Service {
+        from_cache: false,
+        ..MAIL
+    };
+    let addon = Addon::external(&RELAY, "shop", "smtps://me%40site:p%2Fw@relay.test");
+    let expected = [
+        ("SMTP_URL", "smtps://me%40site:p%2Fw@relay.test:465"),
+        ("SMTP_HOST", "relay.test"),
+        ("SMTP_PORT", "465"),
+        ("SMTP_USER", "me@site"),
+        ("SMTP_PASSWORD", "p/w"),
+    ];
+    for (name, value) in expected {
+        assert_eq!(addon.variables[name], value);
+    }
+    assert_eq!(addon.run("dump", &[]).status.code(), Some(64));
+}
+
+#[test]
+#[ignore = "takes minutes: make nightly"]
+fn mailpit_captures_mail_from_the_app_only() {
+    let addon = Addon::managed(&MAIL, "aaa");
+    let mut connection = BufReader::new(TcpStream::connect(addon.address()).unwrap());
+    // The base64 of the user `aaa`, and of its password, which is "61" 24 times.
+    let password = "NjE2MTYx".repeat(8);
+    let dialogue = [
+        ("", "220"),
+        ("HELO test", "250"),
+        ("MAIL FROM:<shop@a.test>", "530"),
+        ("AUTH LOGIN YWFh", "334"),
+        (password.as_str(), "235"),
+        ("MAIL FROM:<shop@a.test>", "250"),
+        ("RCPT TO:<you@b.test>", "250"),
+        ("DATA", "354"),
+        ("Subject: Your order\r\n\r\nShipped.\r\n.", "250"),
+    ];
+    for (request, code) in dialogue {
+        if !request.is_empty() {
+            write!(connection.get_mut(), "{request}\r\n").unwrap();
+        }
+        let mut response = String::new();
+        connection.read_line(&mut response).unwrap();
+        assert!(response.starts_with(code), "{request}: {response}");
+    }
+    assert!(text(&addon.ok("shell", &[])).contains("Your order"));
+    check_stops_with_a_client(addon);
+}
+
+#[test]
+fn the_example_hook_copies_and_removes_a_directory() {
+    let share = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", share.path().display());
+    let source = Addon::external(&EXAMPLE, "source", &url);
+    let target = Addon::external(&EXAMPLE, "target", &url);
+    let file = |addon: &Addon, name: &str| PathBuf::from(&addon.variables["SHARED_DIR"]).join(name);
+    fs::write(file(&source, "kept"), VALUE).unwrap();
+    fs::write(file(&target, "replaced"), VALUE).unwrap();
+
+    let dump = source.ok("dump", &[]);
+    for invalid in [&b""[..], &dump[..dump.len() / 2]] {
+        assert!(!target.restore(invalid).status.success());
+    }
+    assert!(file(&target, "replaced").exists());
+    succeeded(target.restore(&dump));
+    assert!(!file(&target, "replaced").exists());
+
+    source.ok("remove", &[]);
+    source.ok("remove", &[]);
+    assert!(!file(&source, "kept").exists());
+    assert_eq!(fs::read_to_string(file(&target, "kept")).unwrap(), VALUE);
+}
