@@ -47,6 +47,9 @@ pub struct Flags {
     /// Enable TLS and access control, and create an admin token
     #[arg(long)]
     secure: bool,
+    /// Do not generate keys. Secrets and add-ons are then unavailable, as in any cluster before `onward secure`
+    #[arg(long, conflicts_with = "secure")]
+    no_keys: bool,
 }
 
 /// How long the nodes may take until each answers that it is ready.
@@ -206,9 +209,11 @@ async fn start(
             () = signals.recv() => return Ok(false),
         }
     }
-    let access = match secure::is_secure(nodes)? {
-        true => Some(secure::access(dir, nodes).await?),
-        false => None,
+    let access = if secure::is_secure(nodes)? {
+        Some(secure::access(dir, nodes).await?)
+    } else {
+        secure::enable_secrets(dir, nodes).await?;
+        None
     };
     let scheme = if access.is_some() { "https" } else { "http" };
     let announced = nodes.iter().zip(children.iter()).filter_map(|(node, child)| {
@@ -319,11 +324,16 @@ fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, Option<PortR
         }
         configs.push(config);
     }
-    if flags.secure {
-        // First of all: with its keys a node has another URL.
-        secure::give_keys(configs.iter().map(|config| &*config.data_dir))?;
-        for config in &mut configs {
+    // First of all: with its keys a node has another URL.
+    if !flags.no_keys {
+        secure::give_keys(configs.iter().map(|config| &*config.data_dir), flags.secure)?;
+    }
+    for config in &mut configs {
+        config.apps.hooks_dir = Some(dir.join("hooks"));
+        if flags.secure {
             config.apps.user = secure::apps_user();
+        } else if !flags.no_keys {
+            config.http.advertise = Some(format!("http://{}", config.http.listen));
         }
     }
     let members: Vec<config::Member> = configs

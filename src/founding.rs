@@ -80,11 +80,18 @@ pub fn is_loopback(address: &str) -> bool {
 
 /// Holds the servers of a node that is a cluster by itself back until it has raised its feature level, so that no request is
 /// decided by the rules of an earlier one. Several members raise it once each has said which release it runs.
-pub async fn reach_newest_level(context: &NodeContext) {
+///
+/// `founds_alone` covers the first start, when the node may not have applied its own membership yet.
+pub async fn reach_newest_level(context: &NodeContext, founds_alone: bool) {
     /// A node that cannot write has to serve all the same, to say why.
     const DEADLINE: Duration = Duration::from_secs(5);
     let status = context.cluster.status();
-    if !matches!(&status.members[..], [only] if only.id == status.node) {
+    let is_alone = match &status.members[..] {
+        [] => founds_alone,
+        [only] => only.id == status.node,
+        _ => false,
+    };
+    if !is_alone {
         return;
     }
     let raised = async {

@@ -12,6 +12,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
         "Apps",
         &[
             "app",
+            "addon",
             "rollback",
             "promote",
             "exec",

@@ -33,6 +33,13 @@ pub fn by_setting(config: &Config) -> impl Iterator<Item = (&'static str, &Strin
     .into_iter()
     .filter_map(|(setting, name)| Some((setting, name?)))
     .chain(config.git.ssh_keys.values().map(|name| ("git.ssh_keys", name)))
+    .chain(
+        config
+            .apps
+            .addon_servers
+            .values()
+            .map(|name| ("apps.addon_servers", name)),
+    )
 }
 
 /// Keeps the log in step with the secrets that this server names; the leader removes the entries of servers that left.

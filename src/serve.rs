@@ -131,7 +131,7 @@ impl Server {
             tasks: Tasks::new(std::time::Instant::now),
             secrets: keys.as_ref().map(|keys| opener(keys, &node)),
         };
-        founding::reach_newest_level(&context).await;
+        founding::reach_newest_level(&context, config.join.is_none() && config.members.len() <= 1).await;
         let peers = context.tasks.add("peer", vec![peer_address]);
         peers.set("serves");
         warn_of_changed_address(&config, &context);

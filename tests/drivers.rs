@@ -266,6 +266,7 @@ impl Fixture {
         let tree = self.dir.path().join("tree");
         let program = match self.kind {
             ProgramKind::Tree => Program::Tree {
+                path: Vec::new(),
                 run,
                 tree,
                 address: None,

@@ -18,7 +18,7 @@ const SERVER: &[&[&str]] = &[
 
 const CLIENT: &[&[&str]] = &[
     &["decode", "digest", "endpoints", "spelling"],
-    &["backup", "secret", "wire"],
+    &["backup", "secret", "wire", "yaml"],
     &["transport"],
     &["methods"],
     &["client"],

@@ -66,6 +66,14 @@ impl Secrets for Opener {
         Box::pin(self.open(names, reader))
     }
 
+    fn keep(&self, name: &str, value: &[u8]) -> Result<Command, CallError> {
+        self.reader.read(|view| match self.vault.keep(view, name, value) {
+            Ok(command) => Ok(Ok(command)),
+            Err(VaultError::Fault(fault)) => Err(fault),
+            Err(error) => Ok(Err(CallError::permanent(error))),
+        })
+    }
+
     fn own(&self, name: &str) -> Result<Unsealed, CallError> {
         self.reader.read(|view| match self.vault.open(view, name) {
             Ok(value) => Ok(Ok(Unsealed(value))),

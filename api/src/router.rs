@@ -95,6 +95,7 @@ pub(crate) fn routes() -> Routes {
         cluster::members::routes,
         cluster::status::routes,
         document::routes,
+        deployments::addons::routes,
         deployments::addresses::routes,
         deployments::backups::routes,
         deployments::commands::routes,

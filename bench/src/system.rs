@@ -302,9 +302,12 @@ fn start_onward(kind: Kind, program: &Path, nodes: usize, dir: &Path) -> Result<
     command.args(["dev", "--json", "--dir"]).arg(dir);
     if !dir.join("node1").exists() {
         command.args(["--nodes", &nodes.to_string(), "--base-port", "0"]);
-        if kind == Kind::OnwardSecure {
-            command.arg("--secure");
-        }
+        // With keys, the members would use TLS, which the peer is measured without.
+        command.arg(if kind == Kind::OnwardSecure {
+            "--secure"
+        } else {
+            "--no-keys"
+        });
     }
     command
         .stdout(Stdio::piped())

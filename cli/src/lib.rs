@@ -28,7 +28,7 @@ pub use shell::{Consistency, EXIT_CODES, Format, Global, shown_where_heeded, tex
 
 use access::{login, role, secret, token};
 use clap::Subcommand;
-use deployments::{app, deploy, exec, job, logs, node};
+use deployments::{addons, app, deploy, exec, job, logs, node};
 use history::event;
 use machines::{asset, boot};
 use onward_api_client::client::{self, Client};
@@ -108,6 +108,13 @@ commands! {
         /// Create, configure, start, stop and inspect apps
         #[command(subcommand, visible_alias = "apps", after_help = examples!["app list", "app get hello"])]
         App(app::Command) => app::run,
+        /// Manage the databases and other services of apps
+        #[command(subcommand, visible_alias = "addons", after_help = examples![
+            "addon add shop postgres",
+            "addon list",
+            "addon shell shop postgres",
+        ])]
+        Addon(addons::Command) => addons::run,
         /// Deploy an app from Git or a local directory
         ///
         /// Deploys a branch, tag, commit or directory and shows the rollout's progress until the new release is live.

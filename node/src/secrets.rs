@@ -1,6 +1,7 @@
 //! Reading secrets, which only a server with the keys of its cluster can.
 
 use crate::{BoxFuture, CallError};
+use onward_statemachine::secrets;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -33,4 +34,7 @@ pub trait Secrets: Send + Sync {
     /// A secret that the servers keep for themselves, from this node's current state: writes nothing to the log, and so
     /// needs no leader.
     fn own(&self, name: &str) -> Result<Unsealed, CallError>;
+
+    /// The command that stores a secret for the servers' own use.
+    fn keep(&self, name: &str, value: &[u8]) -> Result<secrets::Command, CallError>;
 }

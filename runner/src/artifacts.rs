@@ -1,14 +1,18 @@
 //! The results of builds: found on this node, fetched from another node, or built.
 
+use crate::Settings;
 use crate::disk_space::DiskSpace;
 use crate::environment::Environment;
 use crate::failure::Failure;
 use crate::scratch::Scratch;
 use crate::sources::{Code, Sources};
-use onward_runner_builds::{BuildError, Builds, Dockerfile, Exchange, ImageOrder, Images, Origin};
+use onward_node::Live;
+use onward_runner_builds::{BuildError, Builds, Dockerfile, Exchange, ImageOrder, Images, Origin, Runtimes};
+use onward_runner_detect::Language;
+use onward_runner_host::environment::prepend_path;
 use onward_runner_host::user::User;
-use onward_statemachine::deployments::apps::{self, Name, Site, Source};
-use onward_statemachine::deployments::builds::{Inputs, Recipe};
+use onward_statemachine::deployments::apps::{self, Env, EnvValue, Name, Site, Source};
+use onward_statemachine::deployments::builds::{Inputs, Plan, Recipe, Runtime};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -33,7 +37,12 @@ pub fn source_inputs(inputs: &Inputs) -> Inputs {
     Inputs {
         commit: inputs.commit.clone(),
         recipe: Recipe::Tree,
-        env: BTreeMap::new(),
+        env: inputs
+            .env
+            .clone()
+            .into_iter()
+            .filter(|(name, _)| name == apps::DIRECTORY)
+            .collect(),
     }
 }
 
@@ -47,6 +56,8 @@ pub(crate) struct Artifacts {
     pub(crate) scratch: Scratch,
     /// The directory of the build caches.
     pub(crate) caches: PathBuf,
+    pub(crate) runtimes: Runtimes,
+    pub(crate) settings: Live<Settings>,
 }
 
 impl Artifacts {
@@ -59,7 +70,7 @@ impl Artifacts {
 
     /// Builds these inputs, unless the result is here.
     pub(crate) async fn make(&self, code: Code<'_>, inputs: &Inputs) -> Result<Artifact, Failure> {
-        if matches!(inputs.recipe, Recipe::Tree | Recipe::Shell(_)) {
+        if inputs.recipe.produces_tree() {
             return Ok(Artifact::Tree(self.make_tree(code, inputs).await?));
         }
         let (build, log) = (Builds::name(inputs), self.builds.log_file(code.app, inputs));
@@ -70,12 +81,14 @@ impl Artifacts {
         if let Some(id) = self.fetch_image(code, &build).await {
             return Ok(Artifact::Image(id));
         }
-        let mut env = inputs.env.clone();
-        env.remove(apps::REBUILT);
-        env.remove(apps::BUILD_OWNER);
+        let mut env = self.build_env(inputs);
+        for name in [apps::REBUILT, apps::BUILD_OWNER, apps::DIRECTORY] {
+            env.remove(name);
+        }
         let dockerfile = match &inputs.recipe {
             Recipe::Dockerfile { path } => Dockerfile::At(path.clone()),
             Recipe::Within { image, command } => Dockerfile::within(image, command.as_deref(), &env),
+            Recipe::Detected(plan) if let Some(image) = &plan.image => Dockerfile::of_plan(image, plan, &env),
             Recipe::Pull { image } => {
                 return Ok(Artifact::Image(
                     self.images.fetch(image, &inputs.commit, &build, &log).await?,
@@ -152,9 +165,18 @@ impl Artifacts {
         let user = self.environment.user().await?;
         let mut env = self
             .environment
-            .unsealed(&inputs.env, format!("build of app/{}", code.of))
+            .unsealed(&self.build_env(inputs), format!("build of app/{}", code.of))
             .await?;
-        if matches!(inputs.recipe, Recipe::Shell(_)) {
+        if let Recipe::Detected(plan) = &inputs.recipe {
+            let directories = self.path(plan, &plan.runtimes).await?;
+            let path = prepend_path(
+                &directories,
+                &self.builds.tree(inputs),
+                env.get("PATH").map(AsRef::as_ref),
+            );
+            env.insert("PATH".to_owned(), path.to_string_lossy().into_owned());
+        }
+        if inputs.recipe != Recipe::Tree {
             let cache = self
                 .cache(code, &user)
                 .await
@@ -165,6 +187,42 @@ impl Artifacts {
             }
         }
         Ok(self.builds.make(app, origin, inputs, &env, &user).await?)
+    }
+
+    /// The variables of a build. The app's override the site's, which override the detected defaults.
+    fn build_env(&self, inputs: &Inputs) -> Env {
+        let mut defaults = match &inputs.recipe {
+            Recipe::Detected(plan) => plan.env.clone(),
+            _ => BTreeMap::new(),
+        };
+        defaults.extend(self.settings.get().builds.env.clone());
+        let defaults = defaults
+            .into_iter()
+            .map(|(name, value)| (name, EnvValue::Plain(value)));
+        defaults.chain(inputs.env.clone()).collect()
+    }
+
+    /// The directories that precede the system's in the `PATH` of a release's commands.
+    pub(crate) async fn run_path(&self, plan: Option<&Plan>) -> Result<Vec<PathBuf>, Failure> {
+        let Some(plan) = plan else { return Ok(Vec::new()) };
+        let mut runtimes = plan.runtimes.clone();
+        runtimes.retain(|runtime| {
+            !matches!(
+                Language::parse(&runtime.language),
+                Some(Language::Go | Language::Rust)
+            )
+        });
+        self.path(plan, &runtimes).await
+    }
+
+    async fn path(&self, plan: &Plan, runtimes: &[Runtime]) -> Result<Vec<PathBuf>, Failure> {
+        let user = self.environment.user().await?;
+        let may_install = self.settings.get().builds.installs_runtimes;
+        let mut path = Vec::from_iter(plan.path.iter().map(PathBuf::from));
+        for runtime in runtimes {
+            path.push(self.runtimes.bin(runtime, &user, may_install).await?);
+        }
+        Ok(path)
     }
 
     /// The folder that the builds of an app keep on this node.

@@ -1,6 +1,6 @@
 //! What one node is to run.
 
-use crate::StepId;
+use crate::{AddonReadiness, StepId};
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::{Name, Spec};
 use onward_statemachine::deployments::builds::{self, Build};
@@ -36,6 +36,8 @@ pub struct CatalogEntry {
     pub data: DataLocation,
     /// Whether a restore is replacing the data directory.
     pub is_restoring: bool,
+    /// Whether it is the service app of an add-on.
+    pub serves_addon: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +56,8 @@ pub enum DataLocation {
 pub struct AssignedApp {
     /// The current declaration. Some of its fields override those of the releases.
     pub declared: Spec,
+    /// Whether its next instance runs in a container, as declared or detected.
+    pub is_contained: bool,
     /// The releases that the instances, the step and the jobs refer to.
     pub releases: BTreeMap<releases::Number, AssignedRelease>,
     /// The instances on this node that have not ended.
@@ -87,6 +91,7 @@ pub struct AssignedStep {
     pub serves_web: bool,
     /// The number that a new release will get.
     pub next_release: releases::Number,
+    pub addons: AddonReadiness,
 }
 
 /// Work on an app's data directory, identified by the revision that requested it.
@@ -122,6 +127,10 @@ impl Assignment {
             }
             _ => None,
         }
+    }
+
+    pub(crate) fn serves_addon(&self, app: &Name) -> bool {
+        self.catalog.get(app).is_some_and(|entry| entry.serves_addon)
     }
 
     pub(crate) fn data(&self, app: &Name) -> &DataLocation {

@@ -234,7 +234,7 @@ impl Backups {
         };
         let loaded = async {
             if !self.data.store.is_restored(app, since) {
-                self.unpack(app, &assigned.declared, backup, since).await?;
+                self.unpack(app, assigned.is_contained, backup, since).await?;
             }
             self.data.store.id().map_err(|error| error.to_string())
         };
@@ -266,7 +266,7 @@ impl Backups {
     async fn unpack(
         &self,
         app: &Name,
-        declared: &Spec,
+        is_contained: bool,
         backup: &data::Backup,
         since: Revision,
     ) -> Result<(), String> {
@@ -279,9 +279,10 @@ impl Backups {
 
         let put = async {
             let folder = new.clone();
-            blocking(move || snapshot::unpack(&archive, &folder)).await?;
+            let is_uploaded = backup.node == data::UPLOADED;
+            blocking(move || snapshot::unpack(&archive, &folder, is_uploaded)).await?;
             // The user of apps may have another number here; those of an image have the same.
-            if !declared.is_contained() {
+            if !is_contained {
                 let user = self.environment.user().await.map_err(|failure| failure.reason)?;
                 user.hand_over(&new).await.map_err(|error| error.to_string())?;
             }

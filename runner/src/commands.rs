@@ -91,7 +91,10 @@ impl Commands {
         program: Program,
     ) -> Result<(ExecTarget, User), Failure> {
         let reader = format!("app/{app}/{release}");
-        let (env, user) = self.environment.of_program(spec, &program, reader, None).await?;
+        let (env, user) = self
+            .environment
+            .of_program(app, spec, None, &program, reader)
+            .await?;
         Ok((
             ExecTarget::Alone {
                 app: app.clone(),
@@ -124,10 +127,9 @@ impl Commands {
         number: releases::Number,
         spec: &Spec,
         program: Program,
+        text: &str,
         output: &Path,
     ) -> Result<(), Failure> {
-        let Some(text) = spec.before() else { return Ok(()) };
-
         // A full disk fails no deploy here.
         let log = OpenOptions::new().create(true).append(true).open(output);
         let _ = log.and_then(|mut log| log.write_all(b"running the release command\n"));

@@ -6,9 +6,25 @@ use crate::private_names::{PrivateNames, name_of, variables_of};
 use onward_node::Unsealed;
 use onward_runner_drivers::Program;
 use onward_runner_host::user::{User, Users};
-use onward_statemachine::deployments::apps::{Env, EnvValue, Name, Spec};
+use onward_statemachine::deployments::apps::{Env, EnvValue, Name, ProcessName, Spec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// The memory for each worker process of a web server, from which `WEB_CONCURRENCY` is derived.
+const WORKER_MIB: u32 = 256;
+
+/// The variables that a detected app gets unless it sets them.
+fn detected_defaults(spec: &Spec, process: Option<&ProcessName>) -> BTreeMap<String, String> {
+    let Some(detection) = spec.lineage.detection.as_ref().filter(|it| it.plan.is_some()) else {
+        return BTreeMap::new();
+    };
+    // Servers otherwise start a worker for each core of the machine, regardless of the app's limit.
+    let memory_mib = spec.process(&process.cloned().unwrap_or_default()).memory_mib;
+    let workers = memory_mib.map_or(2, |mib| (mib / WORKER_MIB).clamp(1, 8));
+    let mut env = detection.env.clone();
+    env.insert("WEB_CONCURRENCY".to_owned(), workers.to_string());
+    env
+}
 
 pub(crate) struct Environment {
     pub(crate) link: Arc<dyn Link>,
@@ -27,30 +43,31 @@ impl Environment {
         Ok(self.names.show_to(&self.link.assignment(), user).await)
     }
 
-    /// The environment and the user of a program of an app. `reader` is who the log says got the secrets. No variables name
-    /// `unnamed`: a server takes `REDIS_PORT` for the port that it is to listen on.
+    /// The environment and the user of one process of an app, or of a one-off command. The log records that `reader` got the
+    /// secrets.
     pub(crate) async fn of_program(
         &self,
+        app: &Name,
         spec: &Spec,
+        process: Option<&ProcessName>,
         program: &Program,
         reader: String,
-        unnamed: Option<&Name>,
     ) -> Result<(BTreeMap<String, String>, User), Failure> {
         let user = self.app_user().await?;
         let sees_names = user.sees_names() || matches!(program, Program::Image(_));
-        let mut env = BTreeMap::new();
-        for (app, port) in self.names.used_apps(&self.link.assignment(), spec) {
-            if Some(&app) == unnamed {
+        let address = (!sees_names).then(|| self.names.address.to_string());
+        let mut env = detected_defaults(spec, process);
+        for (other, port) in self.names.used_apps(&self.link.assignment(), spec) {
+            // A server named `redis` would take `REDIS_PORT` for the port that it is to listen on.
+            if other == *app && process.is_some_and(ProcessName::is_web) {
                 continue;
             }
-            let [host_variable, port_variable] = variables_of(&app);
-            let host = if sees_names {
-                name_of(&app)
-            } else {
-                self.names.address.to_string()
-            };
+            let [host_variable, port_variable] = variables_of(&other);
+            let host = address.clone().unwrap_or_else(|| name_of(&other));
             env.extend([(host_variable, host), (port_variable, port.to_string())]);
         }
+        let addons = self.link.addon_variables(app.clone(), address, reader.clone());
+        env.extend(addons.await.map_err(Failure::transient)?);
         env.extend(self.unsealed(&spec.env, reader).await?);
         Ok((env, user))
     }

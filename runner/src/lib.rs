@@ -7,6 +7,7 @@
 //! An assignment may be stale. Reports are therefore fenced, and the runner gets a linearizable confirmation before
 //! it renews a lease, stops an instance that is missing from the assignment, or removes or replaces files.
 
+mod addons;
 mod artifacts;
 mod assignment;
 mod backup_quota;
@@ -14,6 +15,7 @@ mod backups;
 mod cleanup;
 mod commands;
 mod data;
+mod detection;
 mod disk_space;
 mod environment;
 mod failure;
@@ -36,6 +38,7 @@ mod stop;
 #[cfg(test)]
 mod tests;
 
+pub use addons::AddonReadiness;
 pub use artifacts::source_inputs;
 pub use assignment::{
     AssignedApp, AssignedRelease, AssignedStep, Assignment, CatalogEntry, DataLocation, DataTask,
@@ -46,5 +49,6 @@ pub use lease::{COMMAND as GUARD, guard};
 pub use link::{Call, InstanceRecord, Link, LocalIngress, Retention};
 pub use logs::request_log;
 pub use monitor::Usage;
+pub use private_names::name_of as private_name;
 pub use report::{Receipt, Report, StepId};
-pub use runner::{Config, Dependencies, Runner, Settings, instances_directory};
+pub use runner::{BuildSettings, Config, Dependencies, Runner, Settings, instances_directory};

@@ -35,6 +35,15 @@ pub trait Link: Send + Sync + 'static {
     /// The values of secrets. The audit log first records that `reader` gets them.
     fn secrets(&self, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>>;
 
+    /// The variables that an app gets from its add-ons, or that the service app of an add-on requires. `host` replaces the
+    /// private names in them, for a program that cannot resolve those.
+    fn addon_variables(
+        &self,
+        app: Name,
+        host: Option<String>,
+        reader: String,
+    ) -> Call<'_, BTreeMap<String, String>>;
+
     /// The record of each of these instances, in order. Linearizable.
     fn instance_records(&self, ids: Vec<InstanceId>) -> Call<'_, Vec<InstanceRecord>>;
 

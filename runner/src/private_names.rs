@@ -54,7 +54,9 @@ impl PrivateNames {
         let mut apps = self.ports(assignment);
         apps.retain(|(app, _)| {
             let is_valid_name = !app.0.starts_with(|first: char| first.is_ascii_digit());
-            is_valid_name && spec.uses.as_ref().is_none_or(|uses| uses.contains(app))
+            is_valid_name
+                && !assignment.serves_addon(app)
+                && spec.uses.as_ref().is_none_or(|uses| uses.contains(app))
         });
         apps
     }
@@ -116,7 +118,8 @@ impl PrivateNames {
     }
 }
 
-pub(crate) fn name_of(app: &Name) -> String {
+/// The host name at which other apps reach an app.
+pub fn name_of(app: &Name) -> String {
     format!("{app}.internal")
 }
 

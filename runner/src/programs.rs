@@ -30,10 +30,12 @@ pub(crate) struct Programs {
 
 impl Programs {
     /// Where an instance listens that clients reach through the ingress alone. Nodes of earlier releases connect to it themselves.
-    fn local_address(&self, protocol: Protocol) -> Option<IpAddr> {
-        let level = self.link.assignment().feature_level;
-        let hidden =
-            protocol == Protocol::Http && level >= deployments::FEATURE_LEVEL && !self.exposes_instances;
+    fn local_address(&self, app: &Name, protocol: Protocol) -> Option<IpAddr> {
+        let assignment = self.link.assignment();
+        let is_behind_ingress = protocol == Protocol::Http
+            && assignment.feature_level >= deployments::FEATURE_LEVEL
+            && !self.exposes_instances;
+        let hidden = is_behind_ingress || assignment.serves_addon(app);
         hidden.then_some(Ipv4Addr::LOCALHOST.into())
     }
 
@@ -70,15 +72,21 @@ impl Programs {
         inputs: &Inputs,
         made: Artifact,
     ) -> Result<Program, Failure> {
-        let (run, address) = (spec.run.clone(), self.local_address(spec.protocol));
+        let run = spec.run.clone();
+        let address = self.local_address(app, spec.protocol);
         Ok(match (&spec.site, made) {
-            (Some(site), Artifact::Tree(tree)) => self.site((spec, site), inputs, tree, &site.folder)?,
+            (Some(site), Artifact::Tree(tree)) => self.site(app, (spec, site), inputs, tree, &site.folder)?,
             (Some(site), Artifact::Image(id)) => {
                 let inputs = site.inputs(inputs);
                 let (tree, folder) = self.artifacts.make_site_tree(app, &id, site, &inputs).await?;
-                self.site((spec, site), &inputs, tree, &folder)?
+                self.site(app, (spec, site), &inputs, tree, &folder)?
             }
-            (None, Artifact::Tree(tree)) => Program::Tree { run, tree, address },
+            (None, Artifact::Tree(tree)) => Program::Tree {
+                run,
+                tree,
+                path: self.artifacts.run_path(spec.plan()).await?,
+                address,
+            },
             (None, Artifact::Image(id)) => Program::Image(Contained {
                 image: id,
                 run,
@@ -94,6 +102,7 @@ impl Programs {
     /// The files of a static site, which lie in `folder` of a tree.
     fn site(
         &self,
+        app: &Name,
         (spec, site): (&Spec, &Site),
         inputs: &Inputs,
         tree: PathBuf,
@@ -112,7 +121,7 @@ impl Programs {
             spa: site.spa,
             heeds_rules: spec.lineage.heeds_source,
         };
-        let address = self.local_address(Protocol::Http);
+        let address = self.local_address(app, Protocol::Http);
         Ok(Program::Site { site, tree, address })
     }
 }

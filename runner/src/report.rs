@@ -2,7 +2,7 @@
 
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::Revision;
-use onward_statemachine::deployments::apps::{Findings, Name};
+use onward_statemachine::deployments::apps::{Detection, Findings, Name};
 use onward_statemachine::deployments::instances::{Progress, RolloutNumber, Step};
 use onward_statemachine::deployments::nodes::Offer;
 use onward_statemachine::deployments::{builds, jobs, releases};
@@ -37,6 +37,10 @@ pub enum Report {
         app: Name,
         digest: Digest,
         size: u64,
+    },
+    SourceDetected {
+        step: StepId,
+        detection: Box<Detection>,
     },
     /// Acknowledged with [`Receipt::Build`].
     SourceFetched {

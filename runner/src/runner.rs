@@ -5,6 +5,7 @@ use crate::backups::{Backups, Frozen};
 use crate::cleanup::Cleanup;
 use crate::commands::Commands;
 use crate::data::AppData;
+use crate::detection::Detector;
 use crate::disk_space::DiskSpace;
 use crate::environment::Environment;
 use crate::jobs::Jobs;
@@ -20,12 +21,12 @@ use crate::steps::{Checker, Explainer, Releaser, Starter, Steps};
 use crate::stop::Stopper;
 use crate::{AssignedRelease, Link, LocalIngress};
 use onward_node::{AppCommand, CallError, Files, Live, Logs, Members, RunningCommand, Tasks};
-use onward_runner_builds::{Builds, Exchange, Images};
+use onward_runner_builds::{Builds, Exchange, Images, Runtimes};
 use onward_runner_drivers::Registry;
 use onward_runner_git::Git;
 use onward_runner_host::data::Store;
 use onward_runner_host::limits::AppLimits;
-use onward_runner_host::permissions::CACHES;
+use onward_runner_host::permissions::{CACHES, RUNTIMES};
 use onward_runner_host::user::Users;
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
@@ -51,13 +52,28 @@ pub struct Config {
 }
 
 /// The settings that may change while a runner runs.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Settings {
     /// How many builds of each app are retained.
     pub builds_kept: usize,
     pub limits: AppLimits,
     /// How long a node may be unresponsive before it counts as lost. A lease lasts half as long.
     pub lost_after: Duration,
+    pub builds: BuildSettings,
+    /// The program that may veto a deploy.
+    pub pre_deploy_hook: Option<PathBuf>,
+}
+
+/// How the site builds apps.
+#[derive(Debug, Clone, Default)]
+pub struct BuildSettings {
+    /// Overrides the image of a language, with `{version}` in it. An empty name turns containers off for the language.
+    pub base_images: BTreeMap<String, String>,
+    pub buildpacks_builder: Option<String>,
+    /// Whether missing runtimes are installed with micromamba.
+    pub installs_runtimes: bool,
+    /// Default variables of all builds.
+    pub env: BTreeMap<String, String>,
 }
 
 /// What the host provides to a runner.
@@ -141,6 +157,8 @@ impl Runner {
             scratch: scratch.clone(),
             exchange: Exchange::new(members, builds.clone(), images.clone()),
             caches: directory.join(CACHES),
+            runtimes: Runtimes::new(directory.join(RUNTIMES)),
+            settings: settings.clone(),
         });
         let programs = Arc::new(Programs {
             link: link.clone(),
@@ -181,6 +199,10 @@ impl Runner {
         let steps = Steps {
             link: link.clone(),
             releaser: Releaser {
+                detector: Detector {
+                    artifacts: artifacts.clone(),
+                    drivers: drivers.clone(),
+                },
                 link: link.clone(),
                 artifacts: artifacts.clone(),
                 programs: programs.clone(),

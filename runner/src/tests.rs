@@ -1,9 +1,9 @@
 //! A runner without a node: assignments are written by hand, and the processes are real.
 
 use crate::{
-    AssignedApp, AssignedRelease, AssignedStep, Assignment, BackupQuota, Call, CatalogEntry, Config,
-    Dependencies, InstanceRecord, Link, LocalIngress, Receipt, Report, Retention, Runner, Settings,
-    instances_directory,
+    AddonReadiness, AssignedApp, AssignedRelease, AssignedStep, Assignment, BackupQuota, BuildSettings, Call,
+    CatalogEntry, Config, Dependencies, InstanceRecord, Link, LocalIngress, Receipt, Report, Retention,
+    Runner, Settings, instances_directory,
 };
 use nix::sys::signal::{Signal, killpg};
 use onward_node::testing::Alone;
@@ -101,6 +101,7 @@ pub(crate) fn step(step: Step) -> AssignedStep {
         serving_release: None,
         serves_web: false,
         next_release: releases::Number(2),
+        addons: AddonReadiness::Ready(Vec::new()),
     }
 }
 
@@ -115,6 +116,7 @@ pub(crate) fn app(state: State) -> AssignedApp {
         abandoned_build: None,
         jobs: BTreeMap::new(),
         data_task: None,
+        is_contained: false,
     }
 }
 
@@ -175,6 +177,9 @@ impl Link for Host {
             .map(|name| (name, Unsealed(b"sesame".to_vec())))
             .collect();
         Box::pin(async { Ok(values) })
+    }
+    fn addon_variables(&self, _: Name, _: Option<String>, _: String) -> Call<'_, BTreeMap<String, String>> {
+        Box::pin(async { Ok(BTreeMap::new()) })
     }
     fn instance_records(&self, _: Vec<InstanceId>) -> Call<'_, Vec<InstanceRecord>> {
         unavailable()
@@ -248,6 +253,8 @@ impl Fixture {
                     backup_bytes: None,
                 },
                 lost_after: Duration::from_secs(15),
+                builds: BuildSettings::default(),
+                pre_deploy_hook: None,
             }),
             drivers: Arc::new(Registry::new(instances, vec![Arc::new(driver)])),
             git: Arc::new(Git::new(directory.join("git"))),

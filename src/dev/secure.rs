@@ -1,4 +1,4 @@
-//! `onward dev --secure`: the keys of the nodes, and a token for whoever tries the cluster.
+//! The keys of the nodes of `onward dev`, and with `--secure` a token for whoever tries the cluster.
 
 use super::Node;
 use crate::http::local;
@@ -12,6 +12,10 @@ use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// The file in the cluster's directory with the key that decrypts the secrets in a backup.
+const RECOVERY_KEY: &str = "recovery-key";
 
 /// The files that a client needs, in the directory of the cluster.
 #[derive(Debug, Serialize)]
@@ -22,8 +26,11 @@ pub struct Access {
     pub token_file: PathBuf,
 }
 
-/// Gives all nodes the keys of one new cluster, and has them require access.
-pub fn give_keys<'a>(data_dirs: impl IntoIterator<Item = &'a Path>) -> anyhow::Result<()> {
+/// Gives all nodes the keys of one new cluster. Without access control, the keys only encrypt secrets.
+pub fn give_keys<'a>(
+    data_dirs: impl IntoIterator<Item = &'a Path>,
+    requires_access: bool,
+) -> anyhow::Result<()> {
     let mut made = None;
     for data_dir in data_dirs {
         let (keys, sealing_key) = match made.take() {
@@ -37,8 +44,10 @@ pub fn give_keys<'a>(data_dirs: impl IntoIterator<Item = &'a Path>) -> anyhow::R
                 (keys, sealing_key)
             }
         };
-        FirstKey::save(&sealing_key, data_dir)?;
-        Keys::require(data_dir)?;
+        if requires_access {
+            FirstKey::save(&sealing_key, data_dir)?;
+            Keys::require(data_dir)?;
+        }
         made = Some((keys, sealing_key));
     }
     Ok(())
@@ -55,6 +64,35 @@ pub fn apps_user() -> Option<String> {
 pub fn is_secure(nodes: &[Node]) -> anyhow::Result<bool> {
     let first = nodes.first().context("the cluster has no nodes")?;
     Ok(Keys::are_required(&first.config.data_dir)?)
+}
+
+/// Creates the sealing key of a new cluster that has keys but no access control, and saves its recovery key.
+pub async fn enable_secrets(dir: &Path, nodes: &[Node]) -> anyhow::Result<()> {
+    let data_dir = &nodes[0].config.data_dir;
+    let path = dir.join(RECOVERY_KEY);
+    // `onward secure` has left a sealing key of its own, if it is at work on a cluster that began without keys.
+    if path.exists() || !Keys::exist(data_dir) || FirstKey::load(data_dir)?.is_some() {
+        return Ok(());
+    }
+    let client = Client::new(vec![local::url(data_dir)?])?;
+    let deadline = Instant::now() + super::READY_TIMEOUT;
+    // A new cluster raises its feature level once all members have reported their versions.
+    let rotated = loop {
+        match client.sealing_key_rotate().await {
+            Ok(rotated) => break rotated.value,
+            Err(error) if Instant::now() > deadline => {
+                return Err(error).context("cannot create the sealing key");
+            }
+            Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
+        }
+    };
+    let file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&path);
+    file.and_then(|mut file| writeln!(file, "{}", rotated.recovery_key))
+        .with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// Creates the files, and the token through the socket of the first node. Those of an earlier run stay.

@@ -67,6 +67,8 @@ areas! {
     Certificates: certificates;
     /// Commits that were pushed, here or elsewhere.
     Pushes: deployments::pushes;
+    /// The databases and other services of apps.
+    Addons: deployments::addons;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

@@ -189,6 +189,13 @@ pub const PUSH_WATCHES: u8 = 0x68;
 /// Repositories that the cluster keeps, by app.
 pub const PUSHED_REPOSITORIES: u8 = 0x69;
 
+/// Add-ons by (app, type).
+pub const ADDONS: u8 = 0x6a;
+/// The add-on that an app serves, by that app.
+pub const ADDON_SERVICES: u8 = 0x6b;
+/// The last run of the post-deploy hook, by app.
+pub const POST_DEPLOY_HOOKS: u8 = 0x6c;
+
 /// Files by name.
 pub const FILES: u8 = 0x60;
 /// Content that is referred to, by digest.

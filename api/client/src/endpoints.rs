@@ -75,6 +75,12 @@ declare! {
     APP_START = POST "/v1/apps/{app}/start";
     APP_STOP = POST "/v1/apps/{app}/stop";
 
+    ADDON_LIST = GET "/v1/addons";
+    ADDON_ADD = PUT "/v1/apps/{app}/addons/{addon}";
+    ADDON_REMOVE = DELETE "/v1/apps/{app}/addons/{addon}";
+
+    APP_BACKUP_GET = GET "/v1/apps/{app}/backups/{number}";
+    APP_BACKUP_IMPORT = POST "/v1/apps/{app}/data/import";
     APP_BACKUPS = GET "/v1/apps/{app}/backups";
     APP_BACK_UP = POST "/v1/apps/{app}/backups";
     APP_DATA_RESTORE = POST "/v1/apps/{app}/data/restore";

@@ -13,3 +13,5 @@ mod secret;
 pub mod spelling;
 mod transport;
 pub mod wire;
+#[doc(hidden)]
+pub mod yaml;

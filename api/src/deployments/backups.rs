@@ -1,17 +1,21 @@
 //! `/v1/apps/{app}/backups`: backups of an app's data, their way back, and moves to another node.
 
-use super::missing;
+use super::{missing, number};
 use crate::convert::{ConvertFrom, time};
+use crate::files::get::ContentRequest;
+use crate::server::access::Kind;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
-use crate::server::request::{Call, Json, MaybeJson, Params, Path};
-use crate::wire::app_data::{Backup, Backups, Move, Restore, Restoring};
+use crate::server::problem::{BODY_INVALID, Coded, NOT_FOUND, Problem};
+use crate::server::request::{Call, Fresh, Json, MaybeJson, Params, Path};
+use crate::wire::app_data::{Backup, Backups, Import, Move, Restore, Restoring};
 use crate::wire::latest::apps::Event;
+use onward_access::{AuthorizedView, Denied};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{self, BackupCommand, BackupEvent};
-use onward_statemachine::{Command, Fault, NodeId, View};
+use onward_statemachine::{Actor, Command, Fault, Millis, NodeId, View, files};
 
 impl ConvertFrom<data::Backups> for Backups {
     fn convert_from(row: data::Backups) -> Self {
@@ -70,6 +74,10 @@ endpoints! {
     APP_DATA_RESTORE => restore,
         Named(Write, App), writes, body<Restore>, done;
 
+    /// Download a backup of an app's data, as a gzip-compressed tar archive
+    APP_BACKUP_GET => download, Named(Write, App), document("application/octet-stream");
+    /// Restore another app's backup, or an uploaded one, into an app (stops and restarts the app)
+    APP_BACKUP_IMPORT => import, Named(Write, App), writes, body<Import>, done;
     /// Move an app and its data to another node (stops and restarts the app)
     APP_DATA_MOVE => move_to,
         Named(Write, App), writes, body<Move>, done;
@@ -108,6 +116,112 @@ async fn restore(
     MaybeJson(Restore { backup, node }): MaybeJson<Restore>,
 ) -> Answer {
     let node = node.map(NodeId);
+    propose(&app, call, name, BackupCommand::Restore { backup, node }).await
+}
+
+fn no_backup(app: &Name) -> Problem {
+    let refusal = data::Refusal::BackupNotFound { app: app.clone() };
+    refusal.code().because(refusal.to_string())
+}
+
+async fn download(app: App, request: ContentRequest, Path((name, text)): Path<(String, String)>) -> Answer {
+    let name = Name(name);
+    let number = number(&text)?;
+    let found = app.read(Fresh::default(), |view| {
+        Ok(data::backups(view, &name)?
+            .get(number)
+            .map(|backup| (backup.digest, backup.size)))
+    });
+    let found = found.await?.or_else(|| no_backup(&name))?;
+    Ok(request.answer(&app, &found).await?)
+}
+
+/// The backup that a client has chosen, if the client may read it. Its number and time are not used.
+async fn imported(app: &App, import: Import) -> Result<data::Backup, Problem> {
+    match (import.app.map(Name), import.file) {
+        (Some(from), None) => {
+            // Reading an app's data requires the same permission as running commands in it.
+            let ask = data::Command::Backups {
+                app: from.clone(),
+                command: BackupCommand::Ask,
+            };
+            app.session.permit(&Command::AppData(ask)).map_err(Denied::from)?;
+            let found = app.read(Fresh::default(), |view| {
+                let mut kept = data::backups(view, &from)?.kept.into_iter();
+                Ok(kept.rfind(|it| import.backup.is_none_or(|number| it.number == number)))
+            });
+            Ok(found.await?.or_else(|| no_backup(&from))?.value)
+        }
+        (None, Some(name)) => {
+            let found = app.read(Fresh::default(), |view| {
+                Ok(files::get(view, &name)?.filter(|_| view.may_read(Kind::File, name.as_bytes())))
+            });
+            let file = found
+                .await?
+                .or_else(|| NOT_FOUND.because(format!("file `{name}` not found")))?
+                .value;
+            Ok(data::Backup {
+                number: 0,
+                at: Millis(0),
+                digest: file.digest,
+                size: file.size,
+                is_dump: import.by_command,
+                node: data::UPLOADED,
+            })
+        }
+        _ => Err(BODY_INVALID.because("specify either `app` or `file`")),
+    }
+}
+
+async fn import(app: App, Path(name): Path<String>, call: Call, Json(import): Json<Import>) -> Answer {
+    let target = Name(name.clone());
+    let node = import.node.map(NodeId);
+    let data::Backup {
+        digest,
+        size,
+        is_dump,
+        node: origin,
+        ..
+    } = imported(&app, import).await?;
+    let newest = |view: &AuthorizedView<'_>| Ok(data::backups(view, &target)?.kept.pop().map(|it| it.digest));
+    // A retried request finds the backup already added.
+    if app.read(Fresh::default(), newest).await?.value != Some(digest) {
+        let hold = files::Command::Hold {
+            holder: data::holder(&target, digest),
+            digest,
+            size,
+            quota: None,
+        };
+        let command = BackupCommand::Import {
+            digest,
+            size,
+            is_dump,
+            node: origin,
+        };
+        let add = data::Command::Backups {
+            app: target.clone(),
+            command,
+        };
+        // Whoever may restore an app need not be allowed to write files.
+        let own = Call {
+            command_id: None,
+            actor: Actor::new("node:backups"),
+        };
+        app.clone()
+            .trusted()
+            .propose(
+                own,
+                Command::Batch(vec![Command::Files(hold), Command::AppData(add)]),
+            )
+            .await?;
+    }
+    let added = app.read(Fresh::default(), |view| {
+        Ok(data::backups(view, &target)?
+            .kept
+            .into_iter()
+            .rfind(|it| it.digest == digest))
+    });
+    let backup = Some(added.await?.or_else(|| no_backup(&target))?.value.number);
     propose(&app, call, name, BackupCommand::Restore { backup, node }).await
 }
 

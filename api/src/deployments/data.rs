@@ -20,6 +20,7 @@ codes!(data::Refusal {
     BackupNotFound => 404 "app_data_backup_not_found",
     Restoring => 409 "app_data_restoring",
     NodeNotFound => 404 "app_data_node_not_found",
+    Busy => 409 "app_data_busy",
 });
 
 impl ConvertFrom<data::Data> for Data {

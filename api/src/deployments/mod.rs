@@ -1,5 +1,6 @@
 //! Apps, from their source to their serving instances.
 
+pub(crate) mod addons;
 pub(crate) mod addresses;
 pub(crate) mod apps;
 pub(crate) mod backups;
@@ -38,6 +39,7 @@ fn app_of(event: &Event) -> Option<&Name> {
         Event::AppData(event) => Some(event.app()),
         Event::Jobs(event) => Some(event.app()),
         Event::Pushes(event) => Some(event.app()),
+        Event::Addons(event) => Some(event.app()),
         _ => None,
     }
 }
@@ -53,6 +55,7 @@ macro_rules! happens_to_app {
     )*};
 }
 happens_to_app!(
+    log::addons::Event,
     log::apps::Event,
     log::builds::Event,
     log::data::Event,

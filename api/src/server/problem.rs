@@ -88,7 +88,7 @@ macro_rules! refusals {
 }
 
 refusals! {
-    System, Kv, Catalog, Registry, Ipam, Netboot, Objects, Apps, AppData, Nodes, Jobs, Builds, Releases,
+    System, Kv, Catalog, Registry, Ipam, Netboot, Objects, Apps, AppData, Nodes, Jobs, Addons, Builds, Releases,
     Instances, Access, Secrets, Boots, Files, Leases, Progress, Power, Reboots, Assets, Zones, Settings,
     Certificates, Pushes
 }

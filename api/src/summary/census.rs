@@ -100,6 +100,7 @@ fn count_apps(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
     );
     summary.raise("apps", condition::alarms(view, conditions)?);
     summary.raise("apps", jobs::alarms(view)?);
+    summary.raise("apps", onward_statemachine::deployments::addons::alarms(view)?);
     summary.raise("apps", apps::alarms(view)?);
     Ok(())
 }

@@ -5,6 +5,7 @@ use onward_access::Networks;
 use onward_runner_host::limits::AppLimits;
 use onward_servers_ingress::published::Permitted;
 use onward_servers_ingress::{Settings, loopback};
+use onward_statemachine::deployments::apps::is_variable_name;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -16,8 +17,12 @@ use std::time::Duration;
 const CONNECTIONS_MAX: usize = 65_536;
 /// The default of [`Apps::builds_kept`].
 const BUILDS_KEPT: u32 = 5;
+/// The default of [`Apps::hooks_dir`].
+const HOOKS_DIR: &str = "/etc/onward/hooks";
 /// The default of [`Apps::pids_max`].
 const PIDS_MAX: u32 = 4096;
+/// The keys of [`Apps::base_images`].
+const LANGUAGES: [&str; 7] = ["python", "node", "go", "rust", "ruby", "php", "composer"];
 /// The default of [`Apps::lost_after_s`].
 const LOST_AFTER_S: u64 = 15;
 /// The allowed range of that setting: below it, a machine that is busy for a moment would count as lost.
@@ -99,6 +104,33 @@ pub struct Apps {
     /// The maximum size of the backups that one app retains, in MiB; half of `files.quota_mib` by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_quota_mib: Option<u64>,
+    /// The base image of each detected language, with `{version}` in it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub base_images: BTreeMap<String, String>,
+    /// The Cloud Native Buildpacks builder image.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub buildpacks_builder: Option<String>,
+    /// Whether missing language runtimes are installed with micromamba.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub install_runtimes: Option<bool>,
+    /// Default variables of all builds.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub build_env: BTreeMap<String, String>,
+    /// The secret with the administrator URL of an existing server, by add-on.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub addon_servers: BTreeMap<String, String>,
+    /// The image of the servers that Onward runs, by add-on.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub addon_images: BTreeMap<String, String>,
+    /// The directory of the site's hooks. Only a server's own file can set it, because hooks run as the server's user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hooks_dir: Option<PathBuf>,
+    /// The file in `hooks_dir` that runs before each deploy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pre_deploy_hook: Option<String>,
+    /// The file in `hooks_dir` that runs after each deploy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub post_deploy_hook: Option<String>,
 }
 
 /// The drivers that run apps on a node.
@@ -172,11 +204,76 @@ impl Apps {
     pub fn is_default(&self) -> bool {
         *self == Apps::default()
     }
+
+    /// The path of a hook.
+    pub(crate) fn hook(&self, name: &str) -> PathBuf {
+        self.hooks_dir
+            .as_deref()
+            .unwrap_or(Path::new(HOOKS_DIR))
+            .join(name)
+    }
+
+    fn check(&self) -> Result<(), String> {
+        if self
+            .hooks_dir
+            .as_ref()
+            .is_some_and(|directory| !directory.is_absolute())
+        {
+            return Err("apps.hooks_dir: must be an absolute path".to_owned());
+        }
+        for (setting, name) in [
+            ("apps.pre_deploy_hook", &self.pre_deploy_hook),
+            ("apps.post_deploy_hook", &self.post_deploy_hook),
+        ] {
+            if name
+                .as_ref()
+                .is_some_and(|name| name.is_empty() || name.starts_with('.') || name.contains('/'))
+            {
+                return Err(format!(
+                    "{setting}: must be the name of a file in `apps.hooks_dir` (default: {HOOKS_DIR}), not a path"
+                ));
+            }
+        }
+        if let Some(language) = self
+            .base_images
+            .keys()
+            .find(|name| !LANGUAGES.contains(&name.as_str()))
+        {
+            return Err(format!(
+                "apps.base_images: unknown language `{language}`; expected one of {}",
+                LANGUAGES.join(", ")
+            ));
+        }
+        // Image names become lines of a Dockerfile.
+        let mut images = self
+            .base_images
+            .values()
+            .chain(self.addon_images.values())
+            .chain(&self.buildpacks_builder);
+        if let Some(image) = images.find(|image| {
+            !image
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "._-/:@{}".contains(c))
+        }) {
+            return Err(format!(
+                "apps: `{}` is not a valid image name",
+                image.escape_debug()
+            ));
+        }
+        if let Some(name) = self.build_env.keys().find(|name| !is_variable_name(name)) {
+            return Err(format!(
+                "apps.build_env: `{}` is not allowed; use capital letters, digits and `_`, and not PORT, HOST or ONWARD_*",
+                name.escape_debug()
+            ));
+        }
+        Ok(())
+    }
 }
 
 impl Config {
     /// Checks the settings; the error names the broken rule.
     pub fn check(&self) -> Result<(), String> {
+        self.apps.check()?;
         if self.instance_address().is_unspecified() {
             return Err(
                 "ingress.instance_address: must be set to this node's IP address when the peer listener \
@@ -227,6 +324,17 @@ impl Config {
             builds_kept: self.apps.builds_kept.unwrap_or(BUILDS_KEPT) as usize,
             limits: self.app_limits(),
             lost_after: self.lost_after(),
+            builds: onward_runner::BuildSettings {
+                base_images: self.apps.base_images.clone(),
+                buildpacks_builder: self.apps.buildpacks_builder.clone(),
+                installs_runtimes: self.apps.install_runtimes.unwrap_or(false),
+                env: self.apps.build_env.clone(),
+            },
+            pre_deploy_hook: self
+                .apps
+                .pre_deploy_hook
+                .as_deref()
+                .map(|name| self.apps.hook(name)),
         }
     }
 

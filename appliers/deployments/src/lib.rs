@@ -1,16 +1,19 @@
 //! The server side of app deployment.
 //!
 //! On the leader, `scheduler` places apps on nodes and `pushes` deploys new commits. On every server, `link`
-//! computes the node's assignment for its [`Runner`] and converts the runner's reports into commands.
+//! computes the node's assignment for its [`Runner`] and converts the runner's reports into commands. `addons` creates and
+//! removes the databases of apps.
 //! [`Deployments`] connects these components and the ingress.
 //!
 //! Sources, builds and instances are stored under `apps` in the node's data directory. App data belongs to the host
 //! rather than to the node.
 
+mod addons;
 mod archives;
 pub mod config;
 mod link;
 mod local_apps;
+mod post_deploy;
 mod pushes;
 mod request_logs;
 mod scheduler;
@@ -24,6 +27,7 @@ mod tests;
 pub use config::{Config, FOLDER};
 pub use onward_runner::{GUARD, guard};
 
+use addons::{Addons, Operations};
 use archives::ArchiveCleanup;
 use config::DriverKind;
 use link::ReplicaLink;
@@ -44,6 +48,7 @@ use onward_servers_ingress::published::{Permitted, Published};
 use onward_servers_ingress::reach::Reach;
 use onward_servers_ingress::{Drain, HEADERS_MAX, Ingress};
 use onward_statemachine::{Revision, access};
+use post_deploy::PostDeploy;
 use pushes::Pushes;
 use scheduler::{LostAfter, Scheduler};
 use std::path::{Path, PathBuf};
@@ -102,6 +107,9 @@ pub struct Deployments {
     settings: Live<Settings>,
     lost_after: LostAfter,
     permitted: Live<Permitted>,
+    apps_config: Live<config::Apps>,
+    files: Arc<dyn Files>,
+    store: Store,
 }
 
 impl Deployments {
@@ -166,8 +174,8 @@ impl Deployments {
                 ingress: Arc::new(ServerIngress(ingress.clone())),
                 images,
                 users,
-                store,
-                files,
+                store: store.clone(),
+                files: Arc::clone(&files),
                 members,
             },
         );
@@ -181,6 +189,9 @@ impl Deployments {
             }),
             lost_after: LostAfter::new(config.lost_after()),
             permitted: Live::new(config.published_ports()),
+            apps_config: Live::new(config.apps.clone()),
+            files,
+            store,
             context,
             directory,
             git,
@@ -210,6 +221,7 @@ impl Deployments {
         self.settings.set(config.runner_settings());
         self.local.ingress.configure(config.ingress_settings());
         self.permitted.set(config.published_ports());
+        self.apps_config.set(config.apps.clone());
         Ok(())
     }
 
@@ -264,6 +276,16 @@ impl Deployments {
             Arc::clone(&context.reader),
             Arc::clone(&context.proposer),
         );
+        let addons = Addons::new(
+            Operations {
+                config: self.apps_config.clone(),
+                runner: Arc::clone(&local.runner),
+                files: Arc::clone(&self.files),
+                store: self.store.clone(),
+            },
+            Arc::clone(&context.reader),
+        );
+        let post_deploy = PostDeploy::new(self.apps_config.clone());
         let serves = context.tasks.add_server(
             "ingress",
             [ingress.address()]
@@ -286,6 +308,8 @@ impl Deployments {
                     () = drive(scheduler, context.clone()) => {}
                     () = Box::pin(drive(pushes, context.clone())) => {}
                     () = drive(ArchiveCleanup::new(), context.clone()) => {}
+                    () = Box::pin(drive(addons, context.clone())) => {}
+                    () = Box::pin(drive(post_deploy, context.clone())) => {}
                     () = request_logs::write(&*context.reader, &local.ingress, &directory) => {}
                     () = published.run(publishes) => {}
                 }

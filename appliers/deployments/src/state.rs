@@ -29,6 +29,7 @@ pub(crate) struct App {
     pub(crate) spread: Option<String>,
     /// The kind of runtime that it needs from its node.
     pub(crate) runtime: Runtime,
+    pub(crate) is_contained: bool,
     /// Its processes, `web` first: those of the release that is rolled out, or else of the one that serves.
     pub(crate) processes: Vec<Demand>,
     /// The process of which its rollout starts a copy next.
@@ -101,6 +102,22 @@ pub(crate) enum Runtime {
     #[default]
     Process,
     Container,
+    /// Either, depending on what a deploy detects.
+    Undetected,
+}
+
+impl Runtime {
+    fn of(spec: &apps::Spec) -> Self {
+        if spec.awaits_detection() {
+            Runtime::Undetected
+        } else if spec.is_contained() && spec.site.is_none() {
+            Runtime::Container
+        } else if spec.runs_processes() {
+            Runtime::Process
+        } else {
+            Runtime::Static
+        }
+    }
 }
 
 /// All that the log desires.
@@ -147,13 +164,7 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App) -> Result<App, 
         paused: row.spec.paused,
         selector: row.spec.placement.selector(),
         spread: row.spec.placement.spread.clone(),
-        runtime: if row.spec.is_contained() && row.spec.site.is_none() {
-            Runtime::Container
-        } else if row.spec.runs_processes() {
-            Runtime::Process
-        } else {
-            Runtime::Static
-        },
+
         ..App::default()
     };
     for (release, ordinal) in &serving.live {
@@ -193,7 +204,16 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App) -> Result<App, 
         .rollout
         .as_ref()
         .map_or(serving.release, |(_, rollout)| rollout.release);
-    app.processes = processes(&instances::running_as(view, name, release)?, &serving);
+    let running = instances::running_as(view, name, release)?;
+    app.processes = processes(&running, &serving);
+    // Only a deploy or a release knows how a detected app runs.
+    let spec = match app.rollout.as_ref().map(|(_, rollout)| &rollout.kind) {
+        _ if !row.spec.detect => &row.spec,
+        Some(instances::Kind::Deploy { spec: Some(spec), .. }) => spec,
+        _ => &running,
+    };
+    app.runtime = Runtime::of(spec);
+    app.is_contained = spec.is_contained();
     app.serving = serving;
     Ok(app)
 }

@@ -36,6 +36,10 @@ impl Secrets for Seed {
         unreachable!("DNS reads what the servers keep for themselves")
     }
 
+    fn keep(&self, _: &str, _: &[u8]) -> Result<onward_statemachine::secrets::Command, CallError> {
+        unreachable!("nothing stores a secret")
+    }
+
     fn own(&self, _: &str) -> Result<Unsealed, CallError> {
         Ok(Unsealed(b"seed".to_vec()))
     }

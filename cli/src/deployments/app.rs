@@ -2,10 +2,11 @@
 
 use super::follow::{Wait, follow};
 use super::reason::failures_view;
-use super::{backups, declare, tables};
-use crate::shell::{Details, Result, Session, commands, examples};
+use super::{addons, backup_files, backups, create, declare, init, tables};
+use crate::shell::{Details, Result, Session, commands, examples, printable};
 use clap::Args;
 use onward_api_client::wire::Stamped;
+use onward_api_client::wire::addons::Addon;
 use onward_api_client::wire::app_figures::{Addresses, Figures};
 use onward_api_client::wire::latest::apps::App;
 use serde::Serialize;
@@ -19,6 +20,13 @@ commands! {
         /// Show an app
         #[command(after_help = examples!["app get hello", "app get hello -o yaml"])]
         Get(Name) => get,
+        /// Write `onward.yaml` for the code in the current directory, and create the app
+        #[command(after_help = examples![
+            "app init",
+            "app init shop --directory backend",
+            "app init --no-create   only write onward.yaml",
+        ])]
+        Init(init::Init) => init::run,
         /// Create or update an app; changed settings are rolled out immediately with the currently deployed code
         #[command(after_help = examples![
             "app set hello --repository https://git.example/hello.git --run './serve' --route hello.example/",
@@ -28,6 +36,8 @@ commands! {
              docs --from DIR`",
             "app set shop GREETING=moon DEBUG- --route www.shop.example",
             "app set shop --process mail='./manage.py send_mail' --unset jobs.nightly",
+            "app set shop --env-file .env",
+            "app set shop --detect --needs postgres,redis --system-package libvips42",
             "app set hello -f hello.yaml",
         ])]
         Set(Box<declare::Set>) => declare::set,
@@ -64,8 +74,16 @@ commands! {
         /// List the backups of an app's data, newest first
         #[command(after_help = examples!["app backups shop"])]
         Backups(backups::Which) => backups::list,
+        /// Download a backup of an app's data
+        #[command(after_help = examples!["app download shop", "app download shop 12 --file shop.tar.gz"])]
+        Download(backup_files::Download) => backup_files::download,
         /// Restore an app's data from a backup
-        #[command(after_help = examples!["app restore shop", "app restore shop 12 --node 3 --yes"])]
+        #[command(after_help = examples![
+            "app restore shop",
+            "app restore shop 12 --node 3 --yes",
+            "app restore shop-stage --from shop",
+            "app restore shop --file shop-backup-12.tar.gz",
+        ])]
         Restore(backups::Restore) => backups::restore,
         /// Move an app and its data to another node
         #[command(after_help = examples!["app move shop 3"])]
@@ -163,21 +181,13 @@ struct AppView {
     addresses: Option<Addresses>,
     #[serde(skip_serializing_if = "Option::is_none")]
     figures: Option<Figures>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    addons: Vec<Addon>,
 }
 
 async fn hook(session: &mut Session<'_>, Name { app }: Name) -> Result {
     let hook = session.client.hook_get(&app).await?;
-    let mut server = session.client.last_server().to_string();
-    // A git server cannot use the local socket, so the node's own URL stands in for it.
-    if session.client.last_server().scheme() == "unix" {
-        let status = session.client.cluster().await?.value;
-        let own = status.members.into_iter().find(|member| member.id == status.node);
-        server = own.map_or(server, |member| member.http_url);
-        if session.client.access_policy().await?.value.required {
-            server = server.replacen("http://", "https://", 1);
-        }
-    }
-    let server = server.trim_end_matches('/');
+    let server = create::public_url(session).await?;
     session.output.show_secret(&hook, |hook| {
         Details::default()
             .field("url", format!("{server}{}", hook.value.path))
@@ -201,13 +211,22 @@ async fn get(session: &mut Session<'_>, Name { app: name }: Name) -> Result {
             .ok()
             .map(|found| found.value);
     }
+    let addons = addons::of_app(session, &name).await;
     session.output.show(
         &AppView {
+            addons,
             app,
             addresses,
             figures,
         },
-        |shown| tables::details(&shown.app.value, shown.addresses.as_ref(), shown.figures.as_ref()),
+        |shown| {
+            tables::details(
+                &shown.app.value,
+                shown.addresses.as_ref(),
+                shown.figures.as_ref(),
+                &shown.addons,
+            )
+        },
     )
 }
 
@@ -224,6 +243,11 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
     session.output.confirm(&format!("delete app {app}{with}"), yes)?;
     // Those of a preview are removed.
     let data = data.filter(|_| parent.is_none());
+    let addons = if parent.is_none() {
+        addons::of_app(session, &app).await
+    } else {
+        Vec::new()
+    };
     let done = session.client.app_delete(&app, expect).await?;
     session.output.done(&done, |done| {
         let deleted = format!("app {app}: deletion requested at revision {}", done.revision);
@@ -235,7 +259,14 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
                 data.path, data.node
             ),
         }
-    })
+    })?;
+    for addon in addons {
+        let kind = printable(&addon.addon);
+        session.output.message(&format!(
+            "add-on {kind} and its data remain; to delete them, run `onward addon remove {app} {kind}`"
+        ));
+    }
+    Ok(())
 }
 
 async fn start(session: &mut Session<'_>, arguments: Start) -> Result {

@@ -1,11 +1,13 @@
 //! `onward app backup`, `backups`, `restore` and `move`: the data of an app.
 
+use super::backup_files;
 use super::reason::with_quoted;
 use crate::shell::{Cell, Failure, Result, Session, Table, exact, printable, size};
 use clap::Args;
 use onward_api_client::client::Consistency;
 use onward_api_client::wire::Stamped;
-use onward_api_client::wire::app_data::{self, Backups};
+use onward_api_client::wire::app_data::{self, Backups, Import};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -14,7 +16,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 #[derive(Debug, Args)]
 pub struct Which {
     /// The name of the app
-    app: String,
+    pub(super) app: String,
 }
 
 /// Arguments of `app restore`.
@@ -22,6 +24,19 @@ pub struct Which {
 pub struct Restore {
     /// The name of the app
     app: String,
+    #[command(flatten)]
+    options: RestoreOptions,
+    /// Restore a backup of this other app
+    #[arg(long, value_name = "OTHER_APP")]
+    from: Option<String>,
+    /// Restore a backup file that `onward app download` saved
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "backup"])]
+    file: Option<PathBuf>,
+}
+
+/// Which backup to restore, and where.
+#[derive(Debug, Args)]
+pub struct RestoreOptions {
     /// The backup number [default: the latest backup]
     backup: Option<u64>,
     /// The node to restore to [default: the node that holds the data, or any node if that one is lost]
@@ -86,15 +101,61 @@ pub(super) async fn back_up(session: &mut Session<'_>, Which { app }: Which) -> 
         })
 }
 
-pub(super) async fn restore(
-    session: &mut Session<'_>,
-    Restore {
+pub(super) async fn restore(session: &mut Session<'_>, arguments: Restore) -> Result {
+    let Restore {
         app,
-        backup,
-        node,
-        yes,
-    }: Restore,
+        options,
+        from,
+        file,
+    } = arguments;
+    match (file, from) {
+        (Some(file), _) => restore_file(session, &app, &file, options).await,
+        (None, Some(from)) if from != app => restore_other(session, &app, from, options).await,
+        (None, _) => restore_own(session, app, options).await,
+    }
+}
+
+async fn restore_file(session: &mut Session<'_>, app: &str, file: &Path, options: RestoreOptions) -> Result {
+    let by_command = backup_files::is_by_command(file)?;
+    let before = session.client.app_get(app).await?.value.data;
+    let what = format!("stop app {app} and replace its data with {}", file.display());
+    session.output.confirm(&what, options.yes)?;
+    let import = Import {
+        by_command,
+        node: options.node,
+        ..Import::default()
+    };
+    let revision = backup_files::import(session, app, file, import).await?;
+    arrive(session, app, revision, before).await
+}
+
+async fn restore_other(
+    session: &mut Session<'_>,
+    app: &str,
+    from: String,
+    options: RestoreOptions,
 ) -> Result {
+    let before = session.client.app_get(app).await?.value.data;
+    let backup = backup_files::find(session, &from, options.backup).await?;
+    let what = format!(
+        "stop app {app} and replace its data with backup {} of app {from} from {}",
+        backup.backup,
+        exact(backup.made_at)
+    );
+    session.output.confirm(&what, options.yes)?;
+    let import = Import {
+        app: Some(from),
+        backup: Some(backup.backup),
+        node: options.node,
+        ..Import::default()
+    };
+    let requested = session.client.app_backup_import(app, &import).await?;
+    arrive(session, app, requested.revision, before).await
+}
+
+/// Restores one of the app's own backups.
+pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options: RestoreOptions) -> Result {
+    let RestoreOptions { backup, node, yes } = options;
     let kept = session.client.app_backups(&app).await?.value.backups;
     let chosen = kept
         .iter()

@@ -70,6 +70,22 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Run) -> Result {
     execute(session, &arguments.app, &which, arguments.what).await
 }
 
+/// Runs a command in the newest serving instance of an app, as `onward exec` does.
+pub(super) async fn attach(
+    session: &mut Session<'_>,
+    app: &str,
+    command: Vec<String>,
+    no_terminal: bool,
+) -> Result {
+    execute(
+        session,
+        app,
+        &WhichInstance::default(),
+        What { no_terminal, command },
+    )
+    .await
+}
+
 /// Runs a remote command to completion; this program ends with it.
 async fn execute(session: &mut Session<'_>, app: &str, which: &WhichInstance, what: What) -> Result {
     let terminal = !what.no_terminal && io::stdin().is_terminal() && io::stdout().is_terminal();

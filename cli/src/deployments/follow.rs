@@ -21,6 +21,13 @@ pub struct Wait {
     wait: Duration,
 }
 
+impl Wait {
+    /// Follows a rollout for at most `wait`.
+    pub(super) fn up_to(wait: Duration) -> Self {
+        Wait { no_wait: false, wait }
+    }
+}
+
 /// The interval between polls of a rollout.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 

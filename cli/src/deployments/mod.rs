@@ -1,13 +1,17 @@
 //! Apps: declarations, releases, builds, rollouts and logs.
 
+pub(crate) mod addons;
 pub(crate) mod app;
+mod backup_files;
 mod backups;
+mod create;
 mod declare;
 pub(crate) mod deploy;
 pub(crate) mod exec;
 mod follow;
 pub(crate) mod git_shell;
 pub(crate) mod https;
+mod init;
 pub(crate) mod job;
 pub(crate) mod logs;
 pub(crate) mod node;

@@ -1,13 +1,16 @@
 //! Apps, releases, builds and instances as people see them.
 
+use super::addons;
 use super::reason::brief;
 use super::top::within;
 use crate::shell::{Cell, Details, Table, Tone, age, exact, joined, size};
 use onward_api_client::wire::Time;
+use onward_api_client::wire::addons::Addon;
 use onward_api_client::wire::app_data::Data;
 use onward_api_client::wire::app_figures::{Addresses, Figures};
 use onward_api_client::wire::latest::apps::{App, AppSeverity, PublishedPort, Route, Spec};
 use onward_api_client::wire::rollouts::{Build, Instance, Release};
+use std::collections::BTreeSet;
 
 pub(super) fn apps(apps: &[App], now: Time) -> Table {
     let mut table = Table::new(
@@ -71,7 +74,12 @@ fn routes(routes: &[Route]) -> String {
     routes.join(",")
 }
 
-pub(super) fn details(app: &App, addresses: Option<&Addresses>, figures: Option<&Figures>) -> Details {
+pub(super) fn details(
+    app: &App,
+    addresses: Option<&Addresses>,
+    figures: Option<&Figures>,
+    addons: &[Addon],
+) -> Details {
     let spec = &app.spec;
     let copies = app.serving.copies().map(|active| {
         let place = match &active.process {
@@ -114,8 +122,16 @@ pub(super) fn details(app: &App, addresses: Option<&Addresses>, figures: Option<
         .into_iter()
         .filter_map(|(name, value)| Some((name, value?)));
     let details = family.fold(details, |details, (name, value)| details.field(name, value));
+    let addons: Vec<String> = addons
+        .iter()
+        .map(|addon| format!("{} ({})", addon.addon, addons::state(addon).0))
+        .collect();
     let details = special(spec)
         .into_iter()
+        .chain([
+            ("add-ons", addons.join(", ")),
+            ("set by onward.yaml", app.repository_fields.join(", ")),
+        ])
         .chain(
             addresses
                 .into_iter()
@@ -167,7 +183,7 @@ fn measured(it: &Figures) -> [(&'static str, String); 3] {
 }
 
 /// The rarely used settings of an app; empty where unset.
-fn special(spec: &Spec) -> [(&'static str, String); 12] {
+fn special(spec: &Spec) -> [(&'static str, String); 16] {
     let text = |value: &Option<String>| value.clone().unwrap_or_default();
     let port = |port: &PublishedPort| match port.port {
         Some(to) => format!("{}:{to}", port.listen),
@@ -181,7 +197,12 @@ fn special(spec: &Spec) -> [(&'static str, String); 12] {
         true => " (single-page app)",
         false => "",
     };
+    let list = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(", ");
     [
+        ("detect", if spec.detect { "true" } else { "" }.to_owned()),
+        ("directory", text(&spec.directory)),
+        ("system packages", list(&spec.system_packages)),
+        ("needs", list(&spec.needs)),
         ("secrets", joined(&spec.secrets)),
         (
             "processes",
@@ -235,7 +256,9 @@ pub(super) fn named(reference: &str) -> String {
 
 pub(super) fn release_table(releases: &[Release], now: Time) -> Table {
     let mut table = Table::new(
-        &["RELEASE", "COMMIT", "REF", "BUILD", "ROLLOUT", "CREATED"],
+        &[
+            "RELEASE", "COMMIT", "REF", "BUILD", "ROLLOUT", "CREATED", "RUNTIMES",
+        ],
         &["GENERATION", "CREATED", "RUN"],
     );
     for release in releases {
@@ -246,6 +269,7 @@ pub(super) fn release_table(releases: &[Release], now: Time) -> Table {
             Cell::from(release.build),
             Cell::from(release.rollout),
             Cell::from(age(release.created_at, now)),
+            Cell::from(release.runtimes.join(", ")),
             Cell::from(release.generation),
             Cell::from(release.created),
             Cell::from(&release.spec.run),

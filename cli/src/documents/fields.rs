@@ -2,47 +2,15 @@
 
 use super::Document;
 use crate::shell::{Failure, Result};
+use onward_api_client::yaml;
 use serde::de::DeserializeOwned;
 
 /// Reads a document as a `T`.
 pub(crate) fn read_as<T: DeserializeOwned>(document: &Document) -> Result<T> {
-    serde_path_to_error::deserialize(&document.value).map_err(|error| {
-        let (names, why) = told(&error);
-        let line = line_of(document, &names);
-        Failure::usage(format!("{}: {line}{why}", document.place))
+    yaml::deserialize(&document.value).map_err(|error| {
+        let line = line_of(document, &error.names);
+        Failure::usage(format!("{}: {line}{}", document.place, error.message))
     })
-}
-
-/// The names of the field that an error is about, outermost first, and what is wrong with it.
-pub(crate) fn told(error: &serde_path_to_error::Error<serde_json::Error>) -> (Vec<String>, String) {
-    let path = error.path().to_string();
-    let mut names = Vec::new();
-    for name in path.split('.').filter(|name| !matches!(*name, "" | "?")) {
-        let (name, item) = name
-            .split_once('[')
-            .map_or((name, false), |(name, _)| (name, true));
-        names.push(name.to_owned());
-        // The line of an item in a list is not known.
-        if item {
-            break;
-        }
-    }
-    let why = error.inner().to_string();
-    let unknown = why
-        .strip_prefix("unknown field `")
-        .and_then(|rest| rest.split_once('`'));
-    if let Some((name, _)) = unknown {
-        if names.last().is_none_or(|last| last != name) {
-            names.push(name.to_owned());
-        }
-        return (names, why);
-    }
-    let field = if names.is_empty() {
-        String::new()
-    } else {
-        format!("field `{path}`: ")
-    };
-    (names, format!("{field}{why}"))
 }
 
 /// `line 7: `, or nothing where the line of a field is not known.

@@ -2,10 +2,8 @@
 
 mod fields;
 mod parse;
-mod written;
-mod yaml;
 
-pub(crate) use fields::{line_of, read_as, told};
+pub(crate) use fields::{line_of, read_as};
 pub(crate) use parse::parse;
 
 use crate::shell::{Failure, Output, Result, text};

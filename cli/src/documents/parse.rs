@@ -2,33 +2,17 @@
 //!
 //! Never guesses: a duplicate key, a tag or a non-string key is an error that names its location.
 
-use super::{Document, Location, name, written};
+use super::{Document, Location, name};
 use crate::shell::{Failure, Result, text};
-use serde::Deserialize;
+use onward_api_client::yaml;
 use serde_json::Value;
-use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
 /// Splits `text` into its documents; a list stands for its items.
 pub(crate) fn parse(file: &Path, text: &str) -> Result<Vec<Document>> {
-    // Valid JSON is parsed as JSON: YAML is not quite a superset (escaped surrogate pairs).
-    let json = text.trim_start().starts_with(['{', '[']).then(|| {
-        let stream = serde_json::Deserializer::from_str(text).into_iter::<UniqueKeys>();
-        stream
-            .map(|value| value.map(|UniqueKeys(value)| value))
-            .collect::<serde_json::Result<Vec<_>>>()
-    });
-    let named_json = file.extension().is_some_and(|end| end == "json");
-    let values = match json {
-        // The JSON parser loses how a number was written; the YAML parser can recover it.
-        Some(Ok(values)) if values.iter().any(written::lacks_text) => yaml(file, text).unwrap_or(values),
-        Some(Ok(values)) => values,
-        Some(Err(error)) if named_json || error.is_data() => {
-            return Err(Failure::usage(format!("{}: {error}", name(file))));
-        }
-        _ => yaml(file, text)?,
-    };
+    let is_json = file.extension().is_some_and(|end| end == "json");
+    let values = yaml::values(text, is_json).map_err(|error| invalid(file, text, &error))?;
     let whole: Arc<str> = text.into();
     let beginnings = beginnings(text);
     let mut documents = Vec::new();
@@ -72,70 +56,16 @@ fn beginnings(text: &str) -> Vec<usize> {
     beginnings
 }
 
-fn yaml(file: &Path, text: &str) -> Result<Vec<Value>> {
-    super::yaml::documents(text).map_err(|error| {
-        let location = Location {
-            file: file.to_owned(),
-            document: error.document,
-        };
-        let hint = text::lookalike(text).map_or_else(String::new, |hint| format!("; {hint}"));
-        Failure::usage(format!("{location}: {}{hint}", error.message))
-    })
-}
-
-/// A JSON value in which no object has a key twice; serde_json itself would keep the last one.
-struct UniqueKeys(Value);
-
-impl<'de> Deserialize<'de> for UniqueKeys {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
-        deserializer.deserialize_any(UniqueKeysVisitor).map(UniqueKeys)
-    }
-}
-
-struct UniqueKeysVisitor;
-
-impl<'de> serde::de::Visitor<'de> for UniqueKeysVisitor {
-    type Value = Value;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a JSON value")
-    }
-    fn visit_unit<E>(self) -> std::result::Result<Value, E> {
-        Ok(Value::Null)
-    }
-    fn visit_bool<E>(self, value: bool) -> std::result::Result<Value, E> {
-        Ok(Value::Bool(value))
-    }
-    fn visit_u64<E>(self, value: u64) -> std::result::Result<Value, E> {
-        Ok(Value::from(value))
-    }
-    fn visit_i64<E>(self, value: i64) -> std::result::Result<Value, E> {
-        Ok(Value::from(value))
-    }
-    fn visit_f64<E>(self, value: f64) -> std::result::Result<Value, E> {
-        Ok(Value::from(value))
-    }
-    fn visit_str<E>(self, value: &str) -> std::result::Result<Value, E> {
-        Ok(Value::from(value))
-    }
-    fn visit_seq<A: serde::de::SeqAccess<'de>>(self, mut seq: A) -> std::result::Result<Value, A::Error> {
-        let mut items = Vec::new();
-        while let Some(UniqueKeys(item)) = seq.next_element()? {
-            items.push(item);
-        }
-        Ok(Value::Array(items))
-    }
-    fn visit_map<A: serde::de::MapAccess<'de>>(self, mut map: A) -> std::result::Result<Value, A::Error> {
-        let mut object = serde_json::Map::new();
-        while let Some(key) = map.next_key::<String>()? {
-            let UniqueKeys(value) = map.next_value()?;
-            if object.contains_key(&key) {
-                return Err(serde::de::Error::custom(format_args!("duplicate field {key}")));
-            }
-            object.insert(key, value);
-        }
-        Ok(Value::Object(object))
-    }
+fn invalid(file: &Path, text: &str, error: &yaml::Error) -> Failure {
+    let Some(document) = error.document else {
+        return Failure::usage(format!("{}: {}", name(file), error.message));
+    };
+    let location = Location {
+        file: file.to_owned(),
+        document,
+    };
+    let hint = text::lookalike(text).map_or_else(String::new, |hint| format!("; {hint}"));
+    Failure::usage(format!("{location}: {}{hint}", error.message))
 }
 
 #[cfg(test)]
@@ -253,5 +183,24 @@ spec:
             values("a.yaml", text),
             Ok(vec![json!({"base": {"a": 1}, "more": {"a": 1, "c": 2}})])
         );
+    }
+
+    /// `export` must write what `apply` reads back.
+    #[test]
+    fn written_strings_are_read_back_unchanged() {
+        let parts = [
+            "", " ", "\n", "\r", "\t", "a", "0", "1", "0x", "0b", "e", ".", "-", "+", ":", "#", "'", "\"",
+            "~", "---", "true", "\0", "\u{85}", "\u{2028}", "\u{feff}",
+        ];
+        for first in parts {
+            for second in parts {
+                for third in parts {
+                    let text = [first, second, third].concat();
+                    let value = json!({"a": [text, {"b": text}], "c": {&text: 1}, "d": text});
+                    let written = crate::shell::yaml(&value).unwrap();
+                    assert_eq!(values("-", &written), Ok(vec![value]), "{written}");
+                }
+            }
+        }
     }
 }

@@ -7,6 +7,7 @@ use serde::Serialize;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use tempfile::NamedTempFile;
 
 /// How often the progress is drawn.
 const DRAW_INTERVAL: Duration = Duration::from_millis(200);
@@ -48,20 +49,18 @@ pub(super) async fn run(session: &mut Session<'_>, Get { name, file, force }: Ge
     };
     may_write(&path, force)?;
     let mut download = session.client.file_get(&name).await?;
-    write(session, &mut download, &path).await?;
-    let done = Done {
-        file: path.display().to_string(),
-        size: download.size(),
-        digest: download.digest(),
-    };
-    session
-        .output
-        .done(&done, |done| format!("saved {} ({})", done.file, size(done.size)))
+    save(session, &mut download, &path, temporary_for).await
 }
 
-async fn write(session: &mut Session<'_>, download: &mut FileDownload, path: &Path) -> Result {
+/// Saves a download as `path` and reports the result. `temporary` creates the file, and so determines its mode.
+pub(crate) async fn save(
+    session: &mut Session<'_>,
+    download: &mut FileDownload,
+    path: &Path,
+    temporary: fn(&Path) -> io::Result<NamedTempFile>,
+) -> Result {
     let failed = |error: &io::Error| Failure::Refused(format!("{}: {error}", path.display()));
-    let mut part = temporary_for(path).map_err(|error| failed(&error))?;
+    let mut part = temporary(path).map_err(|error| failed(&error))?;
     let mut drawn: Option<Instant> = None;
     while let Some(piece) = download.next().await? {
         part.write_all(&piece).map_err(|error| failed(&error))?;
@@ -75,5 +74,12 @@ async fn write(session: &mut Session<'_>, download: &mut FileDownload, path: &Pa
         session.output.redraw("");
     }
     part.persist(path).map_err(|error| failed(&error.error))?;
-    Ok(())
+    let done = Done {
+        file: path.display().to_string(),
+        size: download.size(),
+        digest: download.digest(),
+    };
+    session
+        .output
+        .done(&done, |done| format!("saved {} ({})", done.file, size(done.size)))
 }

@@ -1,6 +1,6 @@
 //! `onward file`: files of any size, which every server keeps.
 
-mod get;
+pub(crate) mod get;
 pub(crate) mod put;
 
 use crate::shell::{Cell, Result, Session, Table, commands, examples, size};

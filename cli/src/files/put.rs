@@ -38,7 +38,7 @@ pub(super) async fn run(session: &mut Session<'_>, Put { name, file, expect }: P
 }
 
 /// Copies standard input to a file, since an interrupted upload must read it again.
-fn input() -> Result<NamedTempFile> {
+pub(crate) fn input() -> Result<NamedTempFile> {
     let kept = || {
         let mut file = NamedTempFile::new()?;
         io::copy(&mut io::stdin().lock(), &mut file)?;

@@ -1,8 +1,8 @@
 //! Explains errors in the fields of an object, by its kind.
 
-use crate::documents::told;
 use onward_api_client::wire::manifest::{App, Pair, ServiceInstance};
 use onward_api_client::wire::{ipam, latest, netboot, zones};
+use onward_api_client::yaml;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -11,18 +11,18 @@ pub(super) fn field(kind: &str, value: &Value) -> Option<(Vec<String>, String)> 
     let mut value = value.clone();
     value.as_object_mut()?.remove("kind");
     match kind {
-        "address_plan" => error::<ipam::AddressPlan>(value),
-        "machine" => error::<latest::machines::Spec>(value),
-        "boot_template" => error::<netboot::Spec>(value),
-        "service_instance" | "service" => error::<ServiceInstance>(value),
-        "zone" => error::<zones::Spec>(value),
-        "kv" => error::<Pair>(value),
-        "app" => error::<App>(value),
+        "address_plan" => error::<ipam::AddressPlan>(&value),
+        "machine" => error::<latest::machines::Spec>(&value),
+        "boot_template" => error::<netboot::Spec>(&value),
+        "service_instance" | "service" => error::<ServiceInstance>(&value),
+        "zone" => error::<zones::Spec>(&value),
+        "kv" => error::<Pair>(&value),
+        "app" => error::<App>(&value),
         _ => None,
     }
 }
 
-fn error<T: DeserializeOwned>(value: Value) -> Option<(Vec<String>, String)> {
-    let error = serde_path_to_error::deserialize::<_, T>(value).err()?;
-    Some(told(&error))
+fn error<T: DeserializeOwned>(value: &Value) -> Option<(Vec<String>, String)> {
+    let error = yaml::deserialize::<T>(value).err()?;
+    Some((error.names, error.message))
 }

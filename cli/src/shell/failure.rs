@@ -103,12 +103,21 @@ pub(crate) fn may_write(path: &Path, force: bool) -> Result {
 
 /// A temporary file in the folder of `path`, to be renamed to it once it is whole.
 pub(crate) fn temporary_for(path: &Path) -> io::Result<tempfile::NamedTempFile> {
+    temporary_with_mode(path, 0o666)
+}
+
+/// As [`temporary_for`], for a file that only its owner may read.
+pub(crate) fn private_temporary_for(path: &Path) -> io::Result<tempfile::NamedTempFile> {
+    temporary_with_mode(path, 0o600)
+}
+
+fn temporary_with_mode(path: &Path, mode: u32) -> io::Result<tempfile::NamedTempFile> {
     let folder = match path.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
         _ => Path::new("."),
     };
     tempfile::Builder::new()
         .prefix(".onward-")
-        .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o666))
+        .permissions(std::os::unix::fs::PermissionsExt::from_mode(mode))
         .tempfile_in(folder)
 }

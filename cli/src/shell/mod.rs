@@ -20,7 +20,7 @@ pub(crate) use age::{age, exact, lasted, size};
 pub(crate) use commands::commands;
 pub(crate) use examples::examples;
 pub use failure::EXIT_CODES;
-pub(crate) use failure::{Failure, Result, may_write, temporary_for};
+pub(crate) use failure::{Failure, Result, may_write, private_temporary_for, temporary_for};
 pub(crate) use global::duration;
 pub use global::{Consistency, Format, Global, shown_where_heeded};
 pub(crate) use login::{Environment, Login, authority, urls};

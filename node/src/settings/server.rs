@@ -108,6 +108,9 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     "apps.driver": Text = "auto";
     /// Address of the [container runtime](../guides/containers.md): `unix:///PATH` or `tcp://HOST:PORT`.
     "apps.docker_host": Text, or "`DOCKER_HOST` if set, otherwise the Docker or Podman socket";
+    /// Directory that contains the site's [deploy hooks](../guides/deploy-hooks.md), and its
+    /// [add-on hooks](../guides/addon-hooks.md) in `addons/`. Hooks run as the server's user.
+    "apps.hooks_dir": Text = "/etc/onward/hooks";
     /// File with HTTPS credentials for private Git repositories. An alternative to `git.credentials_secret`.
     "git.credentials_file": Text;
     /// Disk space to keep free, in MiB. If less is free, the [disk counts as nearly full](../guides/troubleshooting.md)

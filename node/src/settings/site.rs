@@ -133,6 +133,30 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "apps.pids_max": Number = "4096";
     /// Maximum total size of each app's [data backups](../guides/app-data.md), in MiB.
     "apps.backup_quota_mib": Number, or "half of `files.quota_mib`";
+    /// Base images for [detected languages](../guides/builds.md), by language. `{version}` is replaced with the
+    /// version, and an empty name runs the language outside of containers. Example:
+    /// `{python = "registry.example/python:{version}"}`.
+    "apps.base_images": Table = "{}", or "the official images on Docker Hub";
+    /// Cloud Native Buildpacks builder image that [builds](../guides/builds.md) apps instead of the built-in detection.
+    "apps.buildpacks_builder": Text, or "buildpacks are not used";
+    /// Whether servers use micromamba to install [language runtimes](../guides/builds.md) that they lack from
+    /// conda-forge.
+    "apps.install_runtimes": Boolean = "false";
+    /// Default environment variables of all builds, such as a proxy or a package mirror. Every developer can read them.
+    /// Example: `{PIP_INDEX_URL = "https://pypi.example/simple"}`.
+    "apps.build_env": Table = "{}";
+    /// Names of the secrets that contain the administrator URLs of existing servers for
+    /// [add-ons](../guides/addons.md), by add-on. Example: `{postgres = "postgres-admin"}`.
+    "apps.addon_servers": Table = "{}", or "Onward runs a server for each add-on";
+    /// Container images for the servers of [add-ons](../guides/addons.md), by add-on. Example:
+    /// `{postgres = "postgres:16"}`.
+    "apps.addon_images": Table = "{}", or "the installed programs, otherwise the official images";
+    /// File name of a [deploy hook](../guides/deploy-hooks.md) in `apps.hooks_dir` that runs before each deploy and
+    /// can reject it.
+    "apps.pre_deploy_hook": Text;
+    /// File name of a [deploy hook](../guides/deploy-hooks.md) in `apps.hooks_dir` that runs after each deploy or
+    /// rollback.
+    "apps.post_deploy_hook": Text;
     /// Name of the [secret](../guides/secrets.md) that contains HTTPS credentials for
     /// [private Git repositories](../guides/app-sources.md).
     "git.credentials_secret": Text;

@@ -41,6 +41,9 @@ pub enum BuildError {
     /// The source asks for what cannot be done.
     #[error("{0}")]
     Source(String),
+    /// No version of a language on this node satisfies the source.
+    #[error("{0}")]
+    Runtime(String),
     /// The disk of the container engine is full.
     #[error(
         "the container runtime is out of disk space, even after removing the images of old releases; check \
@@ -69,6 +72,7 @@ impl BuildError {
             BuildError::Command { .. }
             | BuildError::Dockerfile(_)
             | BuildError::Source(_)
+            | BuildError::Runtime(_)
             | BuildError::NoArchive { .. } => true,
         }
     }

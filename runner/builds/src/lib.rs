@@ -9,12 +9,14 @@ mod exchange;
 mod images;
 mod output;
 pub mod procfile;
+mod runtimes;
 mod trees;
 
 pub use error::BuildError;
 pub use exchange::Exchange;
 pub use images::{Dockerfile, ImageOrder, Images};
 pub use output::LOG_BYTES_MAX;
+pub use runtimes::Runtimes;
 pub use trees::{Builds, NeededBuilds, Origin};
 
 use std::time::Duration;

@@ -13,13 +13,14 @@ use crate::output::{LAST_OUTPUT, keep_output};
 use crate::{BUILD_TIME, BuildError};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use onward_runner_detect::{Install, build_script};
 use onward_runner_git::{Git, Locks};
 use onward_runner_host::launch::Launch;
 use onward_runner_host::logs::with_output;
 use onward_runner_host::processes;
 use onward_runner_host::user::User;
 use onward_runner_host::{archive, diagnosis, environment};
-use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::apps::{DIRECTORY, EnvValue, Name};
 use onward_statemachine::deployments::builds::{Inputs, Recipe};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -263,11 +264,16 @@ impl Builds {
             Origin::Archive(file) => archive::unpack(file, work, archive::Limits::SOURCE).await?,
             Origin::Built(file) => archive::unpack(file, work, archive::Limits::BUILT).await?,
         }
+        if let Some(EnvValue::Plain(directory)) = inputs.env.get(DIRECTORY)
+            && is_source
+        {
+            narrow(work, directory).await?;
+        }
         user.hand_over(work).await.map_err(BuildError::io(format!(
             "cannot change the owner of {} to the build user",
             work.display()
         )))?;
-        if let Recipe::Shell(command) = &inputs.recipe
+        if let Some(command) = &script(&inputs.recipe)
             && is_source
         {
             // Before the command changes the tree.
@@ -369,6 +375,44 @@ impl Builds {
         let how = with_output(&how, &log);
         Err(BuildError::Command { how })
     }
+}
+
+/// The shell script of a recipe that builds a tree.
+fn script(recipe: &Recipe) -> Option<String> {
+    match recipe {
+        Recipe::Shell(command) => Some(command.clone()),
+        Recipe::Detected(plan) => {
+            let installs = Vec::from_iter(plan.installs.iter().cloned().map(|install| Install {
+                tool: install.tool,
+                command: install.command,
+                inputs: install.inputs,
+                outputs: install.outputs,
+            }));
+            let runtimes = Vec::from_iter(plan.runtimes.iter().map(ToString::to_string)).join(" ");
+            Some(build_script(&installs, plan.build.as_deref(), &runtimes))
+        }
+        _ => None,
+    }
+}
+
+/// Replaces a source tree with one of its subdirectories.
+async fn narrow(tree: &Path, directory: &str) -> Result<(), BuildError> {
+    let failed = || BuildError::io(format!("cannot select directory `{directory}` of the source"));
+    let root = tree.canonicalize().map_err(failed())?;
+    // A symbolic link may point to a directory of the server.
+    let inner = root.join(directory).canonicalize().ok();
+    let Some(inner) = inner.filter(|inner| inner.is_dir() && inner.starts_with(&root) && *inner != root)
+    else {
+        return Err(BuildError::Source(format!(
+            "directory `{directory}` not found in the source; check the app's `directory` field"
+        )));
+    };
+    // The name of the build's home, which is removed after a crash and does not exist yet.
+    let aside = tree.with_extension("home");
+    let _ = tokio::fs::remove_dir_all(&aside).await;
+    tokio::fs::rename(&inner, &aside).await.map_err(failed())?;
+    tokio::fs::remove_dir_all(tree).await.map_err(failed())?;
+    tokio::fs::rename(&aside, tree).await.map_err(failed())
 }
 
 /// A file name for a value.

@@ -33,6 +33,8 @@ pub enum Program {
     Tree {
         run: String,
         tree: PathBuf,
+        /// Directories that precede the others in `PATH`. Relative ones are in the copy.
+        path: Vec<PathBuf>,
         /// Where it listens, if not where other machines reach it.
         address: Option<IpAddr>,
     },

@@ -153,6 +153,18 @@ impl Store {
         }
     }
 
+    /// Removes the directory of an app, and those that restores have set aside.
+    pub fn remove(&self, app: &Name) -> io::Result<()> {
+        let set_aside = format!("{app}.before-");
+        for entry in fs::read_dir(&self.folder).into_iter().flatten().flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if name == app.0 || name.starts_with(&set_aside) {
+                fs::remove_dir_all(entry.path())?;
+            }
+        }
+        self.forget_dump(app)
+    }
+
     /// The id stored beside the data; created on first use.
     pub fn id(&self) -> io::Result<Uuid> {
         let file = self.folder.join(ID);

@@ -9,7 +9,7 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 /// Runs a program so that others may read what it makes, and so that the kernel kills it before the server when memory runs out.
@@ -29,6 +29,17 @@ const SYSTEM: [&str; 6] = [
 /// The `PATH` of build and run commands alike: this node's own, followed by the system folders that it lacks.
 pub fn path() -> OsString {
     with_system(&std::env::var_os("PATH").unwrap_or_default())
+}
+
+/// A `PATH` that has `directories` before those of `rest`. Relative directories are below `base`.
+pub fn prepend_path(directories: &[PathBuf], base: &Path, rest: Option<&OsStr>) -> OsString {
+    let mut joined = OsString::new();
+    for directory in directories {
+        joined.push(base.join(directory));
+        joined.push(":");
+    }
+    joined.push(rest.map_or_else(path, OsStr::to_owned));
+    joined
 }
 
 /// A program that makes files for apps, or is one.

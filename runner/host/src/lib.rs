@@ -8,6 +8,7 @@ pub mod data;
 pub mod diagnosis;
 pub mod environment;
 pub mod files;
+pub mod hooks;
 pub mod instance;
 pub mod launch;
 pub mod limits;

@@ -17,7 +17,9 @@ use std::path::Path;
 use std::sync::Once;
 
 /// The subfolders of the deployments folder that the user of apps can reach.
-const OPEN: [&str; 4] = ["builds", "instances", CACHES, READERS_HOME];
+const OPEN: [&str; 5] = ["builds", "instances", CACHES, READERS_HOME, RUNTIMES];
+/// The language runtimes of apps that run outside of containers.
+pub const RUNTIMES: &str = "runtimes";
 /// What the builds of each app keep for the next.
 pub const CACHES: &str = "caches";
 /// The home of programs that read for the server as the user of apps.

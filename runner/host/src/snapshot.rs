@@ -97,7 +97,9 @@ pub fn pack<T>(
 }
 
 /// Unpacks an archive into a new folder, with the owners of its files where this process may give them away.
-pub fn unpack(archive: &Path, folder: &Path) -> io::Result<()> {
+///
+/// An archive that a user uploaded can specify any owner, so it loses its set-user-ID and set-group-ID bits.
+pub fn unpack(archive: &Path, folder: &Path, is_uploaded: bool) -> io::Result<()> {
     let unpack = |with_owners: bool| {
         if folder.exists() {
             fs::remove_dir_all(folder)?;
@@ -106,6 +108,9 @@ pub fn unpack(archive: &Path, folder: &Path) -> io::Result<()> {
         let reader = DiskGuard::new(GzDecoder::new(File::open(archive)?), folder, TIMEOUT);
         let mut archive = tar::Archive::new(reader);
         archive.set_preserve_permissions(true);
+        if is_uploaded {
+            archive.set_mask(0o6000);
+        }
         archive.set_preserve_ownerships(with_owners);
         archive.unpack(folder)
     };
@@ -239,7 +244,7 @@ mod tests {
         };
         work();
         pack(&data, None, &archive, &|_| Ok(()), || Ok(Thaw(work))).unwrap();
-        unpack(&archive, &back).unwrap();
+        unpack(&archive, &back, false).unwrap();
         assert_eq!(
             ["index", "old"].map(|name| fs::read(back.join(name)).unwrap()),
             [b"xx"; 2]
@@ -247,7 +252,7 @@ mod tests {
         assert!(back.join("empty").is_dir() && back.join("link").is_symlink());
 
         pack(&data, Some("empty"), &archive, &|_| Ok(()), || Ok(())).unwrap();
-        unpack(&archive, &back).unwrap();
+        unpack(&archive, &back, false).unwrap();
         assert_eq!(fs::read_dir(&back).unwrap().count(), 1);
 
         let error = pack(

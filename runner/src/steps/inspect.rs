@@ -146,8 +146,7 @@ pub(super) fn preview_note(spec: &Spec) -> Option<String> {
         .app;
     Some(if spec.web_only {
         format!(
-            "this preview is isolated: it does not inherit environment variables from `{parent}` or run \
-             the release command or workers; set its variables in `previews.env` of `{parent}`"
+            "this preview is isolated: it does not inherit environment variables from `{parent}` or run workers, and runs the release command only if it has add-ons; set its variables in `previews.env` of `{parent}`"
         )
     } else {
         format!(

@@ -1,15 +1,17 @@
 //! The first two steps of a rollout: its commit is fetched, and built unless that was done before.
 
 use super::{Attempt, StepEnd};
-use crate::artifacts::{Artifact, Artifacts};
+use crate::artifacts::{Artifact, Artifacts, source_inputs};
 use crate::commands::Commands;
+use crate::detection::Detector;
 use crate::failure::Failure;
 use crate::private_names::PrivateNames;
 use crate::programs::Programs;
 use crate::sources::{Code, Sources};
-use crate::{AssignedStep, Link, Receipt, Report};
+use crate::{Link, Receipt, Report, addons};
 use onward_node::CallError;
 use onward_runner_drivers::Program;
+use onward_runner_host::hooks::Hook;
 use onward_statemachine::deployments::apps::{Findings, Source, SourceId, Spec};
 use onward_statemachine::deployments::builds::{self, Inputs};
 use onward_statemachine::deployments::instances::{Kind, Progress};
@@ -22,6 +24,7 @@ pub(crate) struct Releaser {
     pub(crate) programs: Arc<Programs>,
     pub(crate) commands: Arc<Commands>,
     pub(crate) names: Arc<PrivateNames>,
+    pub(crate) detector: Detector,
 }
 
 impl Releaser {
@@ -69,6 +72,29 @@ impl Releaser {
             Ok(commit) => commit,
             Err(failure) => return Ok(failure.into()),
         };
+        if let Err(failure) = self.run_pre_deploy_hook(attempt, code, spec, &commit).await {
+            return Ok(failure.into());
+        }
+        let mut spec = Spec::clone(spec);
+        if spec.detect && spec.lineage.taken.is_none() {
+            spec = spec.without_detection();
+            let serving = attempt
+                .step
+                .serving_release
+                .and_then(|number| attempt.app.release(number));
+            let detection = match self.detector.detect(code, &spec, &commit, serving).await {
+                Ok(detection) => detection,
+                Err(failure) => return Ok(failure.into()),
+            };
+            spec = spec.with_detection(detection.clone());
+            let report = Report::SourceDetected {
+                step: attempt.id.clone(),
+                detection: Box::new(detection),
+            };
+            if self.link.report(report).await? != Receipt::Accepted {
+                return Ok(StepEnd::Overtaken);
+            }
+        }
         let report = Report::SourceFetched {
             app: app.clone(),
             inputs: spec.inputs(commit.clone()),
@@ -76,6 +102,40 @@ impl Releaser {
         Ok(match self.link.report(report).await? {
             Receipt::Build(build) => StepEnd::Done(Progress::Fetched { commit, build }),
             _ => StepEnd::Overtaken,
+        })
+    }
+
+    /// Lets the site veto a deploy. Add-ons are the site's own apps, and are exempt.
+    async fn run_pre_deploy_hook(
+        &self,
+        attempt: Attempt<'_>,
+        code: Code<'_>,
+        spec: &Spec,
+        commit: &SourceId,
+    ) -> Result<(), Failure> {
+        let program = self.artifacts.settings.get().pre_deploy_hook.clone();
+        let Some(program) = program.filter(|_| !self.link.assignment().serves_addon(code.app)) else {
+            return Ok(());
+        };
+        let mut hook = Hook::new(program)
+            .env("ONWARD_APP", &code.app.0)
+            .env("ONWARD_ROLLOUT", attempt.id.rollout.to_string())
+            .env("ONWARD_ACTOR", attempt.step.rollout.requested_by.to_string())
+            .env("ONWARD_REF", code.reference)
+            .env("ONWARD_COMMIT", commit.as_str());
+        hook = match code.source.image() {
+            Some(image) => hook.env("ONWARD_IMAGE", image),
+            None => {
+                let inputs = source_inputs(&spec.inputs(commit.clone()));
+                hook.env(
+                    "ONWARD_SOURCE_DIR",
+                    self.artifacts.make_tree(code, &inputs).await?,
+                )
+            }
+        };
+        let ran = hook.run().await;
+        ran.map_err(|how| {
+            Failure::permanent(format!("the site's pre-deploy hook rejected the deploy: {how}"))
         })
     }
 
@@ -114,7 +174,7 @@ impl Releaser {
         {
             return Ok(end);
         }
-        let report = match self.prepare(attempt.step, code, spec, &row.inputs).await {
+        let report = match self.prepare(attempt, code, spec, &row.inputs).await {
             Ok(findings) => Report::ReleasePrepared {
                 app: app.clone(),
                 rollout: attempt.id.rollout,
@@ -131,11 +191,12 @@ impl Releaser {
     /// Does what comes between a build and its release, and returns what the build declares.
     async fn prepare(
         &self,
-        step: &AssignedStep,
+        attempt: Attempt<'_>,
         code: Code<'_>,
         spec: &Spec,
         inputs: &Inputs,
     ) -> Result<Findings, Failure> {
+        let step = attempt.step;
         // It may have been made on another node; here it is found, or made again.
         let made = self.artifacts.make(code, inputs).await?;
         let mut spec = spec.clone();
@@ -161,7 +222,21 @@ impl Releaser {
         };
         self.inspect(code, step.serves_web, &mut spec, inputs, &made)
             .await?;
-        if spec.before().is_some() {
+        let addons = addons::wait(&*self.link, attempt.id).await?;
+        let notes = &mut spec.lineage.findings.notes;
+        if let Some(detection) = &spec.lineage.detection {
+            notes.splice(..0, detection.summary.clone());
+        }
+        if !addons.is_empty() {
+            notes.push(format!("add-ons: {}", addons.join(", ")));
+        }
+        // An isolated preview with add-ons has its own empty database, which needs the migrations.
+        let release_command = if addons.is_empty() {
+            spec.before()
+        } else {
+            spec.release_command()
+        };
+        if let Some(text) = release_command {
             let program = self.programs.of_artifact(code.app, &spec, inputs, made).await?;
             self.commands
                 .run_release_command(
@@ -169,6 +244,7 @@ impl Releaser {
                     step.next_release,
                     &spec,
                     program,
+                    text,
                     &self.artifacts.builds.log_file(code.app, inputs),
                 )
                 .await?;

@@ -47,10 +47,10 @@ impl Starter {
             return Ok(StepEnd::Overtaken);
         }
         let reader = format!("app/{}/{}/{}", id.app, id.release, id.ordinal);
-        let unnamed = process_name.is_web().then_some(&id.app);
+
         let (mut env, user) = self
             .environment
-            .of_program(spec, &program, reader, unnamed)
+            .of_program(&id.app, spec, Some(process_name), &program, reader)
             .await?;
         env.insert("ONWARD_PROCESS".to_owned(), process_name.0.clone());
         let order = Order {

@@ -4,7 +4,7 @@ use futures::stream::BoxStream;
 use onward_access::{Denied, Session};
 use onward_node::{BoxFuture, Reader};
 use onward_statemachine::access::Kind;
-use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::apps::{Name, Spec};
 use onward_statemachine::deployments::builds;
 use onward_statemachine::{Actor, Command, Millis, Revision, files};
 use std::sync::Arc;
@@ -18,6 +18,14 @@ pub trait Api: Send + Sync {
 
     /// Validates a command and proposes it with the node's own rights.
     fn propose_as_node(&self, actor: Actor, command: Command) -> BoxFuture<'_, Result<Revision, String>>;
+
+    /// Merges a commit's `onward.yaml`, if it has one, into an app's declaration. Also returns warnings about the file.
+    fn merge_manifest(
+        &self,
+        app: &Name,
+        stored: &Spec,
+        text: Option<&str>,
+    ) -> Result<(Spec, Vec<String>), String>;
 
     /// The message for a read that failed.
     fn explain(&self, denied: Denied) -> String;

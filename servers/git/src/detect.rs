@@ -41,7 +41,15 @@ const BUILDS: [(&str, &str); 6] = [
     ("Cargo.toml", "cargo build --release"),
 ];
 
-/// How a new app runs.
+/// The declaration of an app that a push creates, without previews. Each deploy detects how the app runs.
+pub(crate) fn declaration(app: &Name, branch: &str) -> Spec {
+    Spec {
+        detect: true,
+        ..AppKind::Processes.declaration(app, branch)
+    }
+}
+
+/// How an app runs that a push creates before the cluster's feature level allows detection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AppKind {
     Container,
@@ -132,7 +140,7 @@ pub(crate) struct Mismatch {
 
 /// Compares a declaration with a commit. `app` is the app whose declaration has to change.
 pub(crate) fn review(app: &Name, spec: &Spec, contents: &Contents) -> Option<Mismatch> {
-    if spec.container.dockerfile.is_some() {
+    if spec.detect || spec.container.dockerfile.is_some() {
         return None;
     }
     let build = Build::of(contents).filter(|_| spec.build.is_none());
@@ -260,6 +268,7 @@ mod tests {
         Contents {
             names: names.iter().map(|name| (*name).to_owned()).collect(),
             package_json: package_json.into(),
+            manifest: None,
         }
     }
 

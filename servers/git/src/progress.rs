@@ -4,10 +4,10 @@ use crate::Context;
 use crate::packets::{self, Band};
 use crate::summary::{short, what_serves};
 use futures::StreamExt;
-use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances::{self, Kind, Rollout, RolloutNumber, Step};
 use onward_statemachine::deployments::{builds, releases};
+use onward_statemachine::{Fault, Revision, View};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -111,7 +111,12 @@ pub(crate) async fn rollout(
         return Some(Outcome::Failed);
     };
     let row = reader.read(|view| releases::get(view, app, release));
-    for note in row.map(|row| row.spec.lineage.findings.notes).unwrap_or_default() {
+    let lineage = row.map(|row| row.spec.lineage).unwrap_or_default();
+    let shown = lineage
+        .detection
+        .map(|detection| detection.summary)
+        .unwrap_or_default();
+    for note in lineage.findings.notes.iter().filter(|note| !shown.contains(note)) {
         sideband.write_line(&format!("{app}: note: {note}")).await;
     }
     sideband
@@ -143,6 +148,9 @@ async fn steps(context: &Context, app: &Name, number: RolloutNumber, sideband: &
                     tokio::time::sleep(LAST_OUTPUT_TIMEOUT).await;
                 };
                 is_build_shown = true;
+                for line in reader.read(|view| detection_summary(view, app, &rollout)) {
+                    sideband.write_line(&format!("  {line}")).await;
+                }
                 tokio::select! {
                     _ = build(context, app, &rollout, sideband) => {}
                     () = ended => {}
@@ -163,6 +171,18 @@ async fn steps(context: &Context, app: &Name, number: RolloutNumber, sideband: &
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// The declaration moves from the rollout to its release.
+fn detection_summary(view: &dyn View, app: &Name, rollout: &Rollout) -> Result<Vec<String>, Fault> {
+    let detection = match (&rollout.kind, rollout.release) {
+        (Kind::Deploy { spec: Some(spec), .. }, _) => spec.lineage.detection.clone(),
+        (_, Some(number)) => {
+            releases::get(view, app, number)?.and_then(|release| release.spec.lineage.detection)
+        }
+        _ => None,
+    };
+    Ok(detection.map(|detection| detection.summary).unwrap_or_default())
 }
 
 /// Shows the output of a rollout's build while it runs.

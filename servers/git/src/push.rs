@@ -12,9 +12,10 @@ use crate::summary::{Summary, preview_branch};
 use futures::Stream;
 use onward_node::Freshness;
 use onward_statemachine::deployments::apps::{self, Name, SourceId, Spec};
-use onward_statemachine::deployments::instances;
+use onward_statemachine::deployments::instances::Step;
 use onward_statemachine::deployments::pushes::{self, BRANCHES, Refs};
-use onward_statemachine::{Actor, Command, Fault, Revision, View, files};
+use onward_statemachine::deployments::{DETECTION_FEATURE_LEVEL, instances};
+use onward_statemachine::{Actor, Command, Fault, Revision, View, files, system};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -25,6 +26,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// The most commits of one push that are inspected. The size of any other is checked when it is deployed.
 const INSPECTED_MAX: usize = 32;
+const MANIFEST: &str = "onward.yaml";
 /// The reason that git shows beside a ref after a longer message.
 const SEE_ABOVE: &str = "see above";
 
@@ -63,6 +65,15 @@ impl Push {
         });
         let commits = followed.chain(others).filter_map(|update| update.to.clone());
         commits.take(INSPECTED_MAX).collect()
+    }
+
+    /// Where the app's `onward.yaml` may be, in order of precedence.
+    pub(crate) fn manifest_paths(&self) -> Vec<String> {
+        let directory = self
+            .read(|view| apps::get(view, &self.name))
+            .and_then(|row| row.spec.directory);
+        let nested = directory.map(|directory| format!("{directory}/{MANIFEST}"));
+        nested.into_iter().chain([MANIFEST.to_owned()]).collect()
     }
 
     /// Runs the push in a task, and returns its output for the client. The permit is held until the push has finished.
@@ -199,13 +210,7 @@ impl Push {
     /// failed can be corrected by another.
     async fn declare(&self, first: &Update, contents: &Contents, sideband: &Sideband) -> Result<(), String> {
         let app = &self.name;
-        let set = |spec: &Spec, expect: Revision| {
-            Command::Apps(apps::Command::Set {
-                name: app.clone(),
-                spec: Box::new(spec.clone()),
-                expect: Some(expect),
-            })
-        };
+
         if let Some(row) = self.read(|view| apps::get(view, app)) {
             let serving = self
                 .read(|view| instances::serving(view, app))
@@ -214,7 +219,7 @@ impl Push {
                 && pushes::follows_ref(&row.spec, &self.refs(), &first.reference)
                 && let Some((kind, spec)) = detect::redetect(app, &row.spec, contents)
             {
-                self.propose(set(&spec, row.modified)).await?;
+                self.propose(self.set(&spec, row.modified)).await?;
                 sideband.write_line(&format!("{app}: detected {kind}")).await;
             }
             return Ok(());
@@ -222,15 +227,25 @@ impl Push {
         let (Some(branch), Some(_)) = (first.reference.strip_prefix(BRANCHES), &first.to) else {
             return Err(format!("app `{app}` does not exist yet; push a branch first"));
         };
-        let kind = AppKind::of(contents).ok_or_else(|| detect::undetected(app, branch, contents))?;
-        let mut spec = kind.declaration(app, branch);
+        let mut lines = format!("{app}: created the app, with {branch} as its production branch");
+        let mut spec = if self.read(system::gate).feature_level >= DETECTION_FEATURE_LEVEL {
+            detect::declaration(app, branch)
+        } else {
+            let kind = AppKind::of(contents).ok_or_else(|| detect::undetected(app, branch, contents))?;
+            lines += &format!("\n{app}: detected {kind}");
+            kind.declaration(app, branch)
+        };
         spec.delivery.previews = self.read(apps::automatic_previews);
-        if self.context.session.permit(&set(&spec, Revision(0))).is_err() {
+        if self
+            .context
+            .session
+            .permit(&self.set(&spec, Revision(0)))
+            .is_err()
+        {
             spec.delivery.previews = None;
         }
-        self.propose(set(&spec, Revision(0))).await?;
-        let lines =
-            format!("{app}: created the app, with {branch} as its production branch\n{app}: detected {kind}");
+        self.propose(self.set(&spec, Revision(0))).await?;
+
         sideband.write_line(&lines).await;
         Ok(())
     }
@@ -296,14 +311,26 @@ impl Push {
         sideband: &Sideband,
     ) -> Result<Revision, String> {
         let refs = self.refs();
-        if let Some(commit) = &update.to
-            && refs.get(&update.reference) == update.from.as_ref()
-        {
-            let users = self.users();
-            if let Some(contents) = contents {
-                transcript.review(&users, &refs, &update.reference, &contents)?;
-            }
-            for (app, row) in users {
+        let Some(commit) = update
+            .to
+            .as_ref()
+            .filter(|_| refs.get(&update.reference) == update.from.as_ref())
+        else {
+            return self.propose(self.move_of(update)).await;
+        };
+        let mut undo = None;
+        if let Some(contents) = contents {
+            transcript.review(&self.users(), &refs, &update.reference, &contents)?;
+            undo = self
+                .apply_manifest(&refs, &update.reference, contents.manifest, sideband)
+                .await
+                .map_err(|why| {
+                    transcript.warnings.insert(format!("error: {MANIFEST}: {why}"));
+                    SEE_ABOVE.to_owned()
+                })?;
+        }
+        let moved = async {
+            for (app, row) in self.users() {
                 let spec = &row.spec;
                 if row.running
                     && spec.delivery.push.refuse_failed
@@ -313,8 +340,83 @@ impl Push {
                     transcript.shown.insert(app);
                 }
             }
+            self.propose(self.move_of(update)).await
+        };
+        let moved = moved.await;
+        if let (Err(_), Some(undo)) = (&moved, undo)
+            && !self.is_deploying_or_serving(commit)
+        {
+            let line = match self.propose(undo).await {
+                Ok(_) => format!("{}: reverted the changes from {MANIFEST}", self.name),
+                Err(why) => format!("{}: cannot revert the changes from {MANIFEST}: {why}", self.name),
+            };
+            sideband.write_line(&line).await;
         }
-        self.propose(self.move_of(update)).await
+        moved
+    }
+
+    /// Whether the app's last rollout is of this commit and has not failed.
+    fn is_deploying_or_serving(&self, commit: &SourceId) -> bool {
+        let last = self
+            .read(|view| instances::rollouts(view, &self.name, None, 1))
+            .items
+            .pop();
+        last.is_some_and(|(_, it)| {
+            it.commit.as_ref() == Some(commit) && !matches!(it.step, Step::Failed | Step::Superseded)
+        })
+    }
+
+    /// Applies the `onward.yaml` of a commit on the app's production branch, with the pusher's permissions. Returns the command
+    /// that undoes the change.
+    async fn apply_manifest(
+        &self,
+        refs: &Refs,
+        reference: &str,
+        manifest: Option<Result<String, String>>,
+        sideband: &Sideband,
+    ) -> Result<Option<Command>, String> {
+        let app = &self.name;
+        let row = self.read(|view| apps::get(view, app));
+        let Some(row) = row.filter(|row| {
+            let spec = &row.spec;
+            spec.detect
+                && spec.delivery.parent.is_none()
+                && spec.source.pushed_to().as_ref() == Some(app)
+                && pushes::runs_ref(spec, refs, reference)
+        }) else {
+            return Ok(None);
+        };
+        let (spec, warnings) =
+            self.context
+                .api
+                .merge_manifest(app, &row.spec, manifest.transpose()?.as_deref())?;
+        for warning in warnings {
+            sideband
+                .write_line(&format!("warning: {MANIFEST}: {warning}"))
+                .await;
+        }
+        let mut before = row.spec;
+        if spec
+            == (Spec {
+                approved_hosts: spec.approved_hosts.clone(),
+                ..before.clone()
+            })
+        {
+            return Ok(None);
+        }
+        let applied = self.propose(self.set(&spec, row.modified)).await?;
+        sideband.write_line(&format!("{app}: applied {MANIFEST}")).await;
+        // A declaration without a manifest would keep the new one.
+        before.repository_manifest.get_or_insert_with(|| "{}".to_owned());
+        Ok(Some(self.set(&before, applied)))
+    }
+
+    fn set(&self, spec: &Spec, expect: Revision) -> Command {
+        Command::Apps(apps::Command::Set {
+            name: self.name.clone(),
+            spec: Box::new(spec.clone()),
+            expect: Some(expect),
+        })
     }
 
     async fn deploy(&self, app: &Name, commit: &SourceId, sideband: &Sideband) -> Result<(), String> {

@@ -115,6 +115,7 @@ impl Server {
                     tips: updates.iter().filter_map(|update| update.to.clone()).collect(),
                     deployed: push.deployed(&updates),
                     names: detect::NAMES,
+                    manifest_paths: push.manifest_paths(),
                     quota_left,
                     is_shallow,
                 };

@@ -8,6 +8,7 @@ use super::query::{is_required, rules_of};
 use super::rules::{Kind, Rule, Verb, is_above_booted, is_booted};
 use crate::areas::Command;
 use crate::core::{Context, Fault, Stop, View};
+use crate::deployments::addons;
 use crate::deployments::apps::Name;
 use crate::deployments::releases;
 use crate::log::system;
@@ -60,6 +61,9 @@ pub enum Grants {
         of_servers: BTreeSet<String>,
         /// The host names that the rules may match, by the folded serial of their machine.
         host_names: BTreeMap<Vec<u8>, String>,
+        /// The owner of each add-on's service app. Rules match the owner's name instead, so that a rule for the previews
+        /// `shop-*` does not cover the database of `shop`.
+        addon_owners: BTreeMap<Vec<u8>, Name>,
     },
 }
 
@@ -70,6 +74,7 @@ impl Grants {
             rules,
             of_servers: BTreeSet::new(),
             host_names: BTreeMap::new(),
+            addon_owners: BTreeMap::new(),
         }
     }
 
@@ -81,15 +86,22 @@ impl Grants {
             false => BTreeSet::new(),
         };
         let host_names = host_names(view, &rules)?;
+        let addon_owners = addon_owners(view, &rules)?;
         Ok(Grants::Rules {
             rules,
             of_servers,
             host_names,
+            addon_owners,
         })
     }
 
     /// Whether `verb` is allowed on these objects.
     pub fn allow(&self, verb: Verb, kind: Kind, objects: Objects<'_>) -> bool {
+        if let (Grants::Rules { addon_owners, .. }, Kind::App, Objects::One(app)) = (self, kind, objects)
+            && let Some(owner) = addon_owners.get(app)
+        {
+            return self.has_rule(verb, kind, Objects::named(&owner.0));
+        }
         self.has_rule(verb, self.narrowed(kind, objects), objects)
             || self
                 .host_name(kind, objects)
@@ -216,6 +228,20 @@ fn host_names(view: &dyn View, rules: &[Rule]) -> Result<BTreeMap<Vec<u8>, Strin
         }
     }
     Ok(names)
+}
+
+/// Empty unless a rule distinguishes between apps.
+fn addon_owners(view: &dyn View, rules: &[Rule]) -> Result<BTreeMap<Vec<u8>, Name>, Fault> {
+    if !rules
+        .iter()
+        .any(|rule| rule.kind == Some(Kind::App) && rule.name != "*")
+    {
+        return Ok(BTreeMap::new());
+    }
+    let services = addons::services(view)?.into_iter();
+    Ok(services
+        .map(|(service, id)| (service.0.into_bytes(), id.app))
+        .collect())
 }
 
 /// Normalizes serials as machine lookup does: padding and letter case are ignored.

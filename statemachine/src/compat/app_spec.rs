@@ -72,6 +72,16 @@ enum Field {
     PreviewInherit(bool),
     /// Completes `Lineage`, which comes first.
     BuildOwner(apps::Name),
+    Detect,
+    Directory(String),
+    SystemPackages(BTreeSet<String>),
+    Needs(BTreeSet<String>),
+    RepositoryManifest(String),
+    /// Completes `Lineage`, which comes first.
+    Detection(Box<apps::Detection>),
+    /// This and the next complete `Delivery`, which comes first.
+    EnvironmentProcesses(BTreeMap<String, BTreeMap<ProcessName, u32>>),
+    EnvironmentJobs(BTreeMap<String, BTreeSet<String>>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -142,6 +152,29 @@ fn isolation_fields(spec: &apps::Spec) -> Vec<Field> {
     fields.into_iter().flatten().collect()
 }
 
+/// The fields of [`deployments::DETECTION_FEATURE_LEVEL`] that are set.
+fn detection_fields(spec: &apps::Spec) -> Vec<Field> {
+    let mut processes = BTreeMap::new();
+    let mut jobs = BTreeMap::new();
+    for (name, environment) in &spec.delivery.environments {
+        if !environment.processes.is_empty() {
+            processes.insert(name.clone(), environment.processes.clone());
+        }
+        jobs.extend(environment.jobs.clone().map(|jobs| (name.clone(), jobs)));
+    }
+    let fields = [
+        spec.detect.then_some(Field::Detect),
+        spec.directory.clone().map(Field::Directory),
+        (!spec.system_packages.is_empty()).then(|| Field::SystemPackages(spec.system_packages.clone())),
+        (!spec.needs.is_empty()).then(|| Field::Needs(spec.needs.clone())),
+        spec.repository_manifest.clone().map(Field::RepositoryManifest),
+        spec.lineage.detection.clone().map(Field::Detection),
+        (!processes.is_empty()).then_some(Field::EnvironmentProcesses(processes)),
+        (!jobs.is_empty()).then_some(Field::EnvironmentJobs(jobs)),
+    ];
+    fields.into_iter().flatten().collect()
+}
+
 /// The fields of [`pushes::FEATURE_LEVEL`] that are set.
 fn delivery_fields(spec: &apps::Spec) -> Vec<Field> {
     let https = spec
@@ -182,7 +215,9 @@ fn later_fields(spec: &apps::Spec) -> Vec<Field> {
 /// The lowest feature level whose members all understand this declaration.
 pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
     let has_fields = matches!(Spec::from(spec.clone()).protocol, Protocol::With(..));
-    if !isolation_fields(spec).is_empty() {
+    if !detection_fields(spec).is_empty() {
+        deployments::DETECTION_FEATURE_LEVEL
+    } else if !isolation_fields(spec).is_empty() {
         apps::ISOLATION_FEATURE_LEVEL
     } else if !delivery_fields(spec).is_empty() {
         pushes::FEATURE_LEVEL
@@ -202,7 +237,8 @@ impl From<apps::Spec> for Spec {
         let later = later_fields(&spec)
             .into_iter()
             .chain(delivery_fields(&spec))
-            .chain(isolation_fields(&spec));
+            .chain(isolation_fields(&spec))
+            .chain(detection_fields(&spec));
         let Container {
             dockerfile,
             base_image,
@@ -305,6 +341,22 @@ impl From<Spec> for apps::Spec {
                 Field::Uses(uses) => spec.uses = Some(uses),
                 Field::BuildOwner(app) => spec.lineage.build_owner = Some(app),
                 Field::WebOnly => spec.web_only = true,
+                Field::Detect => spec.detect = true,
+                Field::Directory(directory) => spec.directory = Some(directory),
+                Field::SystemPackages(packages) => spec.system_packages = packages,
+                Field::Needs(addons) => spec.needs = addons,
+                Field::RepositoryManifest(json) => spec.repository_manifest = Some(json),
+                Field::Detection(detection) => spec.lineage.detection = Some(detection),
+                Field::EnvironmentProcesses(mut all) => {
+                    for (name, environment) in &mut spec.delivery.environments {
+                        environment.processes = all.remove(name).unwrap_or_default();
+                    }
+                }
+                Field::EnvironmentJobs(mut all) => {
+                    for (name, environment) in &mut spec.delivery.environments {
+                        environment.jobs = all.remove(name);
+                    }
+                }
                 Field::ApprovedHosts(hosts) => spec.approved_hosts = hosts,
                 Field::EnvironmentBuildEnv(build_envs) => {
                     for (name, build_env) in build_envs {

@@ -5,10 +5,15 @@ use crate::deployments::builds::Recipe;
 const PULL: &str = "\0pull ";
 const DOCKERFILE: &str = "\0dockerfile ";
 const WITHIN: &str = "\0within ";
+const DETECTED: &str = "\0detected ";
 
 fn text_of(recipe: &Recipe) -> Option<String> {
     Some(match recipe {
         Recipe::Tree => return None,
+        Recipe::Detected(plan) => {
+            let json = serde_json::to_string(plan).expect("a plan contains only text");
+            format!("{DETECTED}{json}")
+        }
         Recipe::Shell(command) => command.clone(),
         Recipe::Pull { image } => format!("{PULL}{image}"),
         Recipe::Dockerfile { path } => format!("{DOCKERFILE}{path}"),
@@ -20,6 +25,12 @@ fn text_of(recipe: &Recipe) -> Option<String> {
             format!("static {folder}\0{}", text_of(image).unwrap_or_default())
         }
     })
+}
+
+/// Only the exact spelling of [`text_of`] is a plan, which keeps the conversion lossless.
+fn detected(text: &str) -> Option<Recipe> {
+    let recipe = Recipe::Detected(serde_json::from_str(text.strip_prefix(DETECTED)?).ok()?);
+    (text_of(&recipe).as_deref() == Some(text)).then_some(recipe)
 }
 
 impl From<Recipe> for Option<String> {
@@ -42,7 +53,7 @@ impl From<Option<String>> for Recipe {
                 command: command.map(Into::into),
             }
         } else {
-            Recipe::Shell(text)
+            detected(&text).unwrap_or(Recipe::Shell(text))
         }
     }
 }

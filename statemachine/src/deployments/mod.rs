@@ -7,6 +7,7 @@
 //! Owns one row of its own: the revision of the last change in the domain, by which appliers and the ingress on every
 //! node tell cheaply whether there is anything to look at.
 
+pub mod addons;
 pub mod apps;
 pub mod builds;
 pub mod data;
@@ -25,6 +26,9 @@ pub const FEATURE_LEVEL: u32 = 5;
 /// The feature level from which on apps have several processes, private names and backups, and settings are released apart
 /// from code.
 pub const PROCESSES_FEATURE_LEVEL: u32 = 9;
+
+/// The feature level of language detection, add-ons and deploy hooks.
+pub const DETECTION_FEATURE_LEVEL: u32 = 11;
 
 /// Whether the cluster is at [`PROCESSES_FEATURE_LEVEL`].
 pub fn knows_processes(view: &dyn View) -> Result<bool, Fault> {

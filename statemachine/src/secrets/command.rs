@@ -6,7 +6,7 @@ use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, NodeId, Properties, Revision, Stop, View,
     check_label_key, check_length,
 };
-use crate::deployments::apps;
+use crate::deployments::{DETECTION_FEATURE_LEVEL, addons, apps};
 use crate::dns::zones;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,6 +51,8 @@ pub enum Command {
     },
     /// Note which secrets the settings of a server name.
     Name { node: NodeId, names: BTreeSet<String> },
+    /// Remove a secret that the servers made for an add-on, if it exists. No client can request this.
+    Discard { name: String },
 }
 
 impl Properties for Command {
@@ -58,13 +60,14 @@ impl Properties for Command {
         match self {
             Command::SetKey { .. } | Command::Put { .. } | Command::Keep { .. } => DiskEffect::Grows,
             Command::HandKeyOver { .. } | Command::Read { .. } | Command::Name { .. } => DiskEffect::Keeps,
-            Command::Remove { .. } => DiskEffect::Frees,
+            Command::Discard { .. } | Command::Remove { .. } => DiskEffect::Frees,
         }
     }
 
     fn feature_level(&self) -> u32 {
         match self {
             Command::Keep { .. } | Command::Name { .. } => SERVERS_FEATURE_LEVEL,
+            Command::Discard { .. } => DETECTION_FEATURE_LEVEL,
             _ => FEATURE_LEVEL,
         }
     }
@@ -88,7 +91,9 @@ impl Needs for Command {
                 }
             }
             // Only members propose these commands.
-            Command::Keep { .. } | Command::Name { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
+            Command::Discard { .. } | Command::Keep { .. } | Command::Name { .. } => {
+                need(Verb::Write, Kind::Cluster, Objects::ONLY)
+            }
         }
     }
 }
@@ -201,6 +206,12 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
                 return Ok(Accepted::unchanged());
             }
             Event::Named { node: *node, names }
+        }
+        Command::Discard { name } => {
+            if !name.starts_with(addons::SECRETS) || get(view, name)?.is_none() {
+                return Ok(Accepted::unchanged());
+            }
+            Event::Removed { name: name.clone() }
         }
         Command::Remove { name } => {
             check_others(view, name)?;

@@ -63,7 +63,7 @@ impl Needs for Command {
                 None => {}
             }
             // Servers send the secrets that settings name to others.
-            if name.ends_with("_secret") || name == "git.ssh_keys" {
+            if name.ends_with("_secret") || name == "git.ssh_keys" || name == "apps.addon_servers" {
                 need(Verb::Write, Kind::Secret, Objects::Prefix(b""));
             }
         }

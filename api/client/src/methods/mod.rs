@@ -1,6 +1,7 @@
 //! The methods of [`Client`](crate::client::Client), one module for each area.
 
 mod access;
+mod addons;
 mod app_data;
 mod apps;
 mod assets;

@@ -90,3 +90,20 @@ pub struct Move {
     /// The ID of the destination node.
     pub node: u64,
 }
+
+/// Adds a backup from elsewhere to an app's backups, and restores it. Specify either `app` or `file`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+#[schema(as = ImportAppData)]
+pub struct Import {
+    /// The app whose backup to restore. Requires permission to write that app.
+    pub app: Option<String>,
+    /// The number of that app's backup. Default: its newest backup.
+    pub backup: Option<u64>,
+    /// The name of a file in the cluster's file store that contains a downloaded backup.
+    pub file: Option<String>,
+    /// Whether `file` contains the output of a backup command instead of a whole data directory.
+    pub by_command: bool,
+    /// The ID of the node to restore to. Default: the node that stores the app's data, or any node.
+    pub node: Option<u64>,
+}

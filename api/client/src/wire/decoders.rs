@@ -1,10 +1,10 @@
 //! The wire types that are the whole body of a request, a response or a stream message.
 
 use super::{
-    Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, app_data, app_figures,
-    assets, backup, boots, catalog, certificates, cluster, files, history, inventory, ipam, jobs, kv, latest,
-    leases, manifest, members, netboot, nodes, objects, power, progress, pushes, reboots, rollouts, search,
-    secrets, settings, storages, summary, system, timeline, zones,
+    Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, app_data,
+    app_figures, assets, backup, boots, catalog, certificates, cluster, files, history, inventory, ipam,
+    jobs, kv, latest, leases, manifest, members, netboot, nodes, objects, power, progress, pushes, reboots,
+    rollouts, search, secrets, settings, storages, summary, system, timeline, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -77,6 +77,7 @@ stamped_decoders! {
     access::Ticket,
     access::Token,
     access::WhoAmI,
+    addons::Addons,
     app_data::Backups,
     app_figures::Addresses,
     app_figures::AllFigures,
@@ -158,6 +159,7 @@ decoders! {
     access::RenewKeys,
     access::Rules,
     access::Ticket,
+    app_data::Import,
     app_data::Move,
     app_data::Restore,
     assets::Files,

@@ -6,6 +6,7 @@
 //! Bytes travel as text where they are UTF-8 (`value`), and as base64 where they are not (`value_base64`).
 
 pub mod access;
+pub mod addons;
 pub mod app_data;
 pub mod app_figures;
 pub mod apps;

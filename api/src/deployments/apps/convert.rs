@@ -1,5 +1,6 @@
 //! Conversions to and from [`wire::latest::apps`](crate::wire::latest::apps).
 
+use super::repository_manifest;
 use crate::convert::{Convert, ConvertFrom, TryConvertFrom, time};
 use crate::wire::Invalid;
 use crate::wire::app_data::Data;
@@ -61,6 +62,7 @@ impl ConvertFrom<(apps::Name, apps::App, Option<instances::Serving>)> for App {
                 .as_ref()
                 .map(|parent| parent.app.0.clone()),
             children: Vec::new(),
+            repository_fields: repository_manifest::owned_fields(&app.spec),
             expires: None,
             spec: app.spec.convert(),
             running: app.running,

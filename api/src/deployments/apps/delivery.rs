@@ -24,6 +24,12 @@ pub(super) fn to_log((push, environments, previews): Parts) -> Result<apps::Deli
                 routes,
                 replicas: it.replicas,
                 deploy: it.deploy,
+                processes: it
+                    .processes
+                    .into_iter()
+                    .map(|(name, count)| (apps::ProcessName(name), count))
+                    .collect(),
+                jobs: it.jobs,
             },
         ))
     };
@@ -86,6 +92,12 @@ pub(super) fn from_log(
                 routes,
                 replicas: it.replicas,
                 deploy: it.deploy,
+                processes: it
+                    .processes
+                    .into_iter()
+                    .map(|(name, count)| (name.0, count))
+                    .collect(),
+                jobs: it.jobs,
             },
         )
     };

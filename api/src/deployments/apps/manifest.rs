@@ -8,7 +8,7 @@ use crate::wire::Invalid;
 use crate::wire::latest::apps::Spec;
 use crate::wire::manifest::App;
 use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::instances;
+use onward_statemachine::deployments::{addons, instances};
 use onward_statemachine::{Command, Fault, Revision, View, system};
 
 fn declared_app(name: Name, spec: apps::Spec) -> App {
@@ -74,7 +74,12 @@ impl Kind for App {
                 .items
                 .into_iter()
                 .filter(|(_, app)| !app.deleting && app.spec.delivery.parent.is_none());
-            found.extend(apps.map(|(name, app)| declared_app(name, app.spec)));
+            for (name, app) in apps {
+                // An add-on creates its service app.
+                if addons::served_by(view, &name)?.is_none() {
+                    found.push(declared_app(name, app.spec));
+                }
+            }
             after = listing.next;
             if after.is_none() {
                 return Ok(Ok(found));

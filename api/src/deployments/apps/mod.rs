@@ -5,6 +5,7 @@ mod convert;
 mod delivery;
 pub(crate) mod manifest;
 mod parts;
+pub(crate) mod repository_manifest;
 mod routes;
 pub(crate) mod server_names;
 mod spec;
@@ -61,6 +62,7 @@ codes!(apps::Refusal {
     NoPreview => 409 "app_no_preview",
     HostTaken => 409 "app_host_taken",
     HostReserved => 403 "app_host_reserved",
+    ServesAddon => 409 "app_serves_addon",
 });
 
 pub(crate) fn delete(app: AppName) -> Result<Command, Invalid> {

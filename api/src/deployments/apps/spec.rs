@@ -92,6 +92,12 @@ pub(super) fn without_secrets(env: Env) -> (BTreeMap<String, String>, BTreeMap<S
     (plain, secrets)
 }
 
+/// A path without a leading `./` or a trailing `/`; `None` for the root.
+fn subdirectory(path: &str) -> Option<String> {
+    let path = path.trim_start_matches("./").trim_end_matches('/');
+    (!matches!(path, "" | ".")).then(|| path.to_owned())
+}
+
 impl TryConvertFrom<Spec> for apps::Spec {
     fn try_convert_from(spec: Spec) -> Result<Self, Invalid> {
         let named = compat::Source {
@@ -187,12 +193,19 @@ impl TryConvertFrom<Spec> for apps::Spec {
             uses: spec.uses.map(|uses| uses.into_iter().map(apps::Name).collect()),
             web_only: false,
             approved_hosts: BTreeSet::new(),
+            detect: spec.detect,
+            directory: spec.directory.as_deref().and_then(subdirectory),
+            system_packages: spec.system_packages,
+            needs: spec.needs,
+            repository_manifest: None,
         })
     }
 }
 
 impl ConvertFrom<apps::Spec> for Spec {
     fn convert_from(spec: apps::Spec) -> Self {
+        // Clients apply what they read, and must not turn detected values into declared ones.
+        let spec = spec.without_detection();
         let compat::Source {
             repository,
             reference,
@@ -208,6 +221,10 @@ impl ConvertFrom<apps::Spec> for Spec {
             push,
             environments,
             previews,
+            detect: spec.detect,
+            directory: spec.directory,
+            system_packages: spec.system_packages,
+            needs: spec.needs,
             uses: spec.uses.map(|uses| uses.into_iter().map(|app| app.0).collect()),
             image: spec.source.full_image(),
             archive: spec.source.archive().map(str::to_owned),

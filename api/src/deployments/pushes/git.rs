@@ -1,5 +1,6 @@
 //! The routes below `/git/APP`. They admit a request and pass it to [`onward_servers_git`].
 
+use crate::deployments::apps::repository_manifest;
 use crate::deployments::{addresses, logs, missing};
 use crate::server::access::own_token;
 use crate::server::answer::Answer;
@@ -113,6 +114,15 @@ impl git::Api for App {
 
     fn propose_as_node(&self, actor: Actor, command: Command) -> BoxFuture<'_, Result<Revision, String>> {
         Box::pin(propose(self.clone().trusted(), actor, command))
+    }
+
+    fn merge_manifest(
+        &self,
+        app: &Name,
+        stored: &apps::Spec,
+        text: Option<&str>,
+    ) -> Result<(apps::Spec, Vec<String>), String> {
+        repository_manifest::merge(app, stored, text)
     }
 
     fn explain(&self, denied: Denied) -> String {

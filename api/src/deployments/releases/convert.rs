@@ -15,6 +15,13 @@ pub(crate) fn wire_release(
         build: release.build.0,
         commit: release.commit.to_string(),
         reference: release.reference,
+        runtimes: release
+            .spec
+            .plan()
+            .iter()
+            .flat_map(|plan| &plan.runtimes)
+            .map(ToString::to_string)
+            .collect(),
         spec: release.spec.convert(),
         generation: release.generation.0,
         rollout: release.rollout.0,

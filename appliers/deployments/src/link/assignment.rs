@@ -8,7 +8,7 @@ use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::{self, Name, Spec};
 use onward_statemachine::deployments::builds::{self, Inputs};
 use onward_statemachine::deployments::instances::{self, Instance, Kind, Rollout, RolloutNumber, Step};
-use onward_statemachine::deployments::{jobs, nodes, releases};
+use onward_statemachine::deployments::{addons, jobs, nodes, releases};
 use onward_statemachine::{Fault, NodeId, View, system};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -109,6 +109,7 @@ pub(super) fn read(view: &dyn View, node: NodeId) -> Result<Assignment, Fault> {
         let entry = CatalogEntry {
             private_port: ports.get(&name).map(|ports| ports.port),
             is_restoring: app.backups.holds_app(),
+            serves_addon: addons::served_by(view, &name)?.is_some(),
             data: match app.data {
                 None => DataLocation::Nowhere,
                 Some(data) if data.node == node => DataLocation::Here(data),
@@ -135,6 +136,7 @@ fn assigned_app(
     let mut assigned = AssignedApp {
         declared,
         releases: BTreeMap::new(),
+        is_contained: app.is_contained,
         instances: share.instances,
         rollout: app.rollout.as_ref().map(|(number, row)| (*number, row.step)),
         step: None,
@@ -163,6 +165,7 @@ fn assigned_app(
         };
         let newest = releases::newest(view, name)?.map(|(number, _)| number);
         assigned.step = Some(AssignedStep {
+            addons: crate::addons::readiness(view, name, &assigned.declared, rollout.created)?,
             number,
             rollout,
             build,

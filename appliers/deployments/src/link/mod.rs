@@ -6,6 +6,7 @@ mod reports;
 #[cfg(test)]
 mod tests;
 
+use crate::addons::Sources;
 use crate::{ACTOR, PROPOSE_DEADLINE};
 use onward_node::{
     BoxFuture, CallError, Freshness, NodeContext, Proposal, Proposer, ReadError, Reader, Secrets, Unsealed,
@@ -171,6 +172,24 @@ impl Link for ReplicaLink {
                 ))
             }),
         }
+    }
+
+    fn addon_variables(
+        &self,
+        app: Name,
+        host: Option<String>,
+        reader: String,
+    ) -> Call<'_, BTreeMap<String, String>> {
+        Box::pin(async move {
+            let sources = self.reader.read(|view| Sources::read(view, &app));
+            let names = sources.secrets();
+            let secrets = if names.is_empty() {
+                BTreeMap::new()
+            } else {
+                self.secrets(names, reader).await?
+            };
+            sources.variables(&secrets, host.as_deref())
+        })
     }
 
     fn instance_records(&self, ids: Vec<InstanceId>) -> Call<'_, Vec<InstanceRecord>> {

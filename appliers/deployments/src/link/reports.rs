@@ -39,6 +39,10 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
             size,
             quota: None,
         }),
+        Report::SourceDetected { step, detection } => Command::Instances(instances::Command::Detect {
+            fence: fence(step),
+            detection,
+        }),
         Report::SourceFetched { app, inputs } => Command::Builds(builds::Command::Queue { app, inputs }),
         Report::BuildStarted { app, build: number } => {
             Command::Builds(builds::Command::Start { app, number, node })

@@ -13,7 +13,7 @@ impl Desired {
         let runs = self.offer(node).is_none_or(|offer| match app.runtime {
             Runtime::Container => offer.containers,
             Runtime::Process => offer.processes,
-            Runtime::Static => true,
+            Runtime::Static | Runtime::Undetected => true,
         });
         runs && app.selector.matches_labels(&self.labels(node))
     }
@@ -65,10 +65,16 @@ pub(super) fn choose(desired: &Desired, observed: &Observed, app: &App) -> Optio
 /// Where the app runs or was built, since its files are there; else the node with the fewest instances, this one first among
 /// equals. Several copies of a process are spread: the node with the fewest of them comes first.
 pub(super) fn best(desired: &Desired, observed: &Observed, app: &App) -> Option<NodeId> {
-    let (process, candidates) = (
-        app.process(&app.next),
-        Vec::from_iter(candidates(desired, observed, app)),
-    );
+    let process = app.process(&app.next);
+    let mut candidates = Vec::from_iter(candidates(desired, observed, app));
+    // The source may have a Dockerfile. An app that already runs outside of containers stays where its runtime is.
+    let has_containers = |node: &NodeId| desired.offer(*node).is_some_and(|offer| offer.containers);
+    if app.runtime == Runtime::Undetected
+        && app.serving.active.is_empty()
+        && candidates.iter().any(has_containers)
+    {
+        candidates.retain(has_containers);
+    }
     if process.replicas <= 1 && !process.every_node {
         let active = app.serving.copies_of(&process.name).chain(&app.serving.active);
         let mut near = active.map(|active| active.node).chain(app.built_on);

@@ -1,6 +1,7 @@
 //! Applies the arguments of `app set` to a declaration.
 
-use super::{CRLF_ADVICE, OF_CODE, Set};
+use super::OF_CODE;
+use super::arguments::{CRLF_ADVICE, Set};
 use crate::shell::{Failure, LabelChange, Result, unique};
 use onward_api_client::wire::latest::apps::{Route, Spec};
 use serde_json::{Value, json};
@@ -49,10 +50,10 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
     if set.previews.is_some() && spec["previews"] == json!({"inherit": false}) {
         put(&mut spec, "previews.inherit", Value::Null);
     }
-    if let Some(uses) = &mut set.uses {
-        uses.retain(|app| !app.is_empty());
+    for names in [&mut set.uses, &mut set.needs].into_iter().flatten() {
+        names.retain(|name| !name.is_empty());
     }
-    let named: [(&str, Value, &[&str]); 35] = [
+    let named: [(&str, Value, &[&str]); 38] = [
         (
             "image",
             json!(set.image),
@@ -72,6 +73,9 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
             json!(set.tcp.then_some("tcp")),
             &["routes", "route_options", "health.http_path"],
         ),
+        ("detect", json!(set.detect), &[]),
+        ("directory", json!(set.directory), &[]),
+        ("needs", json!(set.needs), &[]),
         ("port", json!(set.port), &[]),
         ("before", json!(set.before), &[]),
         ("health.http_path", json!(set.health), &[]),
@@ -173,6 +177,12 @@ fn change_lists(spec: &mut Spec, set: Set) -> Result {
             Some(command) => spec.processes.entry(name).or_default().run = Some(command),
             None => drop(spec.processes.remove(&name)),
         }
+    }
+    for name in set.system_package {
+        match name.strip_suffix('-') {
+            Some(removed) => spec.system_packages.remove(removed),
+            None => spec.system_packages.insert(name),
+        };
     }
     for text in &set.route {
         // A path may end with `-` too.

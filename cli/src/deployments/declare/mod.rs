@@ -1,20 +1,23 @@
 //! `onward app set` and `app scale`: changing what is named of a declaration, and rolling that out.
 
+mod arguments;
+mod dotenv;
 mod edit;
+mod env_files;
 
-use super::follow::{Wait, follow};
+pub(super) use arguments::{Scale, Set};
+
+use super::follow::follow;
 use crate::documents;
-use crate::shell::{Failure, LabelChange, Result, Session, label_change, printable, unique};
-use clap::Args;
+use crate::shell::{Failure, Result, Session, printable, unique};
 use edit::{changed, parsed, put};
 use onward_api_client::client::{Error, Paging};
-use onward_api_client::wire::latest::apps::{App, PublishedPort, Spec};
+use onward_api_client::wire::latest::apps::{App, Spec};
 use onward_api_client::wire::rollouts::NewRelease;
 use serde_json::{Map, Value, json};
-use std::path::PathBuf;
 
 /// The fields that say which code runs, and how it is built.
-const OF_CODE: [&str; 7] = [
+const OF_CODE: [&str; 10] = [
     "source",
     "build",
     "build_env",
@@ -22,6 +25,9 @@ const OF_CODE: [&str; 7] = [
     "dockerfile",
     "base_image",
     "static",
+    "detect",
+    "directory",
+    "system_packages",
 ];
 /// The fields that take effect without a release.
 const WITHOUT_RELEASE: [&str; 14] = [
@@ -40,219 +46,6 @@ const WITHOUT_RELEASE: [&str; 14] = [
     "environments",
     "previews",
 ];
-
-const CRLF_ADVICE: &str =
-    "if it comes from a file with Windows line endings, remove them: $(tr -d '\\r' < .env)";
-
-/// Arguments of `app set`.
-#[derive(Debug, Args)]
-pub struct Set {
-    /// The name of the app
-    app: String,
-    /// Environment variables to set (same as `--env`)
-    #[arg(value_name = "NAME=VALUE", value_parser = change)]
-    variables: Vec<LabelChange>,
-    /// Read the complete app configuration from a YAML or JSON file; `-` reads standard input
-    #[arg(short, long, value_name = "FILE", conflicts_with_all = ["repository", "image", "archive", "run"])]
-    file: Option<PathBuf>,
-    /// The Git repository: a URL, user@host:path, an absolute path, or `onward:APP` for a repository hosted by the
-    /// cluster
-    #[arg(long, value_name = "URL")]
-    repository: Option<String>,
-    /// Run this container image instead of building from a repository
-    #[arg(long, value_name = "NAME[:TAG]", conflicts_with_all = ["repository", "build", "dockerfile"])]
-    image: Option<String>,
-    /// Build from this source archive in the cluster's file store instead of a repository; upload it with `onward
-    /// deploy APP --from DIR`
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["repository", "image"])]
-    archive: Option<String>,
-    /// The path of the Dockerfile in the repository
-    #[arg(long, value_name = "PATH", conflicts_with = "build")]
-    dockerfile: Option<String>,
-    /// Build and run the app on this base image, without a Dockerfile (for example, node:22)
-    #[arg(long, value_name = "NAME[:TAG]", conflicts_with_all = ["image", "dockerfile"])]
-    base_image: Option<String>,
-    /// The port that the container listens on [default: the port exposed by the image]
-    #[arg(long)]
-    port: Option<u16>,
-    /// The branch, tag or commit that `onward deploy` uses by default [default: main]
-    #[arg(long = "ref", value_name = "REF", conflicts_with_all = ["image", "archive"])]
-    reference: Option<String>,
-    /// The shell command that builds the app
-    #[arg(long, value_name = "COMMAND")]
-    build: Option<String>,
-    /// Set a build-time environment variable; `NAME-` removes it; may be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = change)]
-    build_env: Vec<LabelChange>,
-    /// The shell command that starts the app, which must listen on $PORT [default: from the image or Procfile]
-    #[arg(long, value_name = "COMMAND")]
-    run: Option<String>,
-    /// Define a worker process, which does not listen on a port; `NAME-` removes it; may be repeated
-    #[arg(long, value_name = "NAME=COMMAND", value_parser = change)]
-    process: Vec<LabelChange>,
-    /// Serve this directory of the build output as a static site; `.` serves the entire output
-    #[arg(long = "static", value_name = "DIR", conflicts_with_all = ["run", "image"])]
-    static_folder: Option<String>,
-    /// Serve `index.html` for paths that match no file, for single-page apps
-    #[arg(long)]
-    spa: bool,
-    /// A shell command to run once before a new release starts, such as a database migration (manifest field: `before`)
-    #[arg(long = "release-command", alias = "before", value_name = "COMMAND")]
-    before: Option<String>,
-    /// Run a shell command on a cron schedule in UTC, as in `--job backup '0 3 * * *' ./backup.sh`; may be repeated
-    #[arg(long, num_args = 3, value_names = ["NAME", "SCHEDULE", "COMMAND"])]
-    job: Vec<String>,
-    /// Set a runtime environment variable; `NAME-` removes it; may be repeated
-    #[arg(short, long, value_name = "NAME=VALUE", value_parser = change)]
-    env: Vec<LabelChange>,
-    /// Set an environment variable from a secret; `NAME-` removes it; may be repeated
-    #[arg(long, value_name = "NAME=SECRET", value_parser = change)]
-    secret: Vec<LabelChange>,
-    /// Pass a secret to the build as an environment variable, or to a Dockerfile through `RUN
-    /// --mount=type=secret,id=NAME`; may be repeated
-    #[arg(long, value_name = "NAME=SECRET", value_parser = change)]
-    build_secret: Vec<LabelChange>,
-    /// Ignore the image's ENTRYPOINT or HEALTHCHECK; by default, the app's commands are passed to the ENTRYPOINT
-    #[arg(long, value_name = "INSTRUCTION", value_delimiter = ',', value_parser = ["entrypoint", "healthcheck"])]
-    ignore: Option<Vec<String>>,
-    /// Enable sticky sessions: use a cookie to keep each client on the same replica
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
-    sticky: Option<bool>,
-    /// Use HTTP/2 from the ingress to the replicas; gRPC calls always use HTTP/2
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
-    http2: Option<bool>,
-    /// Redirect HTTP requests to HTTPS
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
-    https_only: Option<bool>,
-    /// The HSTS max-age: how long browsers must use only HTTPS; 0 clears the policy
-    #[arg(long, value_name = "SECONDS")]
-    hsts: Option<u32>,
-    /// Deploy new commits on the ref automatically: immediately with a webhook (see `onward app webhook`), otherwise
-    /// within minutes
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
-    deploy_on_push: Option<bool>,
-    /// Reject a `git push` to the cluster if its deploy fails
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
-    refuse_failed: Option<bool>,
-    /// Report each commit's deploy status to this type of Git server
-    #[arg(long, value_name = "KIND", value_parser = ["github", "gitea", "forgejo", "gitlab"])]
-    report: Option<String>,
-    /// Deploy a preview of each other branch at this host name, such as '{branch}.shop.example'; `--unset previews`
-    /// disables previews
-    #[arg(long, value_name = "HOST")]
-    previews: Option<String>,
-    /// Let previews inherit the app's non-secret variables, release command and workers; this gives them access to
-    /// production data
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
-    preview_inherit: Option<bool>,
-    /// Set NAME_HOST and NAME_PORT only for these apps; '' for none [default: all apps]
-    #[arg(long, value_name = "APP", value_delimiter = ',')]
-    uses: Option<Vec<String>>,
-    /// Maximum request body size; for per-path limits, use `route_options` in a manifest
-    #[arg(long, value_name = "MIB")]
-    max_body: Option<u32>,
-    /// Maximum number of requests per second from each client
-    #[arg(long, value_name = "COUNT")]
-    max_rate: Option<u32>,
-    /// Route requests for this host and path prefix to the app; a trailing `-` removes the route; may be repeated
-    #[arg(long, value_name = "HOST[/PATH]")]
-    route: Vec<String>,
-    /// The path for HTTP GET health checks; by default, an instance is healthy when it accepts a TCP connection
-    #[arg(long, value_name = "PATH")]
-    health: Option<String>,
-    /// Run the app as a plain TCP service, without HTTP routes
-    #[arg(long, conflicts_with_all = ["route", "health"])]
-    tcp: bool,
-    /// Memory limit per replica, in MiB
-    #[arg(long, value_name = "MIB")]
-    memory: Option<u32>,
-    /// CPU limit per container; 0.5 is half a CPU
-    #[arg(long, value_name = "COUNT")]
-    cpus: Option<f64>,
-    /// Make a container directory persistent, like $DATA_DIR, as in `--volume uploads=/var/www/uploads`; may be
-    /// repeated
-    #[arg(long, value_name = "NAME=PATH", value_parser = change)]
-    volume: Vec<LabelChange>,
-    /// The number of replicas to run across the cluster [default: 1]
-    #[arg(long, value_name = "COUNT")]
-    replicas: Option<u32>,
-    /// Never run two instances at the same time, even during a deploy; use this for databases [default: true for apps
-    /// with a `--volume`]
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
-    single: Option<bool>,
-    /// Publish a TCP port on every node and forward it to a container port, as in 2222:22. PORT defaults to the app's
-    /// main port; `LISTEN-` closes the port; may be repeated
-    #[arg(long, value_name = "LISTEN[:PORT]", value_parser = published)]
-    publish: Vec<(PublishedPort, bool)>,
-    /// Bind published ports only to node addresses in this network [default: the ingress address]
-    #[arg(long, value_name = "NETWORK")]
-    publish_at: Option<String>,
-    /// Enable the ingress access log; view it with `onward logs APP --requests`
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
-    log_requests: Option<bool>,
-    /// Run the app only on nodes that match this label selector, such as `gpu`, `zone in (a, b)` or `!old`
-    #[arg(long = "node-selector", alias = "on", value_name = "SELECTOR")]
-    on: Option<String>,
-    /// Spread replicas across the values of this node label
-    #[arg(long, value_name = "LABEL")]
-    spread: Option<String>,
-    /// Reset a field to its default. Use the name shown by `app get -o yaml`, such as `before` or `jobs.nightly`; may
-    /// be repeated
-    #[arg(long, value_name = "FIELD")]
-    unset: Vec<String>,
-    /// Save the changes without deploying; the next deploy rolls them out
-    #[arg(long)]
-    no_deploy: bool,
-    /// Fail unless the app was last modified at this revision; 0 means it must not exist
-    #[arg(long, value_name = "REVISION")]
-    expect: Option<u64>,
-    #[command(flatten)]
-    wait: Wait,
-}
-
-/// Arguments of `app scale`.
-#[derive(Debug, Args)]
-pub struct Scale {
-    /// The name of the app
-    app: String,
-    /// The number of replicas, or `all` for one per node; PROCESS defaults to `web`
-    #[arg(required = true, value_name = "[PROCESS=]COUNT", value_parser = copies)]
-    copies: Vec<(String, Option<u32>)>,
-}
-
-fn change(text: &str) -> std::result::Result<LabelChange, String> {
-    label_change(text).map_err(|_| {
-        if text.ends_with('\r') {
-            format!("the value ends with a carriage return; {CRLF_ADVICE}")
-        } else {
-            "expected NAME=VALUE to set a value, or NAME- to remove it".to_owned()
-        }
-    })
-}
-
-/// A port, and whether it is to be open.
-fn published(text: &str) -> std::result::Result<(PublishedPort, bool), String> {
-    let number = |text: &str| {
-        text.parse()
-            .map_err(|_| format!("`{text}` is not a valid port number"))
-    };
-    let ports = text.strip_suffix('-').unwrap_or(text);
-    let (listen, port) = ports
-        .split_once(':')
-        .map_or((ports, None), |(listen, to)| (listen, Some(to)));
-    let (listen, port) = (number(listen)?, port.map(number).transpose()?);
-    Ok((PublishedPort { listen, port }, ports == text))
-}
-
-/// A process and its number of copies; `None` for one on every node.
-fn copies(text: &str) -> std::result::Result<(String, Option<u32>), String> {
-    let (process, count) = text.split_once('=').unwrap_or(("web", text));
-    let number = (count != "all").then(|| count.parse()).transpose();
-    Ok((
-        process.to_owned(),
-        number.map_err(|_| format!("invalid replica count `{count}`: expected a number or `all`"))?,
-    ))
-}
 
 pub(super) async fn scale(session: &mut Session<'_>, Scale { app, copies }: Scale) -> Result {
     let App {
@@ -284,6 +77,7 @@ pub(super) async fn scale(session: &mut Session<'_>, Scale { app, copies }: Scal
 
 pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Result {
     let (app, wait, no_deploy) = (arguments.app.clone(), arguments.wait.clone(), arguments.no_deploy);
+    let imported = env_files::read(session.output, &arguments)?;
     let whole = arguments
         .file
         .as_ref()
@@ -308,13 +102,14 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     let base = base.ok_or_else(|| {
         Failure::usage(format!(
             "app `{app}` does not exist; to create it, specify its source with --repository, --archive or \
-             --image"
+             --image, or run `onward app init {app}` in its Git repository"
         ))
     })?;
     let expect = arguments
         .expect
         .or(Some(present.as_ref().map_or(0, |present| present.modified)));
-    let spec = changed(base, *arguments)?;
+    let mut spec = changed(base, *arguments)?;
+    env_files::apply(session, &app, &mut spec, imported).await;
     let done = session.client.app_set(&app, &spec, expect).await?;
     let mut declared = format!("app {app} configured at revision {}", done.revision);
     let changes = before
@@ -330,6 +125,20 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     }
     let notes = present.as_ref().map_or(&[][..], |present| &present.notes);
     warn_of_consequences(session, &app, &spec, &changes, notes).await;
+    if let Some(present) = &present {
+        for field in reset_by_push(&present.repository_fields, &changes) {
+            session.output.message(&format!(
+                "warning: onward.yaml sets `{}`, so the next push resets it; change it in that file instead",
+                printable(field)
+            ));
+        }
+    }
+    let awaits_first_deploy = present.as_ref().is_none_or(|present| {
+        !changes.is_empty() && present.serving.release.is_none() && present.serving.rollout.is_none()
+    });
+    if awaits_first_deploy {
+        declared += &format!("; {}", first_deploy_hint(&app, &spec));
+    }
     let has_served = present.is_some_and(|present| present.running && present.serving.release.is_some());
     let takes_release = |change: &String| {
         !WITHOUT_RELEASE
@@ -353,6 +162,29 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
         declared += &format!("; run `onward deploy {app}` to roll it out");
     }
     session.output.done(&done, |_| declared)
+}
+
+/// How to deploy an app that has never served.
+pub(super) fn first_deploy_hint(app: &str, spec: &Spec) -> String {
+    if spec.archive.is_some() {
+        format!("to deploy the app, run `onward deploy {app} --from DIR`")
+    } else if spec.source.repository == format!("onward:{app}") {
+        format!("to deploy the app, push to its Git repository or run `onward deploy {app}`")
+    } else {
+        format!("to deploy the app, run `onward deploy {app}`")
+    }
+}
+
+/// The `repository_fields` that `changes`, as [`differences`] lists them, affect.
+fn reset_by_push<'a>(repository_fields: &'a [String], changes: &[String]) -> Vec<&'a String> {
+    let is_replica_count = |change: &str| change.contains(".replicas ") || change.contains(".every_node ");
+    let is_changed = |field: &&String| {
+        changes.iter().any(|change| {
+            let rest = change.strip_prefix(field.as_str());
+            rest.is_some_and(|rest| rest.starts_with([' ', '.'])) && !is_replica_count(change)
+        })
+    };
+    repository_fields.iter().filter(is_changed).collect()
 }
 
 /// How long a server usually takes to open an app's ports.
@@ -419,8 +251,8 @@ fn read(session: &mut Session<'_>, file: &std::path::Path) -> Result<Spec> {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     if declaration.is_err() && file.exists() && (name.starts_with(".env") || name.ends_with(".env")) {
         return Err(Failure::usage(format!(
-            "cannot read `{}`: --file expects an app configuration in YAML or JSON, and .env files are not \
-             supported; pass the variables as arguments: `onward app set APP NAME=VALUE ...`",
+            "cannot read `{}`: --file expects an app configuration in YAML or JSON; to import \
+             variables from a .env file, use --env-file",
             file.display()
         )));
     }
@@ -521,8 +353,23 @@ pub(super) fn differences(before: &Value, after: &Value) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::is_inheritance_warning;
+    use super::{is_inheritance_warning, reset_by_push};
     use onward_api_client::wire::latest::apps::Previews;
+
+    #[test]
+    fn a_push_resets_repository_fields_but_not_replica_counts() {
+        let fields = ["build", "health", "processes", "run"].map(String::from);
+        let changes = [
+            "build_env.A added",
+            "health.http_path changed",
+            "processes.mail.replicas changed",
+            "run changed",
+        ];
+        assert_eq!(
+            reset_by_push(&fields, &changes.map(String::from)),
+            ["health", "run"]
+        );
+    }
 
     #[test]
     fn the_inheritance_warning_is_recognized_from_old_and_new_servers() {

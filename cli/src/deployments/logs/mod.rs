@@ -16,6 +16,13 @@ use std::pin::pin;
 pub struct Logs {
     /// The name of the app
     app: String,
+    #[command(flatten)]
+    options: LogOptions,
+}
+
+/// Which logs to print, and how.
+#[derive(Debug, Args)]
+pub struct LogOptions {
     /// Stream the logs across restarts and releases until you press Ctrl-C
     #[arg(short, long)]
     follow: bool,
@@ -62,9 +69,12 @@ fn lines(text: &str) -> std::result::Result<String, String> {
 }
 
 /// Prints the output of an app.
-pub(crate) async fn run(session: &mut Session<'_>, arguments: Logs) -> Result {
-    let Logs {
-        app,
+pub(crate) async fn run(session: &mut Session<'_>, Logs { app, options }: Logs) -> Result {
+    run_for(session, app, options).await
+}
+
+pub(super) async fn run_for(session: &mut Session<'_>, app: String, arguments: LogOptions) -> Result {
+    let LogOptions {
         follow,
         grep,
         process,

@@ -2,7 +2,6 @@
 
 use super::ignore::Ignored;
 use crate::BuildError;
-use onward_statemachine::deployments::apps::Env;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -26,28 +25,6 @@ pub enum Dockerfile {
 const OWN: &str = ".onward.Dockerfile";
 
 impl Dockerfile {
-    /// A Dockerfile that builds and runs a source tree on an image. `env` is that of the build.
-    pub fn within(image: &str, command: Option<&str>, env: &Env) -> Self {
-        let mut text = format!("FROM {image}\nWORKDIR /app\nCOPY . .\n");
-        let (mut mounts, mut exports) = (String::new(), String::new());
-        for (name, value) in env {
-            if value.secret().is_some() {
-                mounts += &format!("--mount=type=secret,id={name},mode=0444 ");
-                exports += &format!("export {name}=\"$(cat /run/secrets/{name})\"\n");
-            } else {
-                text += &format!("ARG {name}\n");
-            }
-        }
-        if let Some(command) = command {
-            // As JSON it is on one line, and no instruction, whatever is in it.
-            text += &format!(
-                "RUN {mounts}{}\n",
-                serde_json::json!(["/bin/sh", "-c", exports + command])
-            );
-        }
-        Dockerfile::Text(text)
-    }
-
     pub(super) fn text(&self, tree: &Path) -> Result<String, BuildError> {
         match self {
             Dockerfile::At(path) => read(tree, path)?.ok_or_else(|| BuildError::Dockerfile(path.clone())),

@@ -3,6 +3,7 @@
 mod build;
 mod context;
 mod examine;
+mod generated;
 mod ignore;
 
 pub use build::Order as ImageOrder;

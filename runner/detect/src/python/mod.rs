@@ -5,7 +5,7 @@ mod server;
 
 use crate::plan::Plan;
 use crate::shell::{print, words};
-use crate::source::{Source, string};
+use crate::source::{Source, regex, string};
 use crate::{DetectError, Language, Requirement};
 use dependencies::{Dependencies, Manager};
 use serde_json::Value;
@@ -50,6 +50,7 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
             .is_none();
         return Ok((plan.run.is_some() && is_alone).then_some(plan));
     };
+    limit_to_locked_wheels(source, &mut plan);
     plan.dependencies.clone_from(&dependencies.names);
     plan.path.push(".venv/bin");
     plan.build_env.insert("PIP_DISABLE_PIP_VERSION_CHECK", "1");
@@ -83,6 +84,39 @@ fn requirement(source: &Source<'_>, project: &Value, pipfile: &Value) -> Require
             ),
         ],
     )
+}
+
+/// Adds an upper bound to a range such as `>=3.12` if the lock file predates the version that Onward would choose.
+/// Without a wheel, a package is compiled, which usually fails on a Python that is newer than the package.
+fn limit_to_locked_wheels(source: &Source<'_>, plan: &mut Plan) {
+    let Some(file) = source.first(&["uv.lock", "poetry.lock"]) else {
+        return;
+    };
+    let wheel = regex(r"-cp3([0-9]{1,2})-cp3[0-9]+m?-manylinux");
+    let lock = source.text(&[file]);
+    let compiled = lock
+        .split("[[package]]")
+        .filter(|text| !text.contains("-none-any.whl") && !text.contains("-abi3-"));
+    let newest = |text| {
+        wheel
+            .captures_iter(text)
+            .filter_map(|found| found[1].parse::<u32>().ok())
+            .max()
+    };
+    let Some(minor) = compiled.filter_map(newest).min() else {
+        return;
+    };
+    let declared = &plan.requirement;
+    let limit = format!("{}, <3.{}", declared.constraint, minor + 1);
+    let limited = Requirement::first_of(Language::Python, [(file, Some(limit))]);
+    let is_range = declared.file.as_deref() == Some("pyproject.toml");
+    if is_range && declared.accepts(&format!("3.{minor}")) && !limited.accepts(&declared.preferred()) {
+        plan.requirement = limited;
+        plan.notes.push(format!(
+            "{file} has packages without wheels for Python versions after 3.{minor}. To use a later version, update \
+             the lock file or add .python-version."
+        ));
+    }
 }
 
 /// `server` is a package that the start command needs and the app does not list.

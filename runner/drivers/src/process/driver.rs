@@ -39,11 +39,17 @@ impl Driver for ProcessDriver {
 
     fn start(&self, order: Order) -> BoxFuture<'_, Result<Status, DriverError>> {
         Box::pin(async move {
-            let Program::Tree { run, tree, address } = &order.program else {
+            let Program::Tree {
+                run,
+                tree,
+                path,
+                address,
+            } = &order.program
+            else {
                 return Err(DriverError::Unsupported(order.program.kind()));
             };
             self.prepare(&order, tree).await?;
-            self.start_now(&order, run, *address)
+            self.start_now(&order, run, path, *address)
         })
     }
 

@@ -96,9 +96,15 @@ impl ProcessDriver {
             ExecTarget::Alone {
                 app,
                 release,
-                program: Program::Tree { tree, .. } | Program::Site { tree, .. },
+                program: Program::Tree { tree, path, .. },
                 env,
-            } => self.alone(&app, release, &tree, env, &exec.user).await?,
+            } => self.alone(&app, release, &tree, &path, env, &exec.user).await?,
+            ExecTarget::Alone {
+                app,
+                release,
+                program: Program::Site { tree, .. },
+                env,
+            } => self.alone(&app, release, &tree, &[], env, &exec.user).await?,
             ExecTarget::Alone { program, .. } => return Err(DriverError::Unsupported(program.kind())),
         };
         let program = exec.words.first().map_or("", String::as_str);
@@ -160,6 +166,7 @@ impl ProcessDriver {
         app: &Name,
         release: releases::Number,
         tree: &Path,
+        path: &[PathBuf],
         env: BTreeMap<String, String>,
         user: &User,
     ) -> Result<Surroundings, DriverError> {
@@ -175,7 +182,7 @@ impl ProcessDriver {
         set("HOME", home.clone().into());
         set("TMPDIR", tmp.clone().into());
         set("DATA_DIR", self.data_folder(app, user).into());
-        for (name, value) in env {
+        for (name, value) in super::with_path(env, path, &folder) {
             set(&name, value.into());
         }
         set("HOST", "127.0.0.1".into());

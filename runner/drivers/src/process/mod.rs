@@ -25,6 +25,7 @@ use crate::tracker::Tracker;
 use crate::{DriverError, Handle, InstanceId, Order, Status, local};
 use nix::sys::signal::{Signal, killpg};
 use onward_runner_host::data::Store;
+use onward_runner_host::environment::prepend_path;
 use onward_runner_host::files::write_durably;
 use onward_runner_host::instance::instances_in;
 use onward_runner_host::launch::Launch;
@@ -36,6 +37,7 @@ use onward_statemachine::mutant::{self, Mutant};
 use prepare::clear;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::net::{IpAddr, TcpListener};
@@ -100,6 +102,15 @@ struct Record {
     /// Its supervisor, once that is known to have been started.
     pid: Option<u32>,
     start_ticks: Option<u64>,
+}
+
+/// An environment whose `PATH` begins with `path`, whose relative directories are in `tree`.
+fn with_path(mut env: BTreeMap<String, String>, path: &[PathBuf], tree: &Path) -> BTreeMap<String, String> {
+    if !path.is_empty() {
+        let joined = prepend_path(path, tree, env.get("PATH").map(AsRef::as_ref));
+        env.insert("PATH".to_owned(), joined.to_string_lossy().into_owned());
+    }
+    env
 }
 
 impl ProcessDriver {
@@ -178,7 +189,13 @@ impl ProcessDriver {
         (record.boot == self.boot && processes::lives(process)).then_some(process)
     }
 
-    fn start_now(&self, order: &Order, run: &str, address: Option<IpAddr>) -> Result<Status, DriverError> {
+    fn start_now(
+        &self,
+        order: &Order,
+        run: &str,
+        path: &[PathBuf],
+        address: Option<IpAddr>,
+    ) -> Result<Status, DriverError> {
         let id = &order.id;
         let record = match self.record(id) {
             Some(record) if mutant::on(Mutant::RolloutStepRepeated) => record,
@@ -225,7 +242,7 @@ impl ProcessDriver {
                 record
             }
         };
-        let pid = self.spawn(order, run, &record)?;
+        let pid = self.spawn(order, run, path, &record)?;
         match processes::identify(pid) {
             Some(supervisor) => self.note(id, record, supervisor),
             // It has ended already.
@@ -244,7 +261,7 @@ impl ProcessDriver {
         Ok(self.described(id, &record, supervisor))
     }
 
-    fn spawn(&self, order: &Order, run: &str, record: &Record) -> Result<u32, DriverError> {
+    fn spawn(&self, order: &Order, run: &str, path: &[PathBuf], record: &Record) -> Result<u32, DriverError> {
         let id = &order.id;
         let home = self.home(id);
         let log = File::options()
@@ -262,7 +279,10 @@ impl ProcessDriver {
             .map_err(DriverError::io(format!(
                 "cannot change the owner of instance {id}'s files to the app user"
             )))?;
-        let launch = Launch::new(&order.user, &order.env);
+        let launch = Launch::new(
+            &order.user,
+            with_path(order.env.clone(), path, &self.work_folder(id)),
+        );
         let mut command = tokio::process::Command::new("/bin/sh");
         command
             .args(["-c", SUPERVISOR, "onward-instance", run])

@@ -58,6 +58,10 @@ impl Secrets for FixedSecrets {
         Box::pin(async move { Ok(names.into_iter().map(value).collect()) })
     }
 
+    fn keep(&self, _: &str, _: &[u8]) -> Result<onward_statemachine::secrets::Command, CallError> {
+        unreachable!("nothing stores a secret")
+    }
+
     fn own(&self, name: &str) -> Result<Unsealed, CallError> {
         Err(CallError::Permanent(format!("nothing here is called {name}")))
     }

@@ -16,6 +16,10 @@ impl Secrets for Opened {
         Box::pin(async move { Ok(names.into_iter().map(value).collect()) })
     }
 
+    fn keep(&self, _: &str, _: &[u8]) -> Result<onward_statemachine::secrets::Command, CallError> {
+        unreachable!("nothing stores a secret")
+    }
+
     fn own(&self, name: &str) -> Result<Unsealed, CallError> {
         Err(CallError::Permanent(format!("no secret {name}")))
     }

@@ -23,6 +23,8 @@ pub(crate) struct IncomingPush {
     pub(crate) deployed: BTreeSet<SourceId>,
     /// The names to look for at the top of those trees.
     pub(crate) names: &'static [&'static str],
+    /// Where to look for `onward.yaml` in those trees, in order of precedence.
+    pub(crate) manifest_paths: Vec<String>,
     /// The bytes that are left of the quota for files, if there is one.
     pub(crate) quota_left: Option<u64>,
     /// Whether the client's clone lacks older history.
@@ -36,6 +38,8 @@ pub(crate) struct Contents {
     pub(crate) names: BTreeSet<String>,
     /// Empty if the file is missing or too large.
     pub(crate) package_json: Vec<u8>,
+    /// The text of `onward.yaml`, or why it cannot be read.
+    pub(crate) manifest: Option<Result<String, String>>,
 }
 
 /// What came with a push.

@@ -7,7 +7,7 @@ use crate::compat::app_spec;
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, Properties, Revision, Stop, View, check_label,
 };
-use crate::deployments::{builds, instances, pushes, releases};
+use crate::deployments::{addons, builds, instances, pushes, releases};
 use crate::log::system::{self, FEATURE_LEVEL_OLDEST};
 use crate::secrets;
 use serde::{Deserialize, Serialize};
@@ -281,6 +281,12 @@ pub enum Refusal {
         reason: String,
         permission: String,
     },
+    /// The app runs an add-on, which must be removed instead.
+    ServesAddon {
+        app: Name,
+        owner: Name,
+        addon: String,
+    },
 }
 
 impl Refusal {
@@ -365,6 +371,9 @@ impl Refusal {
             Self::NameTaken { app } => format!(
                 "there is another app `{app}` already: give the environment or the branch another name"
             ),
+            Self::ServesAddon { app, owner, addon } => format!(
+                "app `{app}` runs an add-on of app `{owner}`; delete it with `onward addon remove {owner} {addon}`"
+            ),
             Self::Member { app, reason } => format!("as app `{app}`: {reason}"),
             Self::NoPreview { app, branch } => format!("app `{app}` has no preview for branch `{branch}`"),
             Self::HostTaken { host, owner } => format!(
@@ -401,6 +410,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
                     parent,
                 });
             }
+            addons::check_deletable(view, name)?;
             let mut events = vec![Event::Deleted { name: name.clone() }];
             events.extend(family::release_all(view, name)?);
             Ok(Accepted::events(events))
@@ -435,6 +445,9 @@ fn decide_set(
     let stored = before.as_ref().map(|app| &app.spec);
     spec.web_only = stored.is_some_and(|it| it.web_only);
     spec.approved_hosts = stored.map(|it| it.approved_hosts.clone()).unwrap_or_default();
+    if spec.repository_manifest.is_none() {
+        spec.repository_manifest = stored.and_then(|it| it.repository_manifest.clone());
+    }
     let hosts = Hosts::read(view)?;
     let grants = access::grants_of_actor(view, ctx)?;
     let is_deleting = before.as_ref().is_some_and(|app| app.deleting);

@@ -3,7 +3,7 @@
 //! Texts that this file puts into refusals or events are frozen: see `core::wording`.
 
 use super::types::{PATH_BYTES_MAX, PORTS_MAX, Spec};
-use super::{BUILD_OWNER, EnvValue, REBUILT, Refusal, Source, SourceId};
+use super::{BUILD_OWNER, DIRECTORY, EnvValue, REBUILT, Refusal, Source, SourceId};
 use crate::core::{check_label, check_length};
 use crate::deployments::PROCESSES_FEATURE_LEVEL;
 use crate::deployments::builds::{Inputs, Recipe};
@@ -69,9 +69,14 @@ impl Spec {
             || self.container.base_image.is_some()
     }
 
+    /// Whether the app may declare settings that only containers support.
+    fn may_be_contained(&self) -> bool {
+        self.is_contained() || self.awaits_detection()
+    }
+
     /// Whether plain processes build or run the app.
     pub fn runs_processes(&self) -> bool {
-        let serves_files = self.site.is_some() && self.build.is_none();
+        let serves_files = self.site.is_some() && self.build.is_none() && self.plan().is_none();
         !self.is_contained() && !serves_files
     }
 
@@ -92,7 +97,13 @@ impl Spec {
             (None, _, Some(path)) => Recipe::Dockerfile { path },
             (None, _, None) => command.map_or(Recipe::Tree, Recipe::Shell),
         };
+        let recipe = self
+            .plan()
+            .map_or(recipe, |plan| Recipe::Detected(Box::new(plan.clone())));
         let mut env = self.build_env.clone();
+        if let Some(directory) = &self.directory {
+            env.insert(DIRECTORY.to_owned(), EnvValue::Plain(directory.clone()));
+        }
         let rebuilt = self.lineage.rebuilt;
         env.extend(rebuilt.map(|at| (REBUILT.to_owned(), EnvValue::Plain(at.to_string()))));
         if let Some(owner) = &self.lineage.build_owner {
@@ -171,7 +182,7 @@ pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
     }
     match spec.container.port {
         Some(0) => return refuse("port", "it takes 1 to 65535"),
-        Some(_) if !spec.is_contained() => {
+        Some(_) if !spec.may_be_contained() => {
             return refuse(
                 "port",
                 "it says where an image listens; an app without one listens on $PORT",
@@ -179,7 +190,7 @@ pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
         }
         _ => {}
     }
-    if !spec.container.ignored.is_empty() && !spec.is_contained() {
+    if !spec.container.ignored.is_empty() && !spec.may_be_contained() {
         return refuse(
             "ignore",
             "it is about what an image declares, and the app has none",
@@ -188,7 +199,7 @@ pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
     check_volumes(spec)?;
     check_ports(spec)?;
     let is_limited = spec.container.memory_mib.or(spec.container.cpu_milli).is_some();
-    if is_limited && !spec.is_contained() && level < PROCESSES_FEATURE_LEVEL {
+    if is_limited && !spec.may_be_contained() && level < PROCESSES_FEATURE_LEVEL {
         return refuse(
             "resources",
             "only containers are held to them: the app takes an `image` or a `dockerfile`",
@@ -208,7 +219,7 @@ pub(super) fn check_limits(
     memory_mib: Option<u32>,
     cpu_milli: Option<u32>,
 ) -> Result<(), Refusal> {
-    if cpu_milli.is_some() && !spec.is_contained() {
+    if cpu_milli.is_some() && !spec.may_be_contained() {
         return refuse(
             field,
             "only containers are held to a share of the processors: the app takes an `image` or a `dockerfile`",
@@ -258,7 +269,7 @@ fn check_ports(spec: &Spec) -> Result<(), Refusal> {
     if all.flatten().any(|port| port == 0) {
         return refuse("ports", "each takes 1 to 65535");
     }
-    if !spec.is_contained() && spec.ports.values().any(Option::is_some) {
+    if !spec.may_be_contained() && spec.ports.values().any(Option::is_some) {
         return refuse(
             "ports",
             "an app without an image listens on $PORT alone: name no other port of it",
@@ -272,7 +283,7 @@ fn check_volumes(spec: &Spec) -> Result<(), Refusal> {
     if volumes.len() > VOLUMES_MAX {
         return refuse("volumes", "an app has at most 16");
     }
-    if !volumes.is_empty() && !spec.is_contained() {
+    if !volumes.is_empty() && !spec.may_be_contained() {
         return refuse(
             "volumes",
             "they are folders of an image; an app without one has $DATA_DIR",

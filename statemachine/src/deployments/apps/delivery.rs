@@ -4,7 +4,8 @@
 
 use super::container::refuse;
 use super::{
-    Backup, Env, ISOLATION_FEATURE_LEVEL, Name, Refusal, Route, Source, Spec, enforces_isolation, query,
+    Backup, Env, ISOLATION_FEATURE_LEVEL, Name, ProcessName, Refusal, Route, Source, Spec,
+    enforces_isolation, query,
 };
 use crate::core::{Fault, Millis, View, check_label};
 use serde::{Deserialize, Serialize};
@@ -64,6 +65,12 @@ pub struct Environment {
     /// Added to the app's plain build variables. Stored by [`Spec`].
     #[serde(skip)]
     pub build_env: Env,
+    /// Replica counts of workers. Stored by [`Spec`].
+    #[serde(skip)]
+    pub processes: BTreeMap<ProcessName, u32>,
+    /// The jobs that run; `None` for all. Stored by [`Spec`].
+    #[serde(skip)]
+    pub jobs: Option<BTreeSet<String>>,
 }
 
 /// An app for each branch.
@@ -264,6 +271,15 @@ impl Spec {
         });
         spec.replicas = environment.replicas.unwrap_or(spec.replicas);
         spec.every_node &= environment.replicas.is_none();
+        for (name, &replicas) in &environment.processes {
+            let worker = spec.workers.entry(name.clone()).or_default();
+            worker.replicas = replicas;
+            worker.every_node = false;
+        }
+        if let Some(jobs) = &environment.jobs {
+            spec.jobs.retain(|name, _| jobs.contains(name));
+        }
+        spec.repository_manifest = None;
         (spec.ports, spec.paused) = (BTreeMap::new(), false);
         *spec.delivery = Delivery {
             push: Push {
@@ -293,6 +309,7 @@ impl Spec {
             replicas: Some(1),
             deploy: Some(true),
             build_env: previews.build_env.clone(),
+            ..Environment::default()
         };
         let mut spec = self.environment(app, &environment, level);
         if level >= ISOLATION_FEATURE_LEVEL && self.isolates_previews(app) {
@@ -348,8 +365,23 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
     if environments.len() > ENVIRONMENTS_MAX {
         return refuse("environments", "an app has at most 16");
     }
-    for name in environments.keys() {
+    for (name, environment) in environments {
         check_label("name of an environment", name)?;
+        if environment.processes.keys().any(ProcessName::is_web) {
+            return refuse(
+                &format!("environments.{name}.processes"),
+                "set the number of `web` replicas with the environment's `replicas` field",
+            );
+        }
+        if let Some(job) = environment
+            .jobs
+            .iter()
+            .flatten()
+            .find(|job| !spec.jobs.contains_key(*job))
+        {
+            let rule = format!("the app has no job `{}`", job.escape_debug());
+            return refuse(&format!("environments.{name}.jobs"), &rule);
+        }
     }
     match previews {
         Some(it) if it.host.as_ref().is_some_and(|host| !host.contains(BRANCH)) => refuse(

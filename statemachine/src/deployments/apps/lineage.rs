@@ -1,6 +1,6 @@
 //! Where the code of a release comes from, if not simply from the declared source.
 
-use super::{Name, Procfile, Source, SourceId, Spec};
+use super::{Detection, Name, Procfile, Source, SourceId, Spec};
 use crate::core::Revision;
 use crate::deployments::builds::Inputs;
 use crate::deployments::releases;
@@ -31,6 +31,9 @@ pub struct Lineage {
     /// build. It is stored as a separate field of the declaration.
     #[serde(skip)]
     pub build_owner: Option<Name>,
+    /// Stored as a separate field of the declaration.
+    #[serde(skip)]
+    pub detection: Option<Box<Detection>>,
 }
 
 /// What a node has found in a build.
@@ -63,7 +66,10 @@ impl Spec {
 
     /// Whether a build of one can run by the other.
     pub fn runs_builds_of(&self, other: &Spec) -> bool {
-        self.is_contained() == other.is_contained()
+        match other.lineage.detection.clone() {
+            Some(detection) => self.clone().with_detection(*detection).is_contained() == other.is_contained(),
+            None => self.is_contained() == other.is_contained(),
+        }
     }
 }
 

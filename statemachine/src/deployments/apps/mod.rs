@@ -18,6 +18,7 @@ mod claims;
 mod command;
 mod container;
 mod delivery;
+mod detection;
 mod event;
 mod family;
 mod hosts;
@@ -42,6 +43,7 @@ pub use delivery::{
     BRANCH, Delivery, Environment, Forge, Parent, Previews, Push, automatic_previews, environment_name,
     preview_name, resolve_previews,
 };
+pub use detection::{DIRECTORY, Detection};
 pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use family::rederived;
@@ -54,7 +56,7 @@ pub use site::Site;
 pub use source::{Source, pushed_to};
 pub(crate) use types::TABLES;
 pub use types::*;
-pub use validate::{check_reference, check_repository};
+pub use validate::{check_reference, check_repository, is_variable_name};
 
 use crate::core::{Fault, View};
 

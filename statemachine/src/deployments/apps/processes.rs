@@ -140,6 +140,11 @@ impl Spec {
         if self.web_only {
             return None;
         }
+        self.release_command()
+    }
+
+    /// As [`Spec::before`], but also for an isolated preview.
+    pub fn release_command(&self) -> Option<&str> {
         let of_procfile = self
             .lineage
             .findings
@@ -181,6 +186,7 @@ impl Spec {
             route_options: declared.route_options.clone(),
             delivery: declared.delivery.clone(),
             approved_hosts: declared.approved_hosts.clone(),
+            repository_manifest: declared.repository_manifest.clone(),
             ..self.clone()
         };
         for name in self.process_names().into_iter().filter(|name| !name.is_web()) {
@@ -210,7 +216,7 @@ impl Spec {
             spec.lineage = super::Lineage::default();
             spec
         };
-        plain(self.as_declared(declared)) == plain(declared.clone())
+        plain(self.as_declared(declared).without_detection()) == plain(declared.clone())
     }
 }
 

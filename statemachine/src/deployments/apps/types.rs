@@ -136,6 +136,17 @@ pub struct Spec {
     pub web_only: bool,
     /// The hosts that require an extra permission, and were declared by somebody who had it. Users cannot declare it.
     pub approved_hosts: BTreeSet<String>,
+    /// Whether each deploy fills in undeclared fields from the source, and each push reads `onward.yaml`.
+    pub detect: bool,
+    /// The subdirectory of the source that is the app.
+    pub directory: Option<String>,
+    /// The packages to install in a detected image.
+    pub system_packages: BTreeSet<String>,
+    /// The add-ons that a deploy requires.
+    pub needs: BTreeSet<String>,
+    /// The `spec` of the `onward.yaml` that a push applied last, as JSON. Users cannot declare it, and a declaration without
+    /// it keeps the stored one.
+    pub repository_manifest: Option<String>,
 }
 
 impl Spec {
@@ -173,6 +184,11 @@ impl Spec {
             uses: None,
             web_only: false,
             approved_hosts: BTreeSet::new(),
+            detect: false,
+            directory: None,
+            system_packages: BTreeSet::new(),
+            needs: BTreeSet::new(),
+            repository_manifest: None,
         }
     }
 

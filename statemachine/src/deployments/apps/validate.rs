@@ -5,6 +5,7 @@
 use super::types::*;
 use super::{Refusal, Source, backup, container, processes, site};
 use crate::core::{check_label, check_label_key, check_length};
+use crate::deployments::addons::ADDONS_MAX;
 use crate::deployments::jobs::{JOBS_MAX, Job, SCHEDULE_BYTES_MAX};
 use crate::machines::registry::Selector;
 use crate::{compat, deployments, files, secrets};
@@ -35,6 +36,8 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     source.check_reference(source.reference())?;
     container::check(spec, level)?;
     site::check(spec)?;
+    super::detection::check(spec)?;
+    check_needs(spec)?;
     check_placement(&spec.placement)?;
     if !(1..=REPLICAS_MAX).contains(&spec.replicas) {
         return Err(Refusal::Replicas {
@@ -63,6 +66,17 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     check_env("env", &spec.env, with_secrets)?;
     check_routes(app, spec)?;
     check_times(&spec.health, spec.stop_grace_ms, spec.drain_ms)
+}
+
+fn check_needs(spec: &Spec) -> Result<(), Refusal> {
+    if spec.needs.len() > ADDONS_MAX {
+        let rule = format!("too many add-ons: {} (maximum {ADDONS_MAX})", spec.needs.len());
+        return container::refuse("needs", &rule);
+    }
+    for addon in &spec.needs {
+        check_label("add-on in `needs`", addon)?;
+    }
+    Ok(())
 }
 
 fn check_uses(spec: &Spec) -> Result<(), Refusal> {
@@ -236,6 +250,12 @@ fn check_jobs(jobs: &BTreeMap<String, Job>) -> Result<(), Refusal> {
         check_command("jobs.run", &job.run)?;
     }
     Ok(())
+}
+
+/// Whether an app may have a variable of this name.
+pub fn is_variable_name(name: &str) -> bool {
+    let env = Env::from([(name.to_owned(), EnvValue::Plain(String::new()))]);
+    check_env("env", &env, false).is_ok()
 }
 
 fn check_env(field: &'static str, env: &Env, with_secrets: bool) -> Result<(), Refusal> {

@@ -10,6 +10,7 @@
 mod check;
 mod command;
 mod event;
+mod plan;
 mod query;
 mod recipe;
 mod types;
@@ -18,6 +19,7 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
+pub use plan::{Install, Plan, Runtime};
 pub use query::{get, list, newest, of_inputs};
 pub use recipe::Recipe;
 pub(crate) use types::TABLES;

@@ -1,5 +1,6 @@
 //! The recipes of builds.
 
+use super::Plan;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -20,6 +21,19 @@ pub enum Recipe {
     /// The folder of a static site is copied out of the image that another recipe makes.
     /// Each node does so; the log has no such build.
     Extract { folder: String, image: Box<Recipe> },
+    /// The steps that language detection chose.
+    Detected(Box<Plan>),
+}
+
+impl Recipe {
+    /// Whether the result is a directory tree instead of an image.
+    pub fn produces_tree(&self) -> bool {
+        match self {
+            Recipe::Tree | Recipe::Shell(_) => true,
+            Recipe::Detected(plan) => plan.image.is_none(),
+            _ => false,
+        }
+    }
 }
 
 /// The recipe as a user would type it.
@@ -27,6 +41,7 @@ impl fmt::Display for Recipe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Recipe::Tree => Ok(()),
+            Recipe::Detected(plan) => plan.fmt(f),
             Recipe::Shell(command) => f.write_str(command),
             Recipe::Pull { image } => write!(f, "docker pull {image}"),
             Recipe::Dockerfile { path } => write!(f, "docker build --file {path} ."),

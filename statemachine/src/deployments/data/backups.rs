@@ -15,6 +15,9 @@ use uuid::Uuid;
 /// The name prefix of the holders by which backups are kept among the files of the cluster.
 pub const HOLDERS: &str = "app-data/";
 
+/// The node of a backup that a user uploaded. No member has this ID.
+pub const UPLOADED: NodeId = NodeId(0);
+
 /// The name of the holder of a backup.
 pub fn holder(app: &Name, digest: Digest) -> String {
     format!("{HOLDERS}{app}/{digest}")
@@ -41,6 +44,7 @@ pub struct Backup {
     pub size: u64,
     /// Whether it has only what the app's own command wrote.
     pub is_dump: bool,
+    /// The node that took the backup, or [`UPLOADED`].
     pub node: NodeId,
     /// Log time.
     pub at: Millis,
@@ -65,6 +69,10 @@ impl Backups {
         self.restoring
             .as_ref()
             .is_some_and(|restoring| !restoring.is_loaded)
+    }
+
+    fn next_number(&self) -> u64 {
+        self.kept.last().map_or(1, |last| last.number + 1)
     }
 
     pub fn get(&self, number: u64) -> Option<&Backup> {
@@ -114,6 +122,13 @@ pub enum BackupCommand {
     Fail { asked: Revision, reason: String },
     /// Forget the backups of an app that is being deleted.
     Forget,
+    /// Add a backup from another app or from a file. From feature level 11 on.
+    Import {
+        digest: Digest,
+        size: u64,
+        is_dump: bool,
+        node: NodeId,
+    },
 }
 
 impl BackupCommand {
@@ -168,6 +183,31 @@ pub(super) fn decide(
         (BackupCommand::Ask | BackupCommand::Move { .. }, _) if row.restoring.is_some() => {
             return refuse(Refusal::Restoring { app });
         }
+        (BackupCommand::Import { .. }, _) if row.restoring.is_some() || row.asked.is_some() => {
+            return refuse(Refusal::Busy { app });
+        }
+        (
+            &BackupCommand::Import {
+                digest,
+                size,
+                is_dump,
+                node,
+            },
+            _,
+        ) => {
+            let backup = Backup {
+                number: row.next_number(),
+                digest,
+                size,
+                is_dump,
+                node,
+                at: ctx.now,
+            };
+            vec![BackupEvent::Made {
+                backup,
+                keep: declared.spec.backup.keep,
+            }]
+        }
         (BackupCommand::Ask, _) if row.asked.is_none() => vec![BackupEvent::Asked],
         (BackupCommand::Move { node }, Some(data)) if data.node != *node => {
             vec![
@@ -196,9 +236,8 @@ pub(super) fn decide(
             },
             Some(data),
         ) if row.asked == Some(asked) => {
-            let number = row.kept.last().map_or(1, |last| last.number + 1);
             let backup = Backup {
-                number,
+                number: row.next_number(),
                 digest,
                 size,
                 is_dump,

@@ -3,9 +3,9 @@ use super::types::*;
 use super::{Event, backups};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Accepted, Context, Decision, DiskEffect, NodeId, Properties, Stop, View};
-use crate::deployments::PROCESSES_FEATURE_LEVEL;
 use crate::deployments::apps::{self, Name};
 use crate::deployments::instances::bounded;
+use crate::deployments::{DETECTION_FEATURE_LEVEL, PROCESSES_FEATURE_LEVEL};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -53,6 +53,10 @@ impl Properties for Command {
             Command::Found { .. } | Command::Gone { .. } | Command::Await { .. } | Command::GiveUp { .. } => {
                 FEATURE_LEVEL
             }
+            Command::Backups {
+                command: BackupCommand::Import { .. },
+                ..
+            } => DETECTION_FEATURE_LEVEL,
             Command::Backups { .. } => PROCESSES_FEATURE_LEVEL,
         }
     }
@@ -101,6 +105,9 @@ pub enum Refusal {
     /// No such node.
     #[error("node {node} does not exist or does not run apps; see `onward node list`")]
     NodeNotFound { node: NodeId },
+    /// A backup or restore is in progress.
+    #[error("a backup or restore of app `{app}` is in progress; retry when it has finished")]
+    Busy { app: Name },
 }
 
 pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {

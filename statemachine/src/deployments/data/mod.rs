@@ -21,7 +21,7 @@ mod event;
 mod types;
 
 pub use backups::{
-    Backup, BackupCommand, BackupEvent, Backups, HOLDERS, Restoring, all_backups, backups, holder,
+    Backup, BackupCommand, BackupEvent, Backups, HOLDERS, Restoring, UPLOADED, all_backups, backups, holder,
 };
 pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};

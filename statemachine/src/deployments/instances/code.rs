@@ -142,10 +142,16 @@ fn same_as(lineage: Lineage, of: Option<&Name>, release: Release) -> Chosen {
             inputs: release.inputs(),
         })
     });
+    // A build that is taken over is not detected again.
+    let detection = release.spec.lineage.detection.filter(|_| taken.is_some());
     Chosen {
         reference: release.reference,
         commit: Some(release.commit),
-        lineage: Lineage { taken, ..lineage },
+        lineage: Lineage {
+            taken,
+            detection,
+            ..lineage
+        },
     }
 }
 

@@ -1,8 +1,8 @@
 use super::types::*;
-use super::{Code, Event, report, request, switch};
+use super::{Code, Event, hooks, report, request, switch};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Context, Decision, DiskEffect, NodeId, Properties, Stop, View};
-use crate::deployments::apps::{self, Name, ProcessName, SourceId};
+use crate::deployments::apps::{self, Detection, Name, ProcessName, SourceId};
 use crate::deployments::{self, builds, releases};
 use crate::log::system::FEATURE_LEVEL_OLDEST;
 use serde::{Deserialize, Serialize};
@@ -98,6 +98,14 @@ pub enum Command {
     },
     /// End a rollout that has switched, though earlier instances still have connections.
     Finish { app: Name, rollout: RolloutNumber },
+    /// A node has detected how to build and run the source of a deploy. From feature level 11 on, as the next.
+    Detect { fence: Fence, detection: Box<Detection> },
+    /// The site's post-deploy hook has run for a finished rollout.
+    ReportHook {
+        app: Name,
+        rollout: RolloutNumber,
+        failure: Option<String>,
+    },
 }
 
 impl Properties for Command {
@@ -108,6 +116,8 @@ impl Properties for Command {
             | Command::Fill { .. }
             | Command::Assign { .. }
             | Command::Add { .. }
+            | Command::Detect { .. }
+            | Command::ReportHook { .. }
             | Command::ReportUnwell { .. } => DiskEffect::Keeps,
             // Deleting an app waits until its instances have ended and are forgotten.
             Command::Advance { .. }
@@ -126,6 +136,7 @@ impl Properties for Command {
         match self {
             Command::Fill { .. } | Command::Trim { .. } => deployments::FEATURE_LEVEL,
             Command::Cancel { .. } => FEATURE_LEVEL,
+            Command::Detect { .. } | Command::ReportHook { .. } => deployments::DETECTION_FEATURE_LEVEL,
             Command::Release { .. }
             | Command::Add { .. }
             | Command::Retire { .. }
@@ -170,6 +181,8 @@ impl Needs for Command {
             | Command::Halt { .. }
             | Command::Fill { .. }
             | Command::Trim { .. }
+            | Command::Detect { .. }
+            | Command::ReportHook { .. }
             | Command::Forget { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
         }
     }
@@ -345,6 +358,12 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             node,
             instead_of,
         } => report::assign(view, app, *rollout, *node, *instead_of),
+        Command::Detect { fence, detection } => report::detected(view, fence, detection),
+        Command::ReportHook {
+            app,
+            rollout,
+            failure,
+        } => hooks::report(view, app, *rollout, failure.as_deref()),
         Command::Advance { fence, progress } => report::advance(view, fence, progress),
         Command::Fail {
             fence,

@@ -25,7 +25,7 @@
 //! For a process that never runs twice, the serving instance must stop before the next starts, and an instance on a lost
 //! node counts as gone only when it has ended there for certain.
 //!
-//! Owns the `rollouts`, `instances`, `failures`, `serving` and `private ports` tables.
+//! Owns the `rollouts`, `instances`, `failures`, `serving`, `private ports` and `post-deploy hooks` tables.
 //!
 //! Limits: [`ATTEMPTS_MAX`], [`FAILURES_KEPT_MAX`], [`ROLLOUTS_KEPT_MAX`], [`ENDED_KEPT_MAX`], [`TRAIL_MAX`],
 //! [`REASON_BYTES_MAX`].
@@ -35,6 +35,8 @@ mod code;
 mod command;
 mod condition;
 mod event;
+mod evolve;
+mod hooks;
 mod private;
 mod query;
 mod report;
@@ -48,7 +50,8 @@ pub use code::{Code, rolled_back};
 pub use command::{Command, Fence, Progress, Refusal, decide};
 pub use condition::{Condition, Trouble, conditions, needs_deploy, trouble};
 pub use event::Event;
-pub(crate) use event::evolve;
+pub(crate) use evolve::evolve;
+pub use hooks::{HookRun, last_hook_run};
 pub use private::{PRIVATE_PORTS, PrivatePorts, private_ports};
 pub use query::{
     InstanceCursor, Routing, Target, failures, instance, instances, rollout, rollouts, routing, serving,

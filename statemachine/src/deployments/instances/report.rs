@@ -7,7 +7,7 @@ use super::types::*;
 use super::wanted::{next_process, running_as};
 use super::{Event, query, switch};
 use crate::core::{Accepted, Context, Decision, Fault, NodeId, Stop, View};
-use crate::deployments::apps::Name;
+use crate::deployments::apps::{Detection, Name};
 use crate::deployments::{builds, knows_processes, releases};
 
 /// The most crashes that delay the restarts of an app with several processes, all of which wait for the one that crashes.
@@ -26,7 +26,7 @@ fn fenced(view: &dyn View, fence: &Fence) -> Result<Rollout, Stop<Refusal>> {
     stale(&fence.app, fence.rollout, &rollout)
 }
 
-fn existing(view: &dyn View, app: &Name, number: RolloutNumber) -> Result<Rollout, Stop<Refusal>> {
+pub(super) fn existing(view: &dyn View, app: &Name, number: RolloutNumber) -> Result<Rollout, Stop<Refusal>> {
     match query::rollout(view, app, number)? {
         Some(rollout) => Ok(rollout),
         None => refuse(Refusal::NotFound {
@@ -139,6 +139,26 @@ pub(super) fn advance(
         (Step::Switching, Progress::Switched) => switch::switch(view, app, number, &rollout),
         _ => out_of_place(),
     }
+}
+
+pub(super) fn detected(
+    view: &dyn View,
+    fence: &Fence,
+    detection: &Detection,
+) -> Decision<Event, Refusal, Reply> {
+    let rollout = fenced(view, fence)?;
+    if rollout.step != Step::Fetching || !matches!(rollout.kind, Kind::Deploy { spec: Some(_), .. }) {
+        return refuse(Refusal::OutOfPlace {
+            app: fence.app.clone(),
+            rollout: fence.rollout,
+            step: rollout.step,
+        });
+    }
+    Ok(Accepted::event(Event::Detected {
+        app: fence.app.clone(),
+        rollout: fence.rollout,
+        detection: Box::new(detection.clone()),
+    }))
 }
 
 pub(super) fn fail(

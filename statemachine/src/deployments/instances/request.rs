@@ -48,6 +48,11 @@ fn queue_deploy(view: &dyn View, name: &Name, app: &App, chosen: Chosen) -> Deci
         spec = derived;
     }
     spec.lineage = chosen.lineage;
+    if let Some(detection) = spec.lineage.detection.take()
+        && spec.lineage.taken.is_some()
+    {
+        spec = spec.with_detection(*detection);
+    }
     let kind = Kind::Deploy {
         reference: chosen.reference,
         spec: Some(Box::new(spec)),
@@ -83,7 +88,7 @@ fn nowhere(view: &dyn View, spec: &Spec) -> Result<Option<String>, Fault> {
         let reason = "it takes a container engine, and none has one: install Docker or Podman, or set `docker_host` in `[apps]`";
         return Ok(Some(reason.to_owned()));
     }
-    if spec.runs_processes() && lack(&|offer| !offer.processes) {
+    if spec.runs_processes() && !spec.awaits_detection() && lack(&|offer| !offer.processes) {
         let reason = "all run containers alone (`driver` in `[apps]`): give the app an `image`, a `dockerfile` or a `base_image`";
         return Ok(Some(reason.to_owned()));
     }

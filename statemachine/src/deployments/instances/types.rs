@@ -382,7 +382,14 @@ pub(super) const INSTANCES: Table<(Name, releases::Number, Ordinal), Instance> =
     Table::new(keys::INSTANCES, "instances");
 pub(super) const FAILURES: Table<(Name, u64), Failure> = Table::new(keys::FAILURES, "failures");
 pub(super) const SERVING: Table<Name, Serving> = Table::new(keys::SERVING, "serving");
-pub(crate) const TABLES: Tables = &[&ROLLOUTS, &INSTANCES, &FAILURES, &SERVING, &super::private::PORTS];
+pub(crate) const TABLES: Tables = &[
+    &ROLLOUTS,
+    &INSTANCES,
+    &FAILURES,
+    &SERVING,
+    &super::private::PORTS,
+    &super::hooks::HOOK_RUNS,
+];
 
 #[cfg(test)]
 mod tests {

@@ -64,6 +64,25 @@ pub enum RolloutEvent {
         /// Why the instance is unhealthy.
         reason: String,
     },
+    /// The language and the commands of the source were detected.
+    Detected {
+        /// The app's name.
+        app: String,
+        /// The rollout number.
+        rollout: u64,
+        /// What was detected, as lines of text.
+        summary: Vec<String>,
+    },
+    /// The site's post-deploy hook ran for a finished rollout.
+    PostDeployHookRan {
+        /// The app's name.
+        app: String,
+        /// The rollout number.
+        rollout: u64,
+        /// Why the hook failed, if it did.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason: Option<String>,
+    },
     /// The process of the instance was started.
     Started {
         /// The app's name.

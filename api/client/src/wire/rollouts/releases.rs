@@ -31,6 +31,9 @@ pub struct Release {
     pub created: u64,
     /// When the release was created.
     pub created_at: Time,
+    /// The detected language runtimes with their versions, such as `python 3.13.1`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub runtimes: Vec<String>,
 }
 
 /// An event related to a release.

@@ -105,6 +105,18 @@ impl ConvertFrom<instances::Event> for RolloutEvent {
                 instance: ordinal.0,
                 reason: reword_reason(&reason),
             },
+            Logged::Detected {
+                rollout, detection, ..
+            } => RolloutEvent::Detected {
+                app,
+                rollout: rollout.0,
+                summary: detection.summary,
+            },
+            Logged::HookRan { rollout, failure, .. } => RolloutEvent::PostDeployHookRan {
+                app,
+                rollout: rollout.0,
+                reason: failure,
+            },
             Logged::Draining { release, ordinal, .. } => RolloutEvent::Draining {
                 app,
                 release: release.0,

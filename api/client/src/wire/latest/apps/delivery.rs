@@ -3,7 +3,7 @@
 use super::spec::Route;
 use crate::wire::text;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use utoipa::ToSchema;
 
 /// Options for deploying on `git push`.
@@ -78,6 +78,12 @@ pub struct Environment {
     /// secrets are not inherited.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub build_secrets: BTreeMap<String, String>,
+    /// The number of replicas of each worker process, such as `{mail: 0}`. Default: the app's numbers.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub processes: BTreeMap<String, u32>,
+    /// The names of the app's jobs that run in the environment; `[]` for none. Default: all jobs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jobs: Option<BTreeSet<String>>,
 }
 
 /// Options for preview environments, which are created and removed automatically with each branch.

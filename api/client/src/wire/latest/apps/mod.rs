@@ -69,6 +69,10 @@ pub struct App {
     /// When the preview expires, unless its branch receives another push. Present only for previews.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Time>,
+    /// The fields of `spec` that `onward.yaml` in the app's repository sets. The next push resets them to the file's
+    /// values. Variables, secrets and replica counts are never listed, because changes to them persist.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repository_fields: Vec<String>,
 }
 
 /// Creates an app, or replaces its specification.
@@ -234,6 +238,18 @@ pub enum Event {
     JobsForgotten {
         /// The app's name.
         app: String,
+    },
+    /// An add-on of the app changed.
+    Addon {
+        /// The app's name.
+        app: String,
+        /// The type of the add-on.
+        addon: String,
+        /// What happened: `requested`, `assigned`, `ready`, `failed`, `removing` or `removed`.
+        step: String,
+        /// Why the step failed, if it did.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason: Option<String>,
     },
 }
 

@@ -164,6 +164,21 @@ pub struct Spec {
     /// apps. Default: all apps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uses: Option<BTreeSet<String>>,
+    /// Whether each deploy detects the language, runtime version, build steps and start command from the source, and
+    /// each push reads `onward.yaml`. Fields that the app sets take precedence. Default: `false`; `true` for apps that
+    /// a push or `onward app init` creates.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub detect: bool,
+    /// The subdirectory of the source that contains the app. Files outside of it are not available. Default: the root.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub directory: Option<String>,
+    /// Debian packages to install in the app's container image (maximum 64). Requires `detect`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub system_packages: BTreeSet<String>,
+    /// The add-ons to create before the app is deployed, such as `postgres` (maximum 8). Removing an entry does not
+    /// delete the add-on.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub needs: BTreeSet<String>,
 }
 
 impl Default for Spec {
@@ -209,6 +224,10 @@ impl Default for Spec {
             environments: BTreeMap::new(),
             previews: None,
             uses: None,
+            detect: false,
+            directory: None,
+            system_packages: BTreeSet::new(),
+            needs: BTreeSet::new(),
         }
     }
 }

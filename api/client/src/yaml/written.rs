@@ -4,11 +4,12 @@
 use serde_json::Value;
 
 /// Fields whose values are all strings: a map of strings, a list of strings, or a single string.
-const TEXTS: [&str; 32] = [
+const TEXTS: [&str; 33] = [
     "body",
     "build",
     "build_env",
     "description",
+    "directory",
     "env",
     "host",
     "http_path",

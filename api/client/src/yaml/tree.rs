@@ -2,6 +2,7 @@
 //!
 //! Works on the parser's events rather than through serde, which would lose the spelling of scalars.
 
+use super::Error;
 use super::written::is_text;
 use granit_parser::{Event, Parser, ScalarStyle, ScanError, Tag};
 use serde_json::{Map, Value};
@@ -12,13 +13,6 @@ const DEPTH_MAX: usize = 128;
 /// How much aliases may add to the size of a file's values.
 const EXPANSION_MAX: usize = 256 << 20;
 
-/// An invalid document.
-pub(super) struct Error {
-    /// Counted from 1.
-    pub(super) document: usize,
-    pub(super) message: String,
-}
-
 /// The documents of `text`. An empty document is `null`.
 pub(super) fn documents(text: &str) -> Result<Vec<Value>, Error> {
     let mut values = Vec::new();
@@ -26,7 +20,10 @@ pub(super) fn documents(text: &str) -> Result<Vec<Value>, Error> {
     let mut budget = EXPANSION_MAX + text.len() * size_of::<Value>();
     for event in Parser::new_from_str(text) {
         let document = values.len() + 1;
-        let invalid = |message| Error { document, message };
+        let invalid = |message| Error {
+            document: Some(document),
+            message,
+        };
         let (event, _) = event.map_err(|error| invalid(syntax_error(&error)))?;
         if let Event::DocumentEnd { .. } = event {
             let value = tree.value(0, &Field::default(), &mut budget);
@@ -323,24 +320,5 @@ mod tests {
             text += &format!("- &a{} [*a{level}, *a{level}]\n", level + 1);
         }
         assert!(read(&text).unwrap_err().contains("aliases expand"));
-    }
-
-    /// `export` must write what `apply` reads back.
-    #[test]
-    fn written_strings_are_read_back_unchanged() {
-        let parts = [
-            "", " ", "\n", "\r", "\t", "a", "0", "1", "0x", "0b", "e", ".", "-", "+", ":", "#", "'", "\"",
-            "~", "---", "true", "\0", "\u{85}", "\u{2028}", "\u{feff}",
-        ];
-        for first in parts {
-            for second in parts {
-                for third in parts {
-                    let text = [first, second, third].concat();
-                    let value = json!({"a": [text, {"b": text}], "c": {&text: 1}, "d": text});
-                    let written = crate::shell::yaml(&value).unwrap();
-                    assert_eq!(read(&written), Ok(value), "{written}");
-                }
-            }
-        }
     }
 }

@@ -1,0 +1,23 @@
+//! Add-ons, for clients.
+
+use crate::endpoints::{ADDON_ADD, ADDON_LIST, ADDON_REMOVE};
+use crate::transport::{Answer, Client, Done};
+use crate::wire::addons::Addons;
+
+impl Client {
+    /// Lists the add-ons of one app, or of all apps.
+    pub async fn addon_list(&self, app: Option<&str>) -> Answer<Addons> {
+        self.read(ADDON_LIST.call().maybe("app", app)).await
+    }
+
+    /// Requests an add-on for an app, or repairs an existing one.
+    pub async fn addon_add(&self, app: &str, addon: &str) -> Done {
+        self.call(ADDON_ADD.with(&[&app, &addon])?).await
+    }
+
+    /// Deletes an add-on with its data and backups. With `abandon`, the add-on's server is not contacted.
+    pub async fn addon_remove(&self, app: &str, addon: &str, abandon: bool) -> Done {
+        let call = ADDON_REMOVE.with(&[&app, &addon])?.maybe("confirm", Some(app));
+        self.call(call.maybe("abandon", abandon.then_some("true"))).await
+    }
+}

@@ -1,0 +1,50 @@
+//! Add-ons: the databases and other services of apps.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A list of add-ons.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct Addons {
+    /// The add-ons, ordered by app and name.
+    pub addons: Vec<Addon>,
+}
+
+/// A database or other service that belongs to one app.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct Addon {
+    /// The app that owns the add-on. An add-on outlives its app, unless the app is a preview.
+    pub app: String,
+    /// The type of service, such as `postgres`.
+    pub addon: String,
+    /// The lifecycle state.
+    pub state: AddonState,
+    /// Why the last attempt to create, repair or remove the add-on failed, if it did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
+    /// The app that runs the add-on's server and holds its backups. For an external server, this app only takes
+    /// backups and runs client commands. Omitted until that app exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service_app: Option<String>,
+    /// The name of the add-on's database and user. Omitted until a server has been chosen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database: Option<String>,
+    /// Whether the add-on is on a server that the site provides, instead of one that Onward runs.
+    pub external: bool,
+    /// The names of the environment variables that the app receives.
+    pub variables: Vec<String>,
+}
+
+/// The lifecycle state of an add-on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum AddonState {
+    /// The add-on is being created or repaired.
+    Creating,
+    /// The app can use the add-on.
+    Ready,
+    /// The add-on and its data are being deleted.
+    Removing,
+}

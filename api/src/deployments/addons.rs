@@ -1,0 +1,141 @@
+//! `/v1/addons` and `/v1/apps/{app}/addons`: the databases and other services of apps.
+
+use crate::convert::ConvertFrom;
+use crate::server::access::Kind;
+use crate::server::answer::Answer;
+use crate::server::app::App;
+use crate::server::endpoints::endpoints;
+use crate::server::params::query;
+use crate::server::problem::{QUERY_INVALID, codes};
+use crate::server::request::{Call, Fresh, Params, Path};
+use crate::wire::addons::{Addon, AddonState, Addons};
+use crate::wire::latest::apps::Event;
+use onward_statemachine::deployments::addons::{self, Id, State};
+use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::{Command, Fault, View};
+
+codes!(addons::Refusal {
+    Name => 400 "addon_name",
+    AppNotFound => 404 "addon_app_not_found",
+    NotFound => 404 "addon_not_found",
+    NoKey => 409 "addon_no_key",
+    TooMany => 409 "addon_too_many",
+    Nested => 409 "addon_nested",
+    Removing => 409 "addon_removing",
+    Required => 409 "addon_required",
+    Stale => 409 "addon_stale",
+});
+
+endpoints! {
+    tag "deployments";
+    /// List add-ons
+    ADDON_LIST => list, Some(Read, App), query<ListAddons>, answer<Addons>;
+    /// Create an add-on for an app, or repair it
+    ADDON_ADD => add, Named(Write, App), writes, done;
+    /// Delete an add-on with its data and backups
+    ADDON_REMOVE => remove, Named(Write, App), writes, query<RemoveAddon>, done;
+}
+
+query! {
+    ListAddons {
+        /// List only the add-ons of this app.
+        app: Option<String>,
+        fresh: Fresh,
+    }
+}
+
+query! {
+    RemoveAddon {
+        /// The app's name again, to confirm that the add-on's data is deleted. Required.
+        confirm: Option<String>,
+        /// Remove the add-on without contacting its external server, which keeps the database.
+        abandon: Option<bool>,
+    }
+}
+
+async fn list(app: App, Params(ListAddons { app: only, fresh }): Params<ListAddons>) -> Answer {
+    let found = app.read(fresh, |view| {
+        let mut rows = match only {
+            Some(name) => addons::of_app(view, &Name(name))?,
+            None => addons::list(view)?,
+        };
+        rows.retain(|(id, _)| view.may_read(Kind::App, id.app.0.as_bytes()));
+        let addons = rows.into_iter().map(|(id, row)| wire_addon(view, id, row));
+        Ok(Addons {
+            addons: addons.collect::<Result<_, _>>()?,
+        })
+    });
+    found.await?.answer()
+}
+
+fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Fault> {
+    let service = row.service.as_ref();
+    let service_app = match service {
+        Some(service) => apps::get(view, &service.app)?.map(|_| service.app.0.clone()),
+        None => None,
+    };
+    Ok(Addon {
+        app: id.app.0,
+        addon: id.kind,
+        state: match row.state {
+            State::Creating => AddonState::Creating,
+            State::Ready { .. } => AddonState::Ready,
+            State::Removing { .. } => AddonState::Removing,
+        },
+        database: service.map(|service| service.database.clone()),
+        external: service.is_some_and(addons::Service::is_external),
+        service_app,
+        failure: row.failure,
+        variables: row.variables,
+    })
+}
+
+async fn add(app: App, Path((name, kind)): Path<(String, String)>, call: Call) -> Answer {
+    let id = Id {
+        app: Name(name),
+        kind,
+    };
+    app.propose(call, Command::Addons(addons::Command::Add { id }))
+        .await?
+        .answer()
+}
+
+async fn remove(
+    app: App,
+    Path((name, kind)): Path<(String, String)>,
+    call: Call,
+    Params(RemoveAddon { confirm, abandon }): Params<RemoveAddon>,
+) -> Answer {
+    if confirm.as_ref() != Some(&name) {
+        return Err(QUERY_INVALID
+            .because("removing an add-on deletes its data; set the `confirm` parameter to the app's name"));
+    }
+    let command = addons::Command::Remove {
+        id: Id {
+            app: Name(name),
+            kind,
+        },
+        abandon: abandon.unwrap_or(false),
+    };
+    app.propose(call, Command::Addons(command)).await?.answer()
+}
+
+impl ConvertFrom<addons::Event> for Event {
+    fn convert_from(event: addons::Event) -> Self {
+        let Id { app, kind } = event.id().clone();
+        let (step, reason) = match event {
+            addons::Event::Requested { .. } => ("requested", None),
+            addons::Event::Assigned { .. } => ("assigned", None),
+            addons::Event::Ready { .. } => ("ready", None),
+            addons::Event::Failed { reason, .. } => ("failed", Some(reason)),
+            addons::Event::Removing { .. } => ("removing", None),
+            addons::Event::Removed { .. } => ("removed", None),
+        };
+        Event::Addon {
+            app: app.0,
+            addon: kind,
+            step: step.to_owned(),
+            reason,
+        }
+    }
+}

@@ -1,0 +1,339 @@
+//! Merges the `onward.yaml` of a pushed commit into the declaration of its app.
+//!
+//! The merge is three-way: the declaration, the file that was applied last, and the new file. A field that the file sets wins,
+//! and one that it stops setting returns to its default. Variables, secrets and replica counts are different: once somebody has
+//! changed one outside of the file, the file no longer affects it.
+
+use crate::convert::{Convert, ConvertFrom};
+use crate::wire::Invalid;
+use crate::wire::latest::apps::Spec;
+use onward_api_client::yaml;
+use onward_statemachine::deployments::apps::{self, Name};
+use serde_json::{Map, Value};
+use std::collections::BTreeSet;
+
+type Fields = Map<String, Value>;
+
+/// Maps of variables. In each pair, a variable is either plain or a secret.
+const VARIABLES: [[&str; 2]; 2] = [["env", "secrets"], ["build_env", "build_secrets"]];
+const COUNTS: [&str; 2] = ["replicas", "every_node"];
+/// Objects whose fields are merged one by one. Others, such as `health`, are replaced as a whole.
+const NESTED: [&str; 4] = ["processes", "environments", "previews", "push"];
+/// The push determines where the code comes from.
+const SOURCES: [&str; 3] = ["source", "image", "archive"];
+
+/// The fields that the next push resets.
+pub(super) fn owned_fields(spec: &apps::Spec) -> Vec<String> {
+    let mut fields = Vec::new();
+    if spec.detect {
+        collect_owned(&last_applied(spec), "", &mut fields);
+    }
+    fields
+}
+
+fn collect_owned(file: &Fields, prefix: &str, owned: &mut Vec<String>) {
+    for (name, value) in file {
+        let path = format!("{prefix}{name}");
+        match (rule(prefix, name), value) {
+            (Rule::Nested, Value::Object(inner)) => collect_owned(inner, &format!("{path}."), owned),
+            (Rule::Variables | Rule::Count, _) => {}
+            _ => owned.push(path),
+        }
+    }
+}
+
+fn last_applied(spec: &apps::Spec) -> Fields {
+    let json = spec.repository_manifest.as_deref().unwrap_or("{}");
+    serde_json::from_str(json).unwrap_or_default()
+}
+
+/// The declaration after a push whose commit has `text` as its `onward.yaml`, and the warnings about the file.
+pub(crate) fn merge(
+    app: &Name,
+    stored: &apps::Spec,
+    text: Option<&str>,
+) -> Result<(apps::Spec, Vec<String>), String> {
+    let mut warnings = Vec::new();
+    let file = match text {
+        Some(text) => select(app, text, &mut warnings)?,
+        None => Fields::new(),
+    };
+    let last = last_applied(stored);
+    if file.is_empty() && last.is_empty() {
+        return Ok((stored.clone(), warnings));
+    }
+    let mut fields = fields_of(&Spec::convert_from(stored.clone()));
+    merge_fields(&mut fields, &last, &file, "");
+    // Without it, no later push would be read.
+    fields.insert(
+        "detect".to_owned(),
+        file.get("detect").cloned().unwrap_or(true.into()),
+    );
+    let merged: Spec = yaml::read(&Value::Object(fields))?;
+    let mut merged: apps::Spec = merged
+        .try_convert()
+        .map_err(|invalid: Invalid| invalid.to_string())?;
+    merged.repository_manifest = Some(Value::Object(file).to_string());
+    Ok((merged, warnings))
+}
+
+fn fields_of(spec: &Spec) -> Fields {
+    match serde_json::to_value(spec) {
+        Ok(Value::Object(fields)) => fields,
+        _ => unreachable!("a declaration is a JSON object"),
+    }
+}
+
+/// The `spec` of the app's document, without its source.
+fn select(app: &Name, text: &str, warnings: &mut Vec<String>) -> Result<Fields, String> {
+    let documents = yaml::documents(text).map_err(|error| error.to_string())?;
+    if documents.iter().any(|document| !document["kind"].is_string()) {
+        return Err(format!(
+            "expected a manifest that begins with `kind: app`, `name: {app}` and `spec:`; `onward app init` writes one"
+        ));
+    }
+    let count = documents.len();
+    let mut own = documents
+        .into_iter()
+        .filter(|document| document["kind"] == "app" && document["name"] == *app.0);
+    let Some(Value::Object(mut document)) = own.next() else {
+        if count > 0 {
+            warnings.push(format!(
+                "the file is ignored, because it has no document with `kind: app` and `name: {app}`"
+            ));
+        }
+        return Ok(Fields::new());
+    };
+    if own.next().is_some() {
+        return Err(format!("app `{app}` is declared more than once"));
+    }
+    if count > 1 {
+        warnings.push(format!(
+            "only the document of app `{app}` is applied; use `onward apply` for the others"
+        ));
+    }
+    if let Some(field) = document
+        .keys()
+        .find(|field| !["kind", "name", "spec"].contains(&field.as_str()))
+    {
+        return Err(format!(
+            "unknown field `{field}`; the app's fields belong under `spec`"
+        ));
+    }
+    let mut file = match document.remove("spec") {
+        Some(Value::Object(fields)) => fields,
+        None | Some(Value::Null) => Fields::new(),
+        Some(_) => return Err("`spec` must be a map of fields".to_owned()),
+    };
+    for field in SOURCES {
+        if file.remove(field).is_some() {
+            warnings.push(format!(
+                "`{field}` is ignored, because the push provides the source"
+            ));
+        }
+    }
+    file.retain(|_, value| !value.is_null());
+    yaml::read::<Spec>(&Value::Object(file.clone()))?;
+    stringify_variables(&mut file, "");
+    Ok(file)
+}
+
+/// The stored declaration has `PORT: 80` as text, and the merge compares the two.
+fn stringify_variables(fields: &mut Fields, prefix: &str) {
+    for (name, value) in fields {
+        match (rule(prefix, name), value) {
+            (Rule::Nested, Value::Object(inner)) => stringify_variables(inner, &format!("{prefix}{name}.")),
+            (Rule::Variables, Value::Object(variables)) => {
+                for value in variables
+                    .values_mut()
+                    .filter(|value| value.is_number() || value.is_boolean())
+                {
+                    *value = value.to_string().into();
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Rule {
+    FileWins,
+    Nested,
+    Variables,
+    Count,
+}
+
+/// The rule for a field of the object at `prefix`, which is empty or ends with a dot.
+fn rule(prefix: &str, name: &str) -> Rule {
+    match Vec::from_iter(prefix.split_terminator('.'))[..] {
+        ["processes" | "environments"] => Rule::Nested,
+        ["environments", _] if name == "processes" => Rule::Nested,
+        ["environments", _, "processes"] => Rule::Count,
+        [] if NESTED.contains(&name) => Rule::Nested,
+        _ if VARIABLES.as_flattened().contains(&name) => Rule::Variables,
+        _ if COUNTS.contains(&name) => Rule::Count,
+        _ => Rule::FileWins,
+    }
+}
+
+fn object(fields: &Fields, name: &str) -> Fields {
+    fields
+        .get(name)
+        .and_then(Value::as_object)
+        .cloned()
+        .unwrap_or_default()
+}
+
+fn put(fields: &mut Fields, name: &str, value: Option<Value>) {
+    match value {
+        Some(value) => fields.insert(name.to_owned(), value),
+        None => fields.remove(name),
+    };
+}
+
+fn merge_fields(current: &mut Fields, last: &Fields, file: &Fields, prefix: &str) {
+    let names = BTreeSet::from_iter(last.keys().chain(file.keys()));
+    let is_scaled = COUNTS
+        .iter()
+        .any(|name| count(current, prefix, name) != count(last, prefix, name));
+    for &name in &names {
+        let wanted = file.get(name).cloned();
+        match rule(prefix, name) {
+            Rule::FileWins => put(current, name, wanted),
+            Rule::Count if COUNTS.contains(&name.as_str()) && !is_scaled => put(current, name, wanted),
+            Rule::Count if !COUNTS.contains(&name.as_str()) && current.get(name) == last.get(name) => {
+                put(current, name, wanted)
+            }
+            Rule::Count | Rule::Variables => {}
+            // A process or an environment that the file drops is gone, even if it was scaled.
+            Rule::Nested if wanted.is_none() && !prefix.is_empty() => put(current, name, None),
+            Rule::Nested => {
+                let mut inner = object(current, name);
+                merge_fields(
+                    &mut inner,
+                    &object(last, name),
+                    &object(file, name),
+                    &format!("{prefix}{name}."),
+                );
+                put(
+                    current,
+                    name,
+                    (wanted.is_some() || !inner.is_empty()).then_some(inner.into()),
+                );
+            }
+        }
+    }
+    for pair in VARIABLES {
+        let is_used =
+            |map: &&str| rule(prefix, map) == Rule::Variables && names.iter().any(|name| name == map);
+        if pair.iter().any(is_used) {
+            merge_variables(current, last, file, pair);
+        }
+    }
+}
+
+/// A count as the stored declaration has it, which omits defaults. An environment has no default of its own.
+fn count<'a>(fields: &'a Fields, prefix: &str, name: &str) -> Option<&'a Value> {
+    let is_default = |value: &Value| *value == false || (*value == 1 && !prefix.starts_with("environments."));
+    fields.get(name).filter(|value| !is_default(value))
+}
+
+fn merge_variables(current: &mut Fields, last: &Fields, file: &Fields, pair: [&str; 2]) {
+    let [mut merged, last, file] = [&*current, last, file].map(|fields| pair.map(|map| object(fields, map)));
+    let value = |maps: &[Fields; 2], name: &str| [maps[0].get(name).cloned(), maps[1].get(name).cloned()];
+    for name in BTreeSet::from_iter(last.iter().chain(&file).flat_map(Map::keys)) {
+        if value(&merged, name) == value(&last, name) {
+            for (map, wanted) in merged.iter_mut().zip(value(&file, name)) {
+                put(map, name, wanted);
+            }
+        }
+    }
+    for (map, variables) in pair.into_iter().zip(merged) {
+        current.insert(map.to_owned(), variables.into());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use onward_statemachine::deployments::apps::{EnvValue, ProcessName, Source};
+
+    fn push(stored: &apps::Spec, spec: &str) -> apps::Spec {
+        let text = format!("kind: app\nname: shop\nspec: {spec}\n");
+        merge(&Name("shop".to_owned()), stored, Some(&text))
+            .expect("a valid file")
+            .0
+    }
+
+    fn created() -> apps::Spec {
+        apps::Spec {
+            detect: true,
+            ..apps::Spec::of(Source::of_pushes(&Name("shop".to_owned()), "main"))
+        }
+    }
+
+    fn plain(text: &str) -> EnvValue {
+        EnvValue::Plain(text.to_owned())
+    }
+
+    #[test]
+    fn the_file_wins_and_fields_that_it_drops_are_reset() {
+        let mut spec = push(
+            &created(),
+            "{run: a, before: migrate, processes: {mail: {run: m}}}",
+        );
+        assert_eq!(owned_fields(&spec), ["before", "processes.mail.run", "run"]);
+        spec.run = "changed".to_owned();
+        spec.log_requests = true;
+        let spec = push(&spec, "{run: a}");
+        assert_eq!(
+            (spec.run.as_str(), &spec.before, spec.workers.len()),
+            ("a", &None, 0)
+        );
+        assert!(spec.log_requests && spec.detect);
+    }
+
+    #[test]
+    fn changed_variables_and_counts_survive_and_the_others_follow_the_file() {
+        let mut spec = push(
+            &created(),
+            "{replicas: 2, env: {A: 1, B: b, C: c, D: d}, processes: {mail: {run: m, replicas: 1}, sms: {run: s}}}",
+        );
+        spec.env.insert("B".to_owned(), EnvValue::Secret("b".to_owned()));
+        spec.env.remove("C");
+        spec.env.insert("OWN".to_owned(), plain("own"));
+        spec.replicas = 1;
+        let sms = ProcessName("sms".to_owned());
+        spec.workers.entry(sms.clone()).or_default().replicas = 0;
+        let spec = push(
+            &spec,
+            "{replicas: 3, env: {A: 2, B: x, C: x}, processes: {mail: {run: m, replicas: 4}, sms: {run: t, replicas: 2}}}",
+        );
+        let expected = [
+            ("A", plain("2")),
+            ("B", EnvValue::Secret("b".to_owned())),
+            ("OWN", plain("own")),
+        ];
+        assert_eq!(
+            spec.env,
+            expected.map(|(name, value)| (name.to_owned(), value)).into()
+        );
+        assert_eq!(spec.replicas, 1);
+        assert_eq!(spec.workers[&ProcessName("mail".to_owned())].replicas, 4);
+        assert_eq!(
+            (spec.workers[&sms].replicas, spec.workers[&sms].run.as_str()),
+            (0, "t")
+        );
+    }
+
+    #[test]
+    fn other_documents_and_sources_are_ignored_with_a_warning() {
+        let text = "kind: app\nname: other\nspec: {run: x}\n---\nkind: app\nname: shop\nspec: {image: evil, run: y}\n";
+        let (spec, warnings) = merge(&Name("shop".to_owned()), &created(), Some(text)).expect("a valid file");
+        assert_eq!(
+            (spec.source, spec.run.as_str(), warnings.len()),
+            (created().source, "y", 2)
+        );
+    }
+}

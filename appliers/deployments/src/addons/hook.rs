@@ -1,0 +1,149 @@
+//! Finds the hook of an add-on: the site's own, or a built-in one.
+
+use crate::config::Apps;
+use onward_runner_host::hooks::Hook;
+use onward_statemachine::deployments::apps::is_variable_name;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::PathBuf;
+
+/// The subdirectory of `apps.hooks_dir` for add-on hooks.
+const DIRECTORY: &str = "addons";
+const VARIABLES_MAX: usize = 32;
+/// All secrets share one size limit, so one add-on must not take much of it.
+const OUTPUT_BYTES_MAX: usize = 8 << 10;
+
+struct BuiltIn {
+    kind: &'static str,
+    script: &'static str,
+    image: &'static str,
+}
+
+const BUILT_IN: [BuiltIn; 5] = [
+    BuiltIn {
+        kind: "postgres",
+        script: include_str!("../../hooks/postgres"),
+        image: "postgres:17",
+    },
+    BuiltIn {
+        kind: "mariadb",
+        script: include_str!("../../hooks/mariadb"),
+        image: "mariadb:11",
+    },
+    BuiltIn {
+        kind: "redis",
+        script: include_str!("../../hooks/redis"),
+        image: "valkey/valkey:8",
+    },
+    BuiltIn {
+        kind: "mongodb",
+        script: include_str!("../../hooks/mongodb"),
+        image: "mongo:8",
+    },
+    BuiltIn {
+        kind: "mail",
+        script: include_str!("../../hooks/mail"),
+        image: "axllent/mailpit",
+    },
+];
+
+/// Whether add-ons of a kind have anything to back up.
+pub(super) fn has_data(kind: &str) -> bool {
+    kind != "mail"
+}
+
+pub(super) fn default_image(kind: &str) -> Option<&'static str> {
+    BUILT_IN
+        .iter()
+        .find(|hook| hook.kind == kind)
+        .map(|hook| hook.image)
+}
+
+pub(super) enum AddonHook {
+    BuiltIn(&'static str),
+    Site(PathBuf),
+}
+
+impl AddonHook {
+    pub(super) fn find(config: &Apps, kind: &str) -> Result<Self, String> {
+        let directory = config.hook(DIRECTORY);
+        if directory.join(kind).is_file() {
+            return Ok(AddonHook::Site(directory.join(kind)));
+        }
+        if let Some(hook) = BUILT_IN.iter().find(|hook| hook.kind == kind) {
+            return Ok(AddonHook::BuiltIn(hook.script));
+        }
+        let mut kinds = BTreeSet::from(BUILT_IN.map(|hook| hook.kind.to_owned()));
+        let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+        kinds.extend(entries.filter_map(|entry| entry.file_name().into_string().ok()));
+        Err(format!(
+            "unknown add-on `{kind}`; available add-ons: {}",
+            Vec::from_iter(kinds).join(", ")
+        ))
+    }
+
+    pub(super) fn command(&self, verb: &str) -> Hook {
+        match self {
+            AddonHook::BuiltIn(script) => Hook::new("/bin/sh").args(&["-c", script, "hook", verb]),
+            AddonHook::Site(path) => Hook::new(path).args(&[verb]),
+        }
+    }
+
+    /// The source of a service app: a tar archive with the hook as `hook`.
+    pub(super) fn archive(&self) -> io::Result<tempfile::NamedTempFile> {
+        let program = match self {
+            AddonHook::BuiltIn(script) => script.as_bytes().to_vec(),
+            AddonHook::Site(path) => std::fs::read(path)?,
+        };
+        let mut header = tar::Header::new_gnu();
+        header.set_size(program.len() as u64);
+        header.set_mode(0o755);
+        let mut archive = tar::Builder::new(tempfile::NamedTempFile::new()?);
+        archive.append_data(&mut header, "hook", &program[..])?;
+        archive.into_inner()
+    }
+}
+
+/// Parses the output of `ensure`. Errors do not quote it, because it contains the password.
+pub(super) fn parse_variables(output: &str) -> Result<BTreeMap<String, String>, String> {
+    let mut variables = BTreeMap::new();
+    for (line, number) in output
+        .lines()
+        .zip(1..)
+        .filter(|(line, _)| !line.trim().is_empty())
+    {
+        match line.split_once('=') {
+            Some((name, value)) if is_variable_name(name) && !value.contains('\0') => {
+                variables.insert(name.to_owned(), value.to_owned());
+            }
+            _ => {
+                return Err(format!(
+                    "line {number} of the hook's output is not NAME=VALUE with a valid variable name; print messages to standard error"
+                ));
+            }
+        }
+    }
+    if !(1..=VARIABLES_MAX).contains(&variables.len()) || output.len() > OUTPUT_BYTES_MAX {
+        return Err(format!(
+            "the hook printed {} variables in {} bytes (expected 1 to {VARIABLES_MAX} variables, maximum {OUTPUT_BYTES_MAX} bytes)",
+            variables.len(),
+            output.len()
+        ));
+    }
+    Ok(variables)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_variables_are_accepted_and_errors_do_not_quote_them() {
+        let parsed = parse_variables("URL=x://a:b@c/?d=e\r\n\nEMPTY=\n").expect("two variables");
+        assert_eq!(Vec::from_iter(parsed.values()), ["", "x://a:b@c/?d=e"]);
+        for output in ["", "created sesame\nA=1", "PORT=sesame", "lower=sesame"] {
+            let error = parse_variables(output).expect_err(output);
+            assert!(!error.contains("sesame"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,376 @@
+//! Carries out the planned tasks. Each ends with one atomic command, and is safe to repeat.
+
+use super::hook::{AddonHook, default_image, parse_variables};
+use super::plan::{Action, Task};
+use super::service::{declaration, new_service, random_hex};
+use super::variables::Credentials;
+use crate::config::Apps;
+use onward_node::applier::Pass;
+use onward_node::{AppCommand, CallError, CommandEvent, Files, Live, Secrets, Within};
+use onward_runner::Runner;
+use onward_runner_host::data::Store;
+use onward_runner_host::hooks::{OUTPUT_BYTES_MAX, TIMEOUT};
+use onward_runner_host::logs::with_tail;
+use onward_runner_host::processes::exit;
+use onward_statemachine::deployments::addons::{self, Addon, Report, Service};
+use onward_statemachine::deployments::{apps, data, instances, nodes};
+use onward_statemachine::{Command, Outcome, Revision, files, secrets};
+use std::sync::Arc;
+use std::time::Duration;
+
+const PASSWORD_DIGITS: usize = 48;
+/// The range of the delay after a failure, which grows with the age of the request.
+const BACKOFF_MS_MIN: u64 = 2_000;
+const BACKOFF_MS_MAX: u64 = 60_000;
+
+pub(crate) struct Operations {
+    pub(crate) config: Live<Apps>,
+    pub(crate) runner: Arc<Runner>,
+    pub(crate) files: Arc<dyn Files>,
+    pub(crate) store: Store,
+}
+
+/// A task with the add-on's row at the time that it began.
+struct Operation<'a> {
+    node: &'a Operations,
+    pass: &'a Pass,
+    task: &'a Task,
+    row: Addon,
+}
+
+impl Operations {
+    pub(super) async fn perform(self: Arc<Self>, pass: Pass, task: Task) -> Result<(), CallError> {
+        if task.action == Action::Request {
+            return propose(&pass, Command::Addons(addons::Command::Add { id: task.id })).await;
+        }
+        let Some(row) = pass.read(|view| addons::get(view, &task.id)) else {
+            return Ok(());
+        };
+        let operation = Operation {
+            node: &self,
+            pass: &pass,
+            task: &task,
+            row,
+        };
+        match operation.commands().await {
+            Ok(commands) => propose(&pass, Command::Batch(commands)).await,
+            Err(reason) => {
+                if operation.row.failure.as_ref() != Some(&reason) {
+                    propose(&pass, operation.report(Report::Failed { reason })).await?;
+                }
+                let age_ms = pass.now().since(operation.row.requested_at);
+                tokio::time::sleep(Duration::from_millis(
+                    (age_ms / 4).clamp(BACKOFF_MS_MIN, BACKOFF_MS_MAX),
+                ))
+                .await;
+                Ok(())
+            }
+        }
+    }
+}
+
+/// A refusal is an error, so that the task is not repeated without a delay.
+async fn propose(pass: &Pass, command: Command) -> Result<(), CallError> {
+    match pass.propose(command).await? {
+        Outcome::Accepted { .. } => Ok(()),
+        Outcome::Refused { refusal, .. } => Err(CallError::transient(refusal)),
+    }
+}
+
+impl Operation<'_> {
+    /// Does the task's work, and returns the commands that record it, or the reason to show to the app's developers.
+    async fn commands(&self) -> Result<Vec<Command>, String> {
+        let id = self.task.id.clone();
+        let give_up = |app: &apps::Name| Command::AppData(data::Command::GiveUp { app: app.clone() });
+        Ok(match (&self.task.action, &self.row.service) {
+            (Action::Remove, _) => vec![Command::Addons(addons::Command::Remove { id, abandon: false })],
+            (Action::Assign, _) => self.assign().await?,
+            (Action::Forget, None) => vec![self.report(Report::Removed)],
+            (Action::Forget, Some(service)) => {
+                let mut commands = vec![
+                    self.report(Report::Removed),
+                    Command::Secrets(secrets::Command::Discard {
+                        name: service.secret(),
+                    }),
+                ];
+                if self.pass.read(|view| data::get(view, &service.app)).is_some() {
+                    commands.push(give_up(&service.app));
+                }
+                commands
+            }
+            (Action::ResetPassword, Some(service)) => {
+                let mut commands = self.store_secret(service, &new_credentials())?;
+                commands.push(Command::Addons(addons::Command::Add { id }));
+                commands
+            }
+            (Action::DeployService, Some(service)) => self.deploy(service).await?,
+            (Action::ReportFailure(reason), _) => vec![self.report(Report::Failed {
+                reason: format!("its service app did not start: {reason}"),
+            })],
+            (Action::Ensure(instance), Some(service)) => self.ensure(service, *instance).await?,
+            (Action::ReleaseService, Some(service)) => vec![give_up(&service.app)],
+            (Action::Drop, Some(service)) => {
+                // Dropping a database must work even if its password was lost.
+                let credentials = self.credentials(service).unwrap_or_else(|_| new_credentials());
+                self.run_external("remove", service, &credentials).await?;
+                vec![self.report(Report::Dropped)]
+            }
+            (Action::DeleteService, Some(service)) => vec![Command::Apps(apps::Command::Delete {
+                name: service.app.clone(),
+                expect: None,
+            })],
+            (Action::DeleteData, Some(service)) => {
+                let (store, app) = (self.node.store.clone(), service.app.clone());
+                let removed = tokio::task::spawn_blocking(move || store.remove(&app)).await;
+                let removed = removed.unwrap_or_else(|error| Err(std::io::Error::other(error)));
+                removed.map_err(|error| format!("cannot delete the data directory: {error}"))?;
+                vec![give_up(&service.app)]
+            }
+            (action, _) => {
+                return Err(format!(
+                    "internal error: {action:?} does not apply to this add-on"
+                ));
+            }
+        })
+    }
+
+    fn report(&self, report: Report) -> Command {
+        Command::Addons(addons::Command::Report {
+            id: self.task.id.clone(),
+            requested: self.task.requested,
+            report,
+        })
+    }
+
+    fn hook(&self) -> Result<AddonHook, String> {
+        AddonHook::find(&self.node.config.get(), &self.task.id.kind)
+    }
+
+    fn secrets(&self) -> Result<&dyn Secrets, String> {
+        let secrets = self.pass.context.secrets.as_deref();
+        secrets.ok_or_else(|| {
+            "this server has no keys to encrypt the add-on's password; run `onward secure`".to_owned()
+        })
+    }
+
+    fn credentials(&self, service: &Service) -> Result<Credentials, String> {
+        let secret = self.secrets()?.own(&service.secret());
+        secret
+            .and_then(|secret| Credentials::parse(&secret))
+            .map_err(|error| error.to_string())
+    }
+
+    fn store_secret(&self, service: &Service, credentials: &Credentials) -> Result<Vec<Command>, String> {
+        let name = service.secret();
+        let json = serde_json::to_vec(credentials).expect("credentials contain only text");
+        let keep = self
+            .secrets()?
+            .keep(&name, &json)
+            .map_err(|error| error.to_string())?;
+        Ok(vec![
+            Command::Secrets(secrets::Command::Discard { name }),
+            Command::Secrets(keep),
+        ])
+    }
+
+    async fn assign(&self) -> Result<Vec<Command>, String> {
+        let kind = &self.task.id.kind;
+        let hook = self.hook()?;
+        let server_secret = self.node.config.get().addon_servers.get(kind).cloned();
+        match &server_secret {
+            None => drop(self.image(&hook).await?),
+            Some(name) if self.pass.read(|view| secrets::get(view, name)).is_none() => {
+                return Err(format!(
+                    "secret `{name}`, which `apps.addon_servers` names, does not exist; store the server's administrator URL with `onward secret put {name}`"
+                ));
+            }
+            Some(_) => {}
+        }
+        let service = new_service(&self.task.id, server_secret);
+        let mut commands = self.store_secret(&service, &new_credentials())?;
+        commands.push(self.report(Report::Assigned(service)));
+        Ok(commands)
+    }
+
+    /// The image of a service app; `None` if the programs are installed.
+    async fn image(&self, hook: &AddonHook) -> Result<Option<String>, String> {
+        let kind = &self.task.id.kind;
+        if let Some(image) = self.node.config.get().addon_images.get(kind) {
+            return Ok(Some(image.clone()));
+        }
+        let profiles = self.pass.read(|view| nodes::places(view));
+        let offers = Vec::from_iter(profiles.values().filter_map(|profile| profile.offer));
+        let installed = if offers.is_empty() || offers.iter().any(|offer| offer.processes) {
+            hook.command("check").run().await
+        } else {
+            Err("all nodes run only containers, and `apps.addon_images` names no image".to_owned())
+        };
+        match (installed, default_image(kind)) {
+            (Ok(()), _) => Ok(None),
+            (Err(_), Some(image)) if offers.iter().any(|offer| offer.containers) => {
+                Ok(Some(image.to_owned()))
+            }
+            (Err(why), _) => Err(format!(
+                "`apps.addon_servers` names no `{kind}` server, and Onward cannot run one: {}",
+                last_line(&why)
+            )),
+        }
+    }
+
+    async fn deploy(&self, service: &Service) -> Result<Vec<Command>, String> {
+        let hook = self.hook()?;
+        let image = match self.image(&hook).await {
+            // The client programs may be installed without the server's.
+            Err(_) if service.is_external() => None,
+            image => image?,
+        };
+        let archive = hook
+            .archive()
+            .map_err(|error| format!("cannot package the hook: {error}"))?;
+        let added = self.node.files.add(archive.path()).await;
+        let (digest, size) = added.map_err(|error| format!("cannot store the hook: {error}"))?;
+        let name = service.app.clone();
+        let mut spec = declaration(&self.task.id.kind, service, digest, image);
+        let stored = self.pass.read(|view| apps::get(view, &name));
+        let expect = Some(stored.as_ref().map_or(Revision(0), |row| row.modified));
+        // A user may have moved the app to a node that has the programs.
+        spec.placement = stored.map(|row| row.spec.placement).unwrap_or_default();
+        Ok(vec![
+            Command::Files(files::Command::Hold {
+                holder: apps::archive_holder(&name, digest),
+                digest,
+                size,
+                quota: None,
+            }),
+            Command::Apps(apps::Command::Set {
+                name: name.clone(),
+                spec: Box::new(spec),
+                expect,
+            }),
+            Command::Instances(instances::Command::Deploy {
+                app: name,
+                reference: None,
+            }),
+        ])
+    }
+
+    async fn ensure(&self, service: &Service, instance: Option<Revision>) -> Result<Vec<Command>, String> {
+        let stored = self.credentials(service)?;
+        let output = match instance {
+            None => self.run_external("ensure", service, &stored).await?,
+            Some(_) => {
+                let ran = tokio::time::timeout(TIMEOUT, self.ensure_in_instance(service)).await;
+                let ran = ran.unwrap_or_else(|_| Err(format!("it timed out after {} s", TIMEOUT.as_secs())));
+                ran.map_err(|how| {
+                    format!(
+                        "the hook's `ensure` failed: {}",
+                        how.replace(&stored.password, REDACTED)
+                    )
+                })?
+            }
+        };
+        let credentials = Credentials {
+            password: stored.password.clone(),
+            variables: parse_variables(&output)?,
+        };
+        let mut commands = vec![self.report(Report::Ensured {
+            instance: instance.unwrap_or_default(),
+            variables: credentials.variables.keys().cloned().collect(),
+        })];
+        if credentials != stored {
+            commands.extend(self.store_secret(service, &credentials)?);
+        }
+        Ok(commands)
+    }
+
+    async fn run_external(
+        &self,
+        verb: &str,
+        service: &Service,
+        credentials: &Credentials,
+    ) -> Result<String, String> {
+        let name = service.server_secret.as_deref().unwrap_or_default();
+        let url = self.secrets()?.own(name).map_err(|error| error.to_string())?;
+        let url = url
+            .into_text()
+            .ok_or_else(|| format!("secret `{name}` does not contain a URL"))?;
+        let url = url.trim_start_matches('\u{feff}').trim();
+        let mut hook = self.hook()?.command(verb).env("ADDON_SERVER", url);
+        for (name, value) in credentials.of_hook(service) {
+            hook = hook.env(name, value);
+        }
+        hook.output().await.map_err(|how| {
+            let how = redact(&how, url).replace(&credentials.password, REDACTED);
+            format!("the hook's `{verb}` failed: {how}")
+        })
+    }
+
+    async fn ensure_in_instance(&self, service: &Service) -> Result<String, String> {
+        let app = service.app.clone();
+        let within = self.pass.read(|view| {
+            let Some(active) = instances::serving(view, &app)?.and_then(|mut serving| serving.active.pop())
+            else {
+                return Ok(None);
+            };
+            let row = instances::instance(view, &app, active.release, active.ordinal)?;
+            Ok(row.map(|row| Within::Instance {
+                release: active.release,
+                ordinal: active.ordinal,
+                created: row.created,
+            }))
+        });
+        let command = AppCommand {
+            within: within.ok_or("the server is not running")?,
+            app,
+            words: vec!["./hook".to_owned(), "ensure".to_owned()],
+            terminal: None,
+        };
+        let mut running = self
+            .node
+            .runner
+            .exec(command, None)
+            .await
+            .map_err(|error| error.to_string())?;
+        drop(running.input);
+        let mut output = Vec::new();
+        let mut errors = Vec::new();
+        while let Some(event) = running.output.next().await {
+            match event {
+                CommandEvent::Output(bytes) => output.extend(bytes),
+                CommandEvent::Errors(bytes) => errors.extend(bytes),
+                CommandEvent::Ended(0) => return Ok(String::from_utf8_lossy(&output).into_owned()),
+                CommandEvent::Ended(status) => return Err(with_tail(&exit(status), &errors)),
+            }
+            if (output.len() + errors.len()) as u64 > OUTPUT_BYTES_MAX {
+                return Err(format!("it printed more than {OUTPUT_BYTES_MAX} bytes"));
+            }
+        }
+        Err("the server stopped".to_owned())
+    }
+}
+
+const REDACTED: &str = "[redacted]";
+
+fn new_credentials() -> Credentials {
+    Credentials {
+        password: random_hex(PASSWORD_DIGITS),
+        ..Credentials::default()
+    }
+}
+
+fn last_line(text: &str) -> &str {
+    text.lines().last().unwrap_or_default().trim()
+}
+
+/// Hides an administrator's URL and its password, which client programs sometimes repeat in errors.
+fn redact(text: &str, url: &str) -> String {
+    let login = url.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@'));
+    let password = login
+        .and_then(|(login, _)| login.split_once(':'))
+        .map(|(_, password)| password);
+    let secrets = [url]
+        .into_iter()
+        .chain(password)
+        .filter(|secret| !secret.is_empty());
+    secrets.fold(text.to_owned(), |text, secret| text.replace(secret, REDACTED))
+}

@@ -1,0 +1,342 @@
+//! A pure function from the state of add-ons to the next task for each.
+
+use onward_statemachine::deployments::addons::{self, Addon, Id, State};
+use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::data::{self, Data};
+use onward_statemachine::deployments::instances::{self, Active};
+use onward_statemachine::{Fault, Millis, NodeId, Revision, View, secrets};
+use std::fmt;
+
+/// How long an add-on that nothing requires may fail before it has a server. It has no data, and is probably a typo.
+const UNASSIGNED_MS: u64 = 60_000;
+/// How long a removal waits for the node that has the data to delete it.
+const DELETION_MS: u64 = 60_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Snapshot {
+    entries: Vec<Entry>,
+    /// The add-ons that a rollout requires, and that do not exist or have failed before it began.
+    wanted: Vec<Id>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    id: Id,
+    row: Addon,
+    /// `None` once the app is deleted.
+    owner: Option<Owner>,
+    has_password: bool,
+    service_app: Option<ServiceApp>,
+    data: Option<Data>,
+}
+
+#[derive(Debug)]
+struct Owner {
+    is_preview: bool,
+    requires_it: bool,
+}
+
+#[derive(Debug, Default)]
+struct ServiceApp {
+    is_deleting: bool,
+    active: Option<Active>,
+    /// Whether it has served, or has had a rollout since the add-on was last requested.
+    is_deployed: bool,
+    /// Why that rollout failed.
+    failure: Option<String>,
+}
+
+impl Snapshot {
+    pub(super) fn read(view: &dyn View, leads: bool) -> Result<Self, Fault> {
+        let entries = addons::list(view)?
+            .into_iter()
+            .map(|(id, row)| Entry::read(view, id, row));
+        Ok(Snapshot {
+            entries: entries.collect::<Result<_, _>>()?,
+            wanted: if leads { wanted(view)? } else { Vec::new() },
+        })
+    }
+}
+
+fn wanted(view: &dyn View) -> Result<Vec<Id>, Fault> {
+    let mut wanted = Vec::new();
+    for (app, row) in apps::list(view, None, usize::MAX)?.items {
+        let Some(number) = instances::serving(view, &app)?.and_then(|serving| serving.rollout) else {
+            continue;
+        };
+        let began = instances::rollout(view, &app, number)?.map_or(Revision(0), |rollout| rollout.created);
+        let mut kinds = addons::required(view, &row.spec)?;
+        let assigned = addons::of_app(view, &app)?
+            .into_iter()
+            .filter(|(_, addon)| addon.service.is_some());
+        kinds.extend(assigned.map(|(id, _)| id.kind));
+        for kind in kinds {
+            let id = Id {
+                app: app.clone(),
+                kind,
+            };
+            let is_due = addons::get(view, &id)?.is_none_or(|addon| is_retried(&addon, began));
+            if is_due && addons::check_add(view, &id)?.is_none() {
+                wanted.push(id);
+            }
+        }
+    }
+    Ok(wanted)
+}
+
+/// Whether a rollout that began at a revision requests a failed add-on again.
+pub(super) fn is_retried(addon: &Addon, rollout: Revision) -> bool {
+    addon.state == State::Creating && addon.failure.is_some() && addon.requested < rollout
+}
+
+impl Entry {
+    fn read(view: &dyn View, id: Id, row: Addon) -> Result<Self, Fault> {
+        let owner = match apps::get(view, &id.app)?.filter(|app| !app.deleting) {
+            Some(app) => Some(Owner {
+                requires_it: addons::required(view, &app.spec)?.contains(&id.kind),
+                is_preview: app
+                    .spec
+                    .delivery
+                    .parent
+                    .is_some_and(|parent| parent.branch.is_some()),
+            }),
+            None => None,
+        };
+        let mut entry = Entry {
+            id,
+            row,
+            owner,
+            has_password: false,
+            service_app: None,
+            data: None,
+        };
+        if let Some(service) = &entry.row.service {
+            entry.has_password =
+                secrets::get(view, &service.secret())?.is_some_and(|secret| !secret.sealed.is_empty());
+            entry.service_app = ServiceApp::read(view, &service.app, entry.row.requested)?;
+            entry.data = data::get(view, &service.app)?;
+        }
+        Ok(entry)
+    }
+}
+
+impl ServiceApp {
+    fn read(view: &dyn View, name: &Name, requested: Revision) -> Result<Option<Self>, Fault> {
+        let Some(row) = apps::get(view, name)? else {
+            return Ok(None);
+        };
+        let mut serving = instances::serving(view, name)?.unwrap_or_default();
+        let last = instances::rollout(view, name, serving.last_rollout)?;
+        let recent = last.filter(|rollout| {
+            rollout.created > requested || !rollout.step.is_end() || rollout.modified > requested
+        });
+        let has_served = serving.release.is_some();
+        Ok(Some(ServiceApp {
+            is_deleting: row.deleting,
+            active: serving.active.pop(),
+            is_deployed: has_served || recent.is_some() || !row.running,
+            failure: recent
+                .filter(|rollout| !has_served && rollout.step == instances::Step::Failed)
+                .and_then(|rollout| rollout.reason),
+        }))
+    }
+}
+
+/// One operation on one add-on.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Task {
+    pub(super) id: Id,
+    /// The request that the task serves. A new request cancels the task, and with it any backoff.
+    pub(super) requested: Revision,
+    pub(super) action: Action,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) enum Action {
+    Request,
+    /// Choose a server, names and a password.
+    Assign,
+    /// Replace a password that was lost in a restore without the recovery key.
+    ResetPassword,
+    DeployService,
+    ReportFailure(String),
+    /// Run `ensure` on an external server, or in the instance that became active at this revision.
+    Ensure(Option<Revision>),
+    /// Let the service app of an external server start on another node. It has no data of its own.
+    ReleaseService,
+    Remove,
+    /// Run `remove` on an external server.
+    Drop,
+    DeleteService,
+    DeleteData,
+    Forget,
+}
+
+impl fmt::Display for Task {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = match self.action {
+            Action::Remove | Action::Drop | Action::DeleteService | Action::DeleteData | Action::Forget => {
+                "removing"
+            }
+            _ => "preparing",
+        };
+        write!(f, "{verb} {}", self.id)
+    }
+}
+
+pub(super) fn plan(snapshot: &Snapshot, node: NodeId, leads: bool, now: Millis) -> Vec<Task> {
+    let request = |id: &Id| Task {
+        id: id.clone(),
+        requested: Revision(0),
+        action: Action::Request,
+    };
+    let mut tasks = Vec::from_iter(snapshot.wanted.iter().map(request));
+    for entry in &snapshot.entries {
+        let of_leader = if leads { leader_action(entry, now) } else { None };
+        for action in of_leader.into_iter().chain(local_action(entry, node)) {
+            tasks.push(Task {
+                id: entry.id.clone(),
+                requested: entry.row.requested,
+                action,
+            });
+        }
+    }
+    tasks
+}
+
+fn local_action(entry: &Entry, node: NodeId) -> Option<Action> {
+    let service = entry.row.service.as_ref()?;
+    if entry.row.is_removing() {
+        let has_data = entry.data.as_ref()?.node == node;
+        return (has_data && entry.service_app.is_none()).then_some(Action::DeleteData);
+    }
+    let active = entry.service_app.as_ref()?.active.as_ref()?;
+    let is_ensured = entry.row.state
+        == State::Ready {
+            instance: active.since,
+        };
+    let is_due = active.node == node && !service.is_external() && entry.has_password && !is_ensured;
+    is_due.then_some(Action::Ensure(Some(active.since)))
+}
+
+fn leader_action(entry: &Entry, now: Millis) -> Option<Action> {
+    let row = &entry.row;
+    let age_ms = now.since(row.requested_at);
+    if let State::Removing { is_on_server } = row.state {
+        return match &entry.service_app {
+            _ if is_on_server => Some(Action::Drop),
+            Some(app) => (!app.is_deleting).then_some(Action::DeleteService),
+            None => (entry.data.is_none() || age_ms > DELETION_MS).then_some(Action::Forget),
+        };
+    }
+    match &entry.owner {
+        None if row.is_preview => return Some(Action::Remove),
+        // The preview has become an environment, whose data outlives it.
+        Some(owner) if row.is_preview && !owner.is_preview => return Some(Action::Request),
+        _ => {}
+    }
+    let Some(service) = &row.service else {
+        let is_required = entry.owner.as_ref().is_some_and(|owner| owner.requires_it);
+        let is_abandoned = row.failure.is_some() && !is_required && age_ms > UNASSIGNED_MS;
+        return Some(if is_abandoned {
+            Action::Remove
+        } else {
+            Action::Assign
+        });
+    };
+    if !entry.has_password {
+        return Some(Action::ResetPassword);
+    }
+    if service.is_external() && row.state == State::Creating {
+        return Some(Action::Ensure(None));
+    }
+    let Some(app) = entry.service_app.as_ref().filter(|app| app.is_deployed) else {
+        let needs_app = !service.is_external() || super::hook::has_data(&entry.id.kind);
+        return needs_app.then_some(Action::DeployService);
+    };
+    if let Some(reason) = &app.failure {
+        return row
+            .failure
+            .is_none()
+            .then(|| Action::ReportFailure(reason.clone()));
+    }
+    let is_stranded = service.is_external() && entry.data.as_ref()?.waiting_since.is_some();
+    is_stranded.then_some(Action::ReleaseService)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use onward_statemachine::deployments::addons::Service;
+
+    fn entry(state: State, server_secret: Option<&str>) -> Entry {
+        let service = Service {
+            app: Name("shop-postgres-1".to_owned()),
+            database: "shop_1".to_owned(),
+            server_secret: server_secret.map(str::to_owned),
+        };
+        Entry {
+            id: Id {
+                app: Name("shop".to_owned()),
+                kind: "postgres".to_owned(),
+            },
+            row: Addon {
+                state,
+                service: Some(service),
+                variables: Vec::new(),
+                failure: None,
+                is_preview: false,
+                created: Revision(5),
+                requested: Revision(5),
+                requested_at: Millis(0),
+            },
+            owner: None,
+            has_password: true,
+            service_app: Some(ServiceApp {
+                is_deployed: true,
+                ..ServiceApp::default()
+            }),
+            data: None,
+        }
+    }
+
+    const READY: State = State::Ready {
+        instance: Revision(0),
+    };
+    const LATER: Millis = Millis(1 << 40);
+
+    #[test]
+    fn only_the_addon_of_a_preview_is_removed_with_its_app() {
+        let mut orphan = entry(READY, None);
+        assert_eq!(leader_action(&orphan, LATER), None);
+        orphan.row.failure = Some("the server is down".to_owned());
+        assert_eq!(leader_action(&orphan, LATER), None);
+        orphan.row.is_preview = true;
+        assert_eq!(leader_action(&orphan, LATER), Some(Action::Remove));
+    }
+
+    #[test]
+    fn only_the_service_app_of_an_external_server_starts_without_its_data() {
+        for (server, expected) in [(None, None), (Some("admin"), Some(Action::ReleaseService))] {
+            let mut stranded = entry(READY, server);
+            stranded.data = Some(Data {
+                store: uuid::Uuid::nil(),
+                node: NodeId(2),
+                path: String::new(),
+                waiting_since: Some(Millis(1)),
+                modified: Revision(9),
+            });
+            assert_eq!(leader_action(&stranded, LATER), expected);
+        }
+    }
+
+    #[test]
+    fn an_external_database_is_dropped_before_its_backups_and_its_record() {
+        let mut removing = entry(State::Removing { is_on_server: true }, Some("admin"));
+        assert_eq!(leader_action(&removing, LATER), Some(Action::Drop));
+        removing.row.state = State::Removing { is_on_server: false };
+        assert_eq!(leader_action(&removing, LATER), Some(Action::DeleteService));
+        removing.service_app = None;
+        assert_eq!(leader_action(&removing, LATER), Some(Action::Forget));
+    }
+}

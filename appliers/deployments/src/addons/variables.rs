@@ -1,0 +1,152 @@
+//! What a runner learns about add-ons: whether they are ready, and the variables that they provide.
+
+use super::plan::is_retried;
+use onward_node::{CallError, Unsealed};
+use onward_runner::{AddonReadiness, private_name};
+use onward_statemachine::deployments::addons::{self, Id, Refusal, Service, State};
+use onward_statemachine::deployments::apps::{Name, Spec};
+use onward_statemachine::deployments::instances;
+use onward_statemachine::{Fault, Revision, View};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The content of an add-on's secret, which is stored as JSON.
+#[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Credentials {
+    pub(super) password: String,
+    /// What `ensure` printed.
+    pub(super) variables: BTreeMap<String, String>,
+}
+
+impl Credentials {
+    pub(super) fn parse(secret: &Unsealed) -> Result<Self, CallError> {
+        serde_json::from_slice(&secret.0)
+            .map_err(|_| CallError::permanent("the secret of an add-on is damaged"))
+    }
+
+    /// The variables that every verb of a hook gets.
+    pub(super) fn of_hook(&self, service: &Service) -> [(&'static str, String); 3] {
+        let mode = if service.is_external() {
+            "external"
+        } else {
+            "managed"
+        };
+        [
+            ("ADDON_MODE", mode.to_owned()),
+            ("ADDON_NAME", service.database.clone()),
+            ("ADDON_PASSWORD", self.password.clone()),
+        ]
+    }
+}
+
+/// The state of the add-ons that the rollout which began at a revision requires.
+pub(crate) fn readiness(
+    view: &dyn View,
+    app: &Name,
+    spec: &Spec,
+    rollout: Revision,
+) -> Result<AddonReadiness, Fault> {
+    let required = addons::required(view, spec)?;
+    let mut rows = BTreeMap::from_iter(addons::of_app(view, app)?);
+    rows.retain(|id, row| {
+        let is_abandoned = row.service.is_none() && row.failure.is_some() && !required.contains(&id.kind);
+        !row.is_removing() && !is_abandoned
+    });
+    for kind in required {
+        let id = Id {
+            app: app.clone(),
+            kind,
+        };
+        if !rows.contains_key(&id) {
+            return Ok(match addons::check_add(view, &id)? {
+                None | Some(Refusal::Removing { .. }) => AddonReadiness::Waiting(id.kind),
+                Some(refusal) => AddonReadiness::Failed(refusal.to_string()),
+            });
+        }
+    }
+    // An add-on that is being repaired still has its variables.
+    let unready = rows
+        .iter()
+        .find(|(_, row)| row.state == State::Creating && row.variables.is_empty());
+    Ok(match unready {
+        None => AddonReadiness::Ready(rows.into_keys().map(|id| id.kind).collect()),
+        Some((id, row)) => match &row.failure {
+            Some(reason) if !is_retried(row, rollout) => {
+                AddonReadiness::Failed(format!("cannot create {id}: {reason}"))
+            }
+            _ => AddonReadiness::Waiting(id.kind.clone()),
+        },
+    })
+}
+
+/// Where the add-on variables of an app come from.
+pub(crate) enum Sources {
+    /// Its add-ons, newest first, so that an older add-on keeps a variable that two of them set.
+    Owner(Vec<Service>),
+    /// It is the service app of this add-on, at this private port.
+    Service(Service, Option<u16>),
+}
+
+impl Sources {
+    pub(crate) fn read(view: &dyn View, app: &Name) -> Result<Self, Fault> {
+        if let Some(id) = addons::served_by(view, app)?
+            && let Some(service) = addons::get(view, &id)?.and_then(|row| row.service)
+        {
+            let port = instances::private_ports(view)?.get(app).map(|ports| ports.port);
+            return Ok(Sources::Service(service, port));
+        }
+        let mut rows = addons::of_app(view, app)?;
+        rows.retain(|(_, row)| !row.is_removing() && !row.variables.is_empty());
+        rows.sort_by_key(|(_, row)| std::cmp::Reverse(row.created));
+        Ok(Sources::Owner(
+            rows.into_iter().filter_map(|(_, row)| row.service).collect(),
+        ))
+    }
+
+    pub(crate) fn secrets(&self) -> Vec<String> {
+        match self {
+            Sources::Owner(services) => services.iter().map(Service::secret).collect(),
+            Sources::Service(service, _) => vec![service.secret()],
+        }
+    }
+
+    /// `host` replaces the private names of service apps.
+    pub(crate) fn variables(
+        &self,
+        secrets: &BTreeMap<String, Unsealed>,
+        host: Option<&str>,
+    ) -> Result<BTreeMap<String, String>, CallError> {
+        let credentials = |service: &Service| match secrets.get(&service.secret()) {
+            Some(secret) => Credentials::parse(secret),
+            None => Err(CallError::transient("the secret of an add-on is missing")),
+        };
+        let mut env = BTreeMap::new();
+        match self {
+            Sources::Owner(services) => {
+                for service in services {
+                    let name = private_name(&service.app);
+                    for (variable, value) in credentials(service)?.variables {
+                        env.insert(variable, value.replace(&name, host.unwrap_or(&name)));
+                    }
+                }
+            }
+            Sources::Service(service, port) => {
+                let credentials = credentials(service)?;
+                env.extend(
+                    credentials
+                        .of_hook(service)
+                        .map(|(name, value)| (name.to_owned(), value)),
+                );
+                if service.is_external() {
+                    env.extend(credentials.variables);
+                } else {
+                    let port =
+                        port.ok_or_else(|| CallError::transient("the add-on's server has no private port"))?;
+                    env.insert("ADDON_HOST".to_owned(), private_name(&service.app));
+                    env.insert("ADDON_PORT".to_owned(), port.to_string());
+                }
+            }
+        }
+        Ok(env)
+    }
+}

@@ -1,0 +1,231 @@
+//! `onward addon add` and `remove`.
+
+use super::{POLL_INTERVAL, Target};
+use crate::deployments::create;
+use crate::deployments::declare::first_deploy_hint;
+use crate::deployments::follow::{Wait, follow};
+use crate::deployments::reason::with_quoted;
+use crate::shell::{Failure, Result, Session, duration, printable};
+use clap::Args;
+use onward_api_client::client::Consistency;
+use onward_api_client::wire::Stamped;
+use onward_api_client::wire::addons::{Addon, AddonState};
+use onward_api_client::wire::rollouts::NewRelease;
+use std::time::{Duration, Instant};
+
+/// Arguments of `addon add`.
+#[derive(Debug, Args)]
+pub struct Add {
+    #[command(flatten)]
+    target: Target,
+    /// Do not roll out a new release; the app receives the add-on's variables at its next deploy
+    #[arg(long)]
+    no_deploy: bool,
+    #[command(flatten)]
+    waiting: Waiting,
+}
+
+/// Arguments of `addon remove`.
+#[derive(Debug, Args)]
+pub struct Remove {
+    #[command(flatten)]
+    target: Target,
+    /// Forget the add-on without contacting its server; use this if the server is permanently unavailable
+    #[arg(long)]
+    abandon: bool,
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    yes: bool,
+    #[command(flatten)]
+    waiting: Waiting,
+}
+
+#[derive(Debug, Args)]
+struct Waiting {
+    /// Return as soon as the cluster has accepted the request
+    #[arg(long)]
+    no_wait: bool,
+    /// How long to wait for the result; after this time, the work continues in the background
+    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = duration)]
+    wait: Duration,
+}
+
+pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
+    let Add {
+        target,
+        no_deploy,
+        waiting,
+    } = arguments;
+    let Target { app, kind } = &target;
+    let is_new = target.find(&session.client).await?.is_none();
+    let is_new_app = create::find(session, app).await?.is_none();
+    if is_new_app {
+        create::create(session, app, None).await?;
+    }
+    let requested = match session.client.addon_add(app, kind).await.map_err(Failure::from) {
+        Ok(requested) => requested,
+        Err(failure) => {
+            if is_new_app && !matches!(failure, Failure::Unknown(_)) {
+                delete_new_app(session, app).await;
+            }
+            return Err(failure);
+        }
+    };
+    if waiting.no_wait {
+        return session.output.done(&requested, |requested| {
+            format!(
+                "{target} requested at revision {}; the app receives its variables at the next deploy",
+                requested.revision
+            )
+        });
+    }
+    let Some(addon) = settle(session, &target, requested.revision, waiting.wait).await? else {
+        return Err(Failure::Refused(format!(
+            "{target} was removed before it became ready"
+        )));
+    };
+    if let Some(reason) = &addon.value.failure {
+        let action = if is_new { "create" } else { "repair" };
+        let mut message = format!("cannot {action} {target}: {}", with_quoted(reason));
+        if is_new && addon.value.database.is_none() {
+            undo(session, &target, is_new_app).await;
+        } else {
+            message += &format!(
+                "\nretry with `onward addon add {app} {kind}`, or delete the add-on with `onward addon remove \
+                 {app} {kind}`"
+            );
+        }
+        return Err(Failure::Refused(message));
+    }
+    let ready = format!(
+        "{target} is ready; it sets {}",
+        printable(&addon.value.variables.join(", "))
+    );
+    let client = session
+        .client
+        .clone()
+        .with_consistency(Consistency::AtLeast(addon.revision));
+    let current = client.app_get(app).await?.value;
+    let next_step = if current.serving.release.is_none() {
+        first_deploy_hint(app, &current.spec)
+    } else if no_deploy || !current.running {
+        format!("run `onward deploy {app}` to roll out these variables")
+    } else {
+        session.output.message(&ready);
+        let queued = session.client.app_release(app, &NewRelease::default()).await?;
+        return follow(session, app, queued, &Wait::up_to(waiting.wait)).await;
+    };
+    session.output.done(&addon, |_| format!("{ready}\n{next_step}"))
+}
+
+/// Removes an add-on that never got a database, and the app if this command created it.
+async fn undo(session: &mut Session<'_>, target: &Target, is_new_app: bool) {
+    let Target { app, kind } = target;
+    if let Err(error) = session.client.addon_remove(app, kind, false).await {
+        session.output.message(&format!(
+            "warning: cannot remove the failed add-on: {error}; run `onward addon remove {app} {kind}`"
+        ));
+    } else if is_new_app {
+        delete_new_app(session, app).await;
+    }
+}
+
+/// Deletes the app that this command created, unless somebody has deployed it in the meantime.
+async fn delete_new_app(session: &mut Session<'_>, app: &str) {
+    let deleted = match session.client.app_get(app).await.map(|found| found.value) {
+        Ok(found) if found.serving.release.is_some() || found.serving.rollout.is_some() => return,
+        Ok(found) => session.client.app_delete(app, Some(found.modified)).await,
+        Err(error) => Err(error),
+    };
+    session.output.message(&match deleted {
+        Ok(_) => format!("deleted the new app {app}"),
+        Err(error) => format!("warning: cannot delete the new app: {error}; run `onward app delete {app}`"),
+    });
+}
+
+pub(super) async fn remove(session: &mut Session<'_>, arguments: Remove) -> Result {
+    let Remove {
+        target,
+        abandon,
+        yes,
+        waiting,
+    } = arguments;
+    let Target { app, kind } = &target;
+    let addon = target.get(&session.client).await?;
+    let what = if abandon && addon.external {
+        format!("forget {target} and permanently delete its backups, leaving its data on the external server")
+    } else {
+        format!("permanently delete {target} with all its data and backups")
+    };
+    session.output.confirm(&what, yes)?;
+    let requested = session.client.addon_remove(app, kind, abandon).await?;
+    if let Ok(found) = session.client.app_get(app).await
+        && found.value.spec.needs.contains(kind)
+    {
+        session.output.message(&format!(
+            "warning: app {app} lists {kind} in `needs`, so its next deploy creates an empty add-on; remove \
+             the entry from onward.yaml or with `onward app set {app} --needs`"
+        ));
+    }
+    if waiting.no_wait {
+        return session.output.done(&requested, |requested| {
+            format!("{target}: removal requested at revision {}", requested.revision)
+        });
+    }
+    let remaining = settle(session, &target, requested.revision, waiting.wait).await?;
+    if let Some(reason) = remaining.and_then(|addon| addon.value.failure) {
+        return Err(Failure::Refused(format!(
+            "cannot remove {target}: {}\nif its server is permanently unavailable, run `onward addon remove \
+             {app} {kind} --abandon`",
+            with_quoted(&reason)
+        )));
+    }
+    session.output.done(&requested, |_| format!("{target} removed"))
+}
+
+/// Prints an add-on's progress until it is ready, has failed or no longer exists.
+async fn settle(
+    session: &mut Session<'_>,
+    target: &Target,
+    revision: u64,
+    timeout: Duration,
+) -> Result<Option<Stamped<Addon>>> {
+    let client = session
+        .client
+        .clone()
+        .with_consistency(Consistency::AtLeast(revision));
+    let started = Instant::now();
+    let mut printed = String::new();
+    loop {
+        let step = match target.find(&client).await {
+            Ok(Some(addon)) if addon.value.state != AddonState::Ready && addon.value.failure.is_none() => {
+                step(&addon.value)
+            }
+            // The work continues without this command.
+            Err(Failure::Unreachable(_)) => "the cluster is unreachable; retrying".to_owned(),
+            settled => return settled,
+        };
+        if step != printed {
+            session.output.message(&format!("{target}: {}", printable(&step)));
+            printed = step;
+        }
+        if started.elapsed() > timeout {
+            return Err(Failure::Unknown(format!(
+                "timed out after {} s waiting for {target}; the work continues in the background; check its \
+                 state with `onward addon list {}`",
+                timeout.as_secs(),
+                target.app
+            )));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn step(addon: &Addon) -> String {
+    match (addon.state, &addon.database) {
+        (AddonState::Removing, _) => "removing".to_owned(),
+        (_, None) => "selecting a server".to_owned(),
+        (_, Some(database)) if addon.external => format!("setting up {database} on the site's server"),
+        (_, Some(database)) => format!("starting its server and setting up {database}"),
+    }
+}

@@ -1,0 +1,271 @@
+//! `onward addon`: the databases and other services of apps.
+
+mod dumps;
+mod lifecycle;
+
+use super::logs::{self, LogOptions};
+use super::reason::brief;
+use super::{backups, exec};
+use crate::shell::{Cell, Failure, Result, Session, Table, Tone, commands, examples, printable};
+use clap::Args;
+use onward_api_client::client::Client;
+use onward_api_client::wire::Stamped;
+use onward_api_client::wire::addons::{Addon, AddonState};
+use std::fmt;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long a command waits for the add-on's service app to start.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+commands! {
+    /// Commands on add-ons.
+    Command by run {
+        /// List add-ons
+        #[command(visible_alias = "ls", after_help = examples!["addon list", "addon list shop -o wide"])]
+        List(List) => list,
+        /// Add a database or other service to an app, or repair an existing add-on
+        ///
+        /// Creates the app if it does not exist. If the app is running, rolls out a release with the new variables.
+        #[command(after_help = examples!["addon add shop postgres", "addon add shop redis --no-deploy"])]
+        Add(lifecycle::Add) => lifecycle::add,
+        /// Delete an add-on with its data and backups
+        #[command(visible_alias = "rm", alias = "delete", after_help = examples!["addon remove shop redis"])]
+        Remove(lifecycle::Remove) => lifecycle::remove,
+        /// Open the add-on's command-line client, such as psql
+        #[command(after_help = examples![
+            "addon shell shop postgres",
+            "addon shell shop postgres -- -c 'SELECT count(*) FROM orders'",
+        ])]
+        Shell(Shell) => shell,
+        /// Write a dump of an add-on's data to a file or standard output
+        #[command(after_help = examples!["addon export shop postgres shop.dump"])]
+        Export(dumps::Export) => dumps::export,
+        /// Replace an add-on's data with a dump
+        #[command(after_help = examples!["addon import shop postgres shop.dump"])]
+        Import(dumps::Import) => dumps::import,
+        /// Replace the data of one app's add-on with another app's data
+        #[command(after_help = examples!["addon copy shop shop-stage postgres"])]
+        Copy(dumps::CopyData) => dumps::copy,
+        /// Back up an add-on's data
+        #[command(after_help = examples!["addon backup shop postgres"])]
+        Backup(Target) => back_up,
+        /// List the backups of an add-on, newest first
+        #[command(after_help = examples!["addon backups shop postgres"])]
+        Backups(Target) => list_backups,
+        /// Restore an add-on's data from a backup
+        #[command(after_help = examples!["addon restore shop postgres", "addon restore shop postgres 12 --node 3"])]
+        Restore(Restore) => restore,
+        /// Print the logs of an add-on's server
+        #[command(after_help = examples!["addon logs shop postgres", "addon logs shop postgres -f"])]
+        Logs(Logs) => print_logs,
+    }
+}
+
+/// An add-on of an app.
+#[derive(Debug, Args)]
+pub struct Target {
+    /// The name of the app
+    app: String,
+    /// The type of add-on, such as postgres, mariadb, redis or mongodb
+    kind: String,
+}
+
+/// Arguments of `addon list`.
+#[derive(Debug, Args)]
+pub struct List {
+    /// List only this app's add-ons
+    app: Option<String>,
+}
+
+/// Arguments of `addon shell`.
+#[derive(Debug, Args)]
+pub struct Shell {
+    #[command(flatten)]
+    target: Target,
+    /// Do not allocate a pseudo-terminal, even when run from a terminal
+    #[arg(short = 'T', long)]
+    no_tty: bool,
+    /// Arguments for the client
+    #[arg(last = true, value_name = "ARGS")]
+    arguments: Vec<String>,
+}
+
+/// Arguments of `addon restore`.
+#[derive(Debug, Args)]
+pub struct Restore {
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    options: backups::RestoreOptions,
+}
+
+/// Arguments of `addon logs`.
+#[derive(Debug, Args)]
+pub struct Logs {
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    options: LogOptions,
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "add-on {} of app {}", self.kind, self.app)
+    }
+}
+
+impl Target {
+    async fn find(&self, client: &Client) -> Result<Option<Stamped<Addon>>> {
+        let Stamped {
+            value,
+            revision,
+            age_ms,
+        } = client.addon_list(Some(&self.app)).await?;
+        let addon = value.addons.into_iter().find(|addon| addon.addon == self.kind);
+        Ok(addon.map(|value| Stamped {
+            value,
+            revision,
+            age_ms,
+        }))
+    }
+
+    async fn get(&self, client: &Client) -> Result<Addon> {
+        let Target { app, kind } = self;
+        let found = self.find(client).await?.map(|found| found.value);
+        found.ok_or_else(|| {
+            Failure::Refused(format!(
+                "app `{app}` has no add-on `{kind}`; create it with `onward addon add {app} {kind}`"
+            ))
+        })
+    }
+
+    /// The app that runs the add-on's server and holds its backups.
+    async fn service_app(&self, client: &Client) -> Result<String> {
+        let addon = self.get(client).await?;
+        addon.service_app.clone().ok_or_else(|| {
+            Failure::Refused(if addon.state == AddonState::Ready {
+                format!("{self} does not support this command: Onward runs no server or client for it")
+            } else {
+                format!(
+                    "{self} is not ready; check its state with `onward addon list {}`",
+                    self.app
+                )
+            })
+        })
+    }
+
+    /// The service app, once it has an instance that can run the add-on's hook.
+    async fn running_service_app(&self, session: &mut Session<'_>) -> Result<String> {
+        let started = Instant::now();
+        let mut is_announced = false;
+        loop {
+            let addon = self.get(&session.client).await?;
+            let is_starting = addon.state == AddonState::Creating && addon.failure.is_none();
+            if addon.service_app.is_some() || !is_starting {
+                let service = self.service_app(&session.client).await?;
+                if session
+                    .client
+                    .app_get(&service)
+                    .await?
+                    .value
+                    .serving
+                    .active
+                    .is_some()
+                {
+                    return Ok(service);
+                }
+            }
+            if started.elapsed() > START_TIMEOUT {
+                let Target { app, kind } = self;
+                return Err(Failure::Refused(format!(
+                    "{self} has no running instance after {} s; check `onward addon list {app}` and `onward \
+                     addon logs {app} {kind}`",
+                    START_TIMEOUT.as_secs()
+                )));
+            }
+            if !is_announced {
+                session.output.message(&format!("waiting for {self} to start"));
+                is_announced = true;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// The add-ons of an app; none if the request fails, as it does on older servers.
+pub(super) async fn of_app(session: &Session<'_>, app: &str) -> Vec<Addon> {
+    let listed = session.client.addon_list(Some(app)).await;
+    listed.map(|listed| listed.value.addons).unwrap_or_default()
+}
+
+/// An add-on's state for display.
+pub(super) fn state(addon: &Addon) -> (&'static str, Tone) {
+    match (addon.state, addon.failure.is_some()) {
+        (AddonState::Creating, false) => ("creating", Tone::Fair),
+        (AddonState::Creating, true) => ("failed", Tone::Bad),
+        (AddonState::Ready, false) => ("ready", Tone::Good),
+        (AddonState::Ready, true) => ("repair failed", Tone::Bad),
+        (AddonState::Removing, false) => ("removing", Tone::Fair),
+        (AddonState::Removing, true) => ("removal failed", Tone::Bad),
+    }
+}
+
+/// The command that runs one action of an add-on's hook in its service app.
+fn hook(action: &str) -> Vec<String> {
+    vec!["./hook".to_owned(), action.to_owned()]
+}
+
+async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
+    let listed = session.client.addon_list(app.as_deref()).await?;
+    session.output.show(&listed, |listed| {
+        let mut table = Table::new(
+            &["APP", "ADD-ON", "STATE", "SERVER", "DATABASE", "REASON"],
+            &["SERVICE APP", "VARIABLES"],
+        );
+        for addon in &listed.value.addons {
+            let (text, tone) = state(addon);
+            let server = if addon.external { "external" } else { "managed" };
+            table.push(vec![
+                Cell::from(&addon.app),
+                Cell::from(&addon.addon),
+                Cell::toned(text, tone),
+                Cell::maybe(addon.database.is_some().then_some(server)),
+                Cell::maybe(addon.database.as_ref()),
+                Cell::maybe(addon.failure.as_deref().map(brief)),
+                Cell::maybe(addon.service_app.as_ref()),
+                Cell::from(addon.variables.join(",")),
+            ]);
+        }
+        table
+    })
+}
+
+async fn shell(session: &mut Session<'_>, shell: Shell) -> Result {
+    let service = shell.target.running_service_app(session).await?;
+    let command = [hook("shell"), shell.arguments].concat();
+    exec::attach(session, &service, command, shell.no_tty).await
+}
+
+async fn back_up(session: &mut Session<'_>, target: Target) -> Result {
+    let app = target.service_app(&session.client).await?;
+    backups::back_up(session, backups::Which { app }).await
+}
+
+async fn list_backups(session: &mut Session<'_>, target: Target) -> Result {
+    let app = target.service_app(&session.client).await?;
+    backups::list(session, backups::Which { app }).await
+}
+
+async fn restore(session: &mut Session<'_>, Restore { target, options }: Restore) -> Result {
+    let app = target.service_app(&session.client).await?;
+    session
+        .output
+        .message(&format!("{target} runs as app {}", printable(&app)));
+    backups::restore_own(session, app, options).await
+}
+
+async fn print_logs(session: &mut Session<'_>, Logs { target, options }: Logs) -> Result {
+    let app = target.service_app(&session.client).await?;
+    logs::run_for(session, app, options).await
+}

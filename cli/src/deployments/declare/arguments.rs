@@ -1,0 +1,238 @@
+//! The arguments of `app set` and `app scale`.
+
+use crate::deployments::follow::Wait;
+use crate::shell::{LabelChange, label_change};
+use clap::Args;
+use onward_api_client::wire::latest::apps::PublishedPort;
+use std::path::PathBuf;
+
+pub(super) const CRLF_ADVICE: &str =
+    "if it comes from a .env file with Windows line endings, import the file with --env-file";
+
+/// Arguments of `app set`.
+#[derive(Debug, Args)]
+pub struct Set {
+    /// The name of the app
+    pub(super) app: String,
+    /// Environment variables to set (same as `--env`)
+    #[arg(value_name = "NAME=VALUE", value_parser = change)]
+    pub(super) variables: Vec<LabelChange>,
+    /// Read the complete app configuration from a YAML or JSON file; `-` reads standard input
+    #[arg(short, long, value_name = "FILE", conflicts_with_all = ["repository", "image", "archive", "run"])]
+    pub(super) file: Option<PathBuf>,
+    /// The Git repository: a URL, user@host:path, an absolute path, or `onward:APP` for a repository hosted by the
+    /// cluster
+    #[arg(long, value_name = "URL")]
+    pub(super) repository: Option<String>,
+    /// Run this container image instead of building from a repository
+    #[arg(long, value_name = "NAME[:TAG]", conflicts_with_all = ["repository", "build", "dockerfile"])]
+    pub(super) image: Option<String>,
+    /// Build from this source archive in the cluster's file store instead of a repository; upload it with `onward
+    /// deploy APP --from DIR`
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["repository", "image"])]
+    pub(super) archive: Option<String>,
+    /// The path of the Dockerfile in the repository
+    #[arg(long, value_name = "PATH", conflicts_with = "build")]
+    pub(super) dockerfile: Option<String>,
+    /// Build and run the app on this base image, without a Dockerfile (for example, node:22)
+    #[arg(long, value_name = "NAME[:TAG]", conflicts_with_all = ["image", "dockerfile"])]
+    pub(super) base_image: Option<String>,
+    /// The port that the container listens on [default: the port exposed by the image]
+    #[arg(long)]
+    pub(super) port: Option<u16>,
+    /// The branch, tag or commit that `onward deploy` uses by default [default: main]
+    #[arg(long = "ref", value_name = "REF", conflicts_with_all = ["image", "archive"])]
+    pub(super) reference: Option<String>,
+    /// Detect the language, runtime version, build steps and start command at each deploy, and read `onward.yaml` at
+    /// each push
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(super) detect: Option<bool>,
+    /// The subdirectory of the source that contains the app [default: the root]
+    #[arg(long, value_name = "DIR", conflicts_with = "image")]
+    pub(super) directory: Option<String>,
+    /// Install a Debian package in the app's container image; requires `--detect`; `NAME-` removes it; may be repeated
+    #[arg(long, value_name = "NAME", conflicts_with = "image")]
+    pub(super) system_package: Vec<String>,
+    /// The add-ons to create before the app is deployed, such as `postgres,redis`; '' for none. Removing a name does
+    /// not delete the add-on
+    #[arg(long, value_name = "ADDON", value_delimiter = ',')]
+    pub(super) needs: Option<Vec<String>>,
+    /// The shell command that builds the app
+    #[arg(long, value_name = "COMMAND")]
+    pub(super) build: Option<String>,
+    /// Set a build-time environment variable; `NAME-` removes it; may be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = change)]
+    pub(super) build_env: Vec<LabelChange>,
+    /// The shell command that starts the app, which must listen on $PORT [default: from the image or Procfile]
+    #[arg(long, value_name = "COMMAND")]
+    pub(super) run: Option<String>,
+    /// Define a worker process, which does not listen on a port; `NAME-` removes it; may be repeated
+    #[arg(long, value_name = "NAME=COMMAND", value_parser = change)]
+    pub(super) process: Vec<LabelChange>,
+    /// Serve this directory of the build output as a static site; `.` serves the entire output
+    #[arg(long = "static", value_name = "DIR", conflicts_with_all = ["run", "image"])]
+    pub(super) static_folder: Option<String>,
+    /// Serve `index.html` for paths that match no file, for single-page apps
+    #[arg(long)]
+    pub(super) spa: bool,
+    /// A shell command to run once before a new release starts, such as a database migration (manifest field: `before`)
+    #[arg(long = "release-command", alias = "before", value_name = "COMMAND")]
+    pub(super) before: Option<String>,
+    /// Run a shell command on a cron schedule in UTC, as in `--job backup '0 3 * * *' ./backup.sh`; may be repeated
+    #[arg(long, num_args = 3, value_names = ["NAME", "SCHEDULE", "COMMAND"])]
+    pub(super) job: Vec<String>,
+    /// Set a runtime environment variable; `NAME-` removes it; may be repeated
+    #[arg(short, long, value_name = "NAME=VALUE", value_parser = change)]
+    pub(super) env: Vec<LabelChange>,
+    /// Import runtime environment variables from a .env file; `-` reads standard input; may be repeated. Variables in
+    /// arguments take precedence
+    #[arg(long, value_name = "FILE")]
+    pub(super) env_file: Vec<PathBuf>,
+    /// Set an environment variable from a secret; `NAME-` removes it; may be repeated
+    #[arg(long, value_name = "NAME=SECRET", value_parser = change)]
+    pub(super) secret: Vec<LabelChange>,
+    /// Pass a secret to the build as an environment variable, or to a Dockerfile through `RUN
+    /// --mount=type=secret,id=NAME`; may be repeated
+    #[arg(long, value_name = "NAME=SECRET", value_parser = change)]
+    pub(super) build_secret: Vec<LabelChange>,
+    /// Ignore the image's ENTRYPOINT or HEALTHCHECK; by default, the app's commands are passed to the ENTRYPOINT
+    #[arg(long, value_name = "INSTRUCTION", value_delimiter = ',', value_parser = ["entrypoint", "healthcheck"])]
+    pub(super) ignore: Option<Vec<String>>,
+    /// Enable sticky sessions: use a cookie to keep each client on the same replica
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(super) sticky: Option<bool>,
+    /// Use HTTP/2 from the ingress to the replicas; gRPC calls always use HTTP/2
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(super) http2: Option<bool>,
+    /// Redirect HTTP requests to HTTPS
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(super) https_only: Option<bool>,
+    /// The HSTS max-age: how long browsers must use only HTTPS; 0 clears the policy
+    #[arg(long, value_name = "SECONDS")]
+    pub(super) hsts: Option<u32>,
+    /// Deploy new commits on the ref automatically: immediately with a webhook (see `onward app webhook`), otherwise
+    /// within minutes
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(super) deploy_on_push: Option<bool>,
+    /// Reject a `git push` to the cluster if its deploy fails
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(super) refuse_failed: Option<bool>,
+    /// Report each commit's deploy status to this type of Git server
+    #[arg(long, value_name = "KIND", value_parser = ["github", "gitea", "forgejo", "gitlab"])]
+    pub(super) report: Option<String>,
+    /// Deploy a preview of each other branch at this host name, such as '{branch}.shop.example'; `--unset previews`
+    /// disables previews
+    #[arg(long, value_name = "HOST")]
+    pub(super) previews: Option<String>,
+    /// Let previews inherit the app's non-secret variables, release command and workers; this gives them access to
+    /// production data
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(super) preview_inherit: Option<bool>,
+    /// Set NAME_HOST and NAME_PORT only for these apps; '' for none [default: all apps]
+    #[arg(long, value_name = "APP", value_delimiter = ',')]
+    pub(super) uses: Option<Vec<String>>,
+    /// Maximum request body size; for per-path limits, use `route_options` in a manifest
+    #[arg(long, value_name = "MIB")]
+    pub(super) max_body: Option<u32>,
+    /// Maximum number of requests per second from each client
+    #[arg(long, value_name = "COUNT")]
+    pub(super) max_rate: Option<u32>,
+    /// Route requests for this host and path prefix to the app; a trailing `-` removes the route; may be repeated
+    #[arg(long, value_name = "HOST[/PATH]")]
+    pub(super) route: Vec<String>,
+    /// The path for HTTP GET health checks; by default, an instance is healthy when it accepts a TCP connection
+    #[arg(long, value_name = "PATH")]
+    pub(super) health: Option<String>,
+    /// Run the app as a plain TCP service, without HTTP routes
+    #[arg(long, conflicts_with_all = ["route", "health"])]
+    pub(super) tcp: bool,
+    /// Memory limit per replica, in MiB
+    #[arg(long, value_name = "MIB")]
+    pub(super) memory: Option<u32>,
+    /// CPU limit per container; 0.5 is half a CPU
+    #[arg(long, value_name = "COUNT")]
+    pub(super) cpus: Option<f64>,
+    /// Make a container directory persistent, like $DATA_DIR, as in `--volume uploads=/var/www/uploads`; may be
+    /// repeated
+    #[arg(long, value_name = "NAME=PATH", value_parser = change)]
+    pub(super) volume: Vec<LabelChange>,
+    /// The number of replicas to run across the cluster [default: 1]
+    #[arg(long, value_name = "COUNT")]
+    pub(super) replicas: Option<u32>,
+    /// Never run two instances at the same time, even during a deploy; use this for databases [default: true for apps
+    /// with a `--volume`]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(super) single: Option<bool>,
+    /// Publish a TCP port on every node and forward it to a container port, as in 2222:22. PORT defaults to the app's
+    /// main port; `LISTEN-` closes the port; may be repeated
+    #[arg(long, value_name = "LISTEN[:PORT]", value_parser = published)]
+    pub(super) publish: Vec<(PublishedPort, bool)>,
+    /// Bind published ports only to node addresses in this network [default: the ingress address]
+    #[arg(long, value_name = "NETWORK")]
+    pub(super) publish_at: Option<String>,
+    /// Enable the ingress access log; view it with `onward logs APP --requests`
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(super) log_requests: Option<bool>,
+    /// Run the app only on nodes that match this label selector, such as `gpu`, `zone in (a, b)` or `!old`
+    #[arg(long = "node-selector", alias = "on", value_name = "SELECTOR")]
+    pub(super) on: Option<String>,
+    /// Spread replicas across the values of this node label
+    #[arg(long, value_name = "LABEL")]
+    pub(super) spread: Option<String>,
+    /// Reset a field to its default. Use the name shown by `app get -o yaml`, such as `before` or `jobs.nightly`; may
+    /// be repeated
+    #[arg(long, value_name = "FIELD")]
+    pub(super) unset: Vec<String>,
+    /// Save the changes without deploying; the next deploy rolls them out
+    #[arg(long)]
+    pub(super) no_deploy: bool,
+    /// Fail unless the app was last modified at this revision; 0 means it must not exist
+    #[arg(long, value_name = "REVISION")]
+    pub(super) expect: Option<u64>,
+    #[command(flatten)]
+    pub(super) wait: Wait,
+}
+
+/// Arguments of `app scale`.
+#[derive(Debug, Args)]
+pub struct Scale {
+    /// The name of the app
+    pub(super) app: String,
+    /// The number of replicas, or `all` for one per node; PROCESS defaults to `web`
+    #[arg(required = true, value_name = "[PROCESS=]COUNT", value_parser = copies)]
+    pub(super) copies: Vec<(String, Option<u32>)>,
+}
+
+fn change(text: &str) -> std::result::Result<LabelChange, String> {
+    label_change(text).map_err(|_| {
+        if text.ends_with('\r') {
+            format!("the value ends with a carriage return; {CRLF_ADVICE}")
+        } else {
+            "expected NAME=VALUE to set a value, or NAME- to remove it".to_owned()
+        }
+    })
+}
+
+/// A port, and whether it is to be open.
+fn published(text: &str) -> std::result::Result<(PublishedPort, bool), String> {
+    let number = |text: &str| {
+        text.parse()
+            .map_err(|_| format!("`{text}` is not a valid port number"))
+    };
+    let ports = text.strip_suffix('-').unwrap_or(text);
+    let (listen, port) = ports
+        .split_once(':')
+        .map_or((ports, None), |(listen, to)| (listen, Some(to)));
+    let (listen, port) = (number(listen)?, port.map(number).transpose()?);
+    Ok((PublishedPort { listen, port }, ports == text))
+}
+
+/// A process and its number of copies; `None` for one on every node.
+fn copies(text: &str) -> std::result::Result<(String, Option<u32>), String> {
+    let (process, count) = text.split_once('=').unwrap_or(("web", text));
+    let number = (count != "all").then(|| count.parse()).transpose();
+    Ok((
+        process.to_owned(),
+        number.map_err(|_| format!("invalid replica count `{count}`: expected a number or `all`"))?,
+    ))
+}

@@ -1,0 +1,244 @@
+//! `onward app init`: writes `onward.yaml` from what the detector finds, and creates the app.
+
+mod template;
+
+use super::create;
+use crate::shell::{Failure, Result, Session, printable, temporary_for};
+use clap::Args;
+use onward_api_client::wire::latest::apps::Spec;
+use onward_runner_detect::{Detected, Directory, detect};
+use serde::Serialize;
+use std::io::{self, Write};
+use std::path::{Component, Path};
+
+const FILE: &str = "onward.yaml";
+const NAME_BYTES_MAX: usize = 63;
+
+/// Arguments of `app init`.
+#[derive(Debug, Args)]
+pub struct Init {
+    /// The name of the app [default: the name of the current directory]
+    name: Option<String>,
+    /// The subdirectory that contains the app [default: the current directory]
+    #[arg(long, value_name = "DIR")]
+    directory: Option<String>,
+    /// Overwrite an existing onward.yaml
+    #[arg(long)]
+    force: bool,
+    /// Only write onward.yaml; do not contact the cluster
+    #[arg(long)]
+    no_create: bool,
+}
+
+/// The result of `app init`.
+#[derive(Serialize)]
+struct Initialized {
+    app: String,
+    file: &'static str,
+    created: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    git_url: Option<String>,
+    languages: Vec<&'static str>,
+    needs: Vec<String>,
+}
+
+pub(super) async fn run(session: &mut Session<'_>, arguments: Init) -> Result {
+    let app = app_name(arguments.name)?;
+    if Path::new(FILE).exists() && !arguments.force {
+        return Err(Failure::usage(format!(
+            "{FILE} already exists; pass --force to overwrite it"
+        )));
+    }
+    let directory = subdirectory(arguments.directory.as_deref().unwrap_or("."))?;
+    let root = Path::new(directory.as_deref().unwrap_or("."));
+    if !root.is_dir() {
+        return Err(Failure::usage(format!("{}: no such directory", root.display())));
+    }
+    let detected =
+        detect(&Directory::new(root)).map_err(|error| Failure::usage(printable(&error.to_string())))?;
+    for line in summary(&detected) {
+        session.output.message(&printable(&line));
+    }
+    let text = template::render(&app, directory.as_deref(), &detected)?;
+    let mut result = Initialized {
+        app,
+        file: FILE,
+        created: false,
+        git_url: None,
+        languages: detected.languages.iter().map(|it| it.language.id()).collect(),
+        needs: detected.addons,
+    };
+    // The file is written last, so that a failed command can be repeated without --force.
+    let mut next_steps = String::new();
+    if !arguments.no_create {
+        next_steps = prepare_app(session, &mut result, directory)
+            .await
+            .map_err(|failure| failure.and(&format!("; to write only {FILE}, pass --no-create")))?;
+    }
+    write(&text).map_err(|error| Failure::Refused(format!("cannot write {FILE}: {error}")))?;
+    if let Some(prefix) = create::git(&["rev-parse", "--show-prefix"]) {
+        session.output.message(&format!(
+            "warning: a push reads {FILE} only from the root of the Git repository; run `onward app init {} \
+             --directory {}` there",
+            result.app,
+            printable(prefix.trim_end_matches('/'))
+        ));
+    }
+    session
+        .output
+        .done(&result, |_| format!("wrote {FILE}{next_steps}"))
+}
+
+/// Creates the app unless it exists. Returns the next steps, to append to the final message.
+async fn prepare_app(
+    session: &mut Session<'_>,
+    result: &mut Initialized,
+    directory: Option<String>,
+) -> Result<String> {
+    let app = &result.app;
+    let spec = if let Some(existing) = create::find(session, app).await? {
+        session
+            .output
+            .message(&format!("app {app} already exists and was not changed"));
+        existing.spec
+    } else {
+        result.created = true;
+        create::create(session, app, directory).await?
+    };
+    if !spec.detect {
+        session.output.message(&format!(
+            "warning: app {app} ignores {FILE} until you run `onward app set {app} --detect`"
+        ));
+    }
+    if spec.source.repository != format!("onward:{app}") {
+        return Ok(String::new());
+    }
+    let url = format!("{}/git/{app}", create::public_url(session).await?);
+    let commands = push_commands(&url, &spec);
+    result.git_url = Some(url);
+    Ok(format!(
+        "; to deploy the app, commit your files and run:\n{commands}"
+    ))
+}
+
+fn push_commands(url: &str, spec: &Spec) -> String {
+    let push = format!("  git push onward {}", printable(&spec.source.reference));
+    let url = printable(url);
+    match create::git(&["remote", "get-url", "onward"]) {
+        Some(existing) if existing == url => push,
+        Some(_) => format!("  git remote set-url onward {url}\n{push}"),
+        None => format!("  git remote add onward {url}\n{push}"),
+    }
+}
+
+fn write(text: &str) -> io::Result<()> {
+    let mut file = temporary_for(Path::new(FILE))?;
+    file.write_all(text.as_bytes())?;
+    file.persist(FILE)?;
+    Ok(())
+}
+
+fn app_name(given: Option<String>) -> Result<String> {
+    if let Some(name) = given {
+        if name.is_empty() || dns_label(&name) != name {
+            return Err(Failure::usage(format!(
+                "invalid app name `{name}`: use 1 to {NAME_BYTES_MAX} lowercase letters, digits and hyphens, \
+                 with no hyphen at either end"
+            )));
+        }
+        return Ok(name);
+    }
+    let current = std::env::current_dir().unwrap_or_default();
+    let name = dns_label(&current.file_name().unwrap_or_default().to_string_lossy());
+    if name.is_empty() {
+        return Err(Failure::usage(
+            "cannot derive an app name from the current directory; run `onward app init NAME`",
+        ));
+    }
+    Ok(name)
+}
+
+fn dns_label(text: &str) -> String {
+    let text = text
+        .to_ascii_lowercase()
+        .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    let text = text.trim_start_matches('-');
+    text[..text.len().min(NAME_BYTES_MAX)]
+        .trim_end_matches('-')
+        .to_owned()
+}
+
+/// Normalizes `--directory`; `None` for the current directory.
+fn subdirectory(path: &str) -> Result<Option<String>> {
+    let mut names = Vec::new();
+    for component in Path::new(path).components() {
+        match component {
+            Component::CurDir => {}
+            Component::Normal(name) => names.push(name.to_string_lossy()),
+            _ => {
+                return Err(Failure::usage(format!(
+                    "invalid --directory `{path}`: expected a relative path below the current directory"
+                )));
+            }
+        }
+    }
+    Ok((!names.is_empty()).then(|| names.join("/")))
+}
+
+/// The lines that describe what was detected.
+fn summary(detected: &Detected) -> Vec<String> {
+    let mut found = Vec::new();
+    for requirement in &detected.languages {
+        let language = format!("{} {}", requirement.language, requirement.constraint);
+        let file = requirement.file.as_ref().map(|file| format!(" (from {file})"));
+        found.push(format!("{}{}", language.trim_end(), file.unwrap_or_default()));
+    }
+    found.extend(detected.framework.clone());
+    found.extend(detected.has_dockerfile.then(|| "a Dockerfile".to_owned()));
+    found.extend(detected.has_procfile.then(|| "a Procfile".to_owned()));
+    found.extend(detected.site.is_some().then(|| "a static site".to_owned()));
+    let mut lines = vec![if found.is_empty() {
+        format!("warning: no language was detected; set `run` in {FILE}, or add a Procfile or a Dockerfile")
+    } else {
+        format!("detected {}", found.join(", "))
+    }];
+    let tools: Vec<&str> = detected
+        .installs
+        .iter()
+        .map(|install| install.tool.as_str())
+        .collect();
+    let site = detected.site.as_ref().map(|site| site.directory.clone());
+    for (name, value) in [
+        ("install", tools.join(", ")),
+        ("build", detected.build.clone().unwrap_or_default()),
+        ("run", detected.run.clone().unwrap_or_default()),
+        ("static", site.unwrap_or_default()),
+        ("add-ons", detected.addons.join(", ")),
+    ] {
+        if !value.is_empty() {
+            lines.push(format!("  {name:8} {value}"));
+        }
+    }
+    lines.extend(detected.notes.iter().map(|note| format!("warning: {note}")));
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directory_names_become_dns_labels() {
+        for (name, label) in [("My_Shop.v2", "my-shop-v2"), (".café ", "caf"), ("店", "")] {
+            assert_eq!(dns_label(name), label);
+        }
+        assert_eq!(dns_label(&format!("{}-b", "a".repeat(62))), "a".repeat(62));
+    }
+
+    #[test]
+    fn the_directory_is_below_the_current_one() {
+        assert_eq!(subdirectory("./apps/web/").unwrap().as_deref(), Some("apps/web"));
+        assert_eq!(subdirectory(".").unwrap(), None);
+        assert!(subdirectory("../web").is_err() && subdirectory("/web").is_err());
+    }
+}

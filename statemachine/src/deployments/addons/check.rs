@@ -1,0 +1,26 @@
+use super::query;
+use super::types::*;
+use crate::core::{Fault, View, Violation};
+use std::collections::BTreeMap;
+
+/// The index of service apps matches the add-ons, and a ready add-on has a service.
+pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
+    let mut broken = |what: String| violations.push(Violation::new("addons", what));
+    let mut expected = BTreeMap::new();
+    for (id, row) in query::list(view)? {
+        match row.service {
+            Some(service) => drop(expected.insert(service.app, id)),
+            None if matches!(row.state, State::Ready { .. }) => {
+                broken(format!("{id} is ready but has no server"))
+            }
+            None => {}
+        }
+    }
+    let indexed = BTreeMap::from_iter(query::services(view)?);
+    if indexed != expected {
+        broken(format!(
+            "the index of service apps does not match the add-ons (found {indexed:?}, expected {expected:?})"
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,206 @@
+use super::types::*;
+use super::{Event, query};
+use crate::access::{Kind, Needs, Objects, Verb};
+use crate::core::{
+    Accepted, Context, Decision, DiskEffect, Fault, NameError, Properties, Revision, Stop, View, check_label,
+};
+use crate::deployments::DETECTION_FEATURE_LEVEL;
+use crate::deployments::apps::{self, Name};
+use crate::deployments::instances::{REASON_BYTES_MAX, bounded};
+use crate::secrets;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    /// Create an add-on, or run its `ensure` again.
+    Add { id: Id },
+    /// Delete an add-on with its data and backups.
+    Remove {
+        id: Id,
+        /// Leave the data on an external server, which may no longer exist.
+        abandon: bool,
+    },
+    /// A member reports progress on the request at revision `requested`.
+    Report {
+        id: Id,
+        requested: Revision,
+        report: Report,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Report {
+    Assigned(Service),
+    /// The hook's `ensure` succeeded.
+    Ensured {
+        instance: Revision,
+        variables: Vec<String>,
+    },
+    Failed {
+        reason: String,
+    },
+    /// The hook's `remove` succeeded.
+    Dropped,
+    /// Nothing of the add-on is left.
+    Removed,
+}
+
+impl Properties for Command {
+    fn disk_effect(&self) -> DiskEffect {
+        match self {
+            Command::Add { .. } => DiskEffect::Grows,
+            Command::Remove { .. } | Command::Report { .. } => DiskEffect::Frees,
+        }
+    }
+
+    fn feature_level(&self) -> u32 {
+        DETECTION_FEATURE_LEVEL
+    }
+}
+
+impl Needs for Command {
+    fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
+        match self {
+            Command::Add { id } | Command::Remove { id, .. } => {
+                need(Verb::Write, Kind::App, Objects::named(&id.app.0))
+            }
+            Command::Report { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum Refusal {
+    #[error(transparent)]
+    Name(NameError),
+    #[error("app `{app}` not found")]
+    AppNotFound { app: Name },
+    #[error("{id} not found; see `onward addon list {}`", id.app)]
+    NotFound { id: Id },
+    #[error(
+        "add-ons require encrypted secrets, but this cluster has no sealing key; run `onward secure` on a server"
+    )]
+    NoKey,
+    #[error("app `{app}` already has the maximum of {ADDONS_MAX} add-ons")]
+    TooMany { app: Name },
+    #[error("app `{app}` runs an add-on, and cannot have add-ons of its own")]
+    Nested { app: Name },
+    #[error("{id} is being removed; retry when it is gone")]
+    Removing { id: Id },
+    #[error(
+        "cannot remove {id}, because the next deploy would create it again; remove it from `needs` first, or from the parent app if this is an environment or a preview"
+    )]
+    Required { id: Id },
+    #[error("the report about {id} is outdated")]
+    Stale { id: Id },
+}
+
+fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
+    Err(Stop::Refuse(refusal))
+}
+
+pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
+    let event = match command {
+        Command::Add { id } => add(view, id)?,
+        Command::Remove { id, abandon } => remove(view, id, *abandon)?,
+        Command::Report {
+            id,
+            requested,
+            report,
+        } => accept(view, id, *requested, report)?,
+    };
+    Ok(Accepted::event(event))
+}
+
+/// Why an add-on cannot be requested now, if it cannot.
+pub fn check_add(view: &dyn View, id: &Id) -> Result<Option<Refusal>, Fault> {
+    match add(view, id) {
+        Ok(_) => Ok(None),
+        Err(Stop::Refuse(refusal)) => Ok(Some(refusal)),
+        Err(Stop::Fault(fault)) => Err(fault),
+    }
+}
+
+fn add(view: &dyn View, id: &Id) -> Result<Event, Stop<Refusal>> {
+    check_label("add-on", &id.kind).map_err(|error| Stop::Refuse(Refusal::Name(error)))?;
+    let app = id.app.clone();
+    let Some(row) = apps::get(view, &app)?.filter(|row| !row.deleting) else {
+        return refuse(Refusal::AppNotFound { app });
+    };
+    if secrets::sealing_key(view)?.is_none() {
+        return refuse(Refusal::NoKey);
+    }
+    if query::served_by(view, &app)?.is_some() {
+        return refuse(Refusal::Nested { app });
+    }
+    let mut is_preview = row
+        .spec
+        .delivery
+        .parent
+        .is_some_and(|parent| parent.branch.is_some());
+    match query::get(view, id)? {
+        Some(addon) if addon.is_removing() => return refuse(Refusal::Removing { id: id.clone() }),
+        // A preview that has the name of a deleted app must not take that app's data with it.
+        Some(addon) => is_preview &= addon.is_preview,
+        None if query::of_app(view, &app)?.len() >= ADDONS_MAX => return refuse(Refusal::TooMany { app }),
+        None => {}
+    }
+    Ok(Event::Requested {
+        id: id.clone(),
+        is_preview,
+    })
+}
+
+fn remove(view: &dyn View, id: &Id, abandon: bool) -> Result<Event, Stop<Refusal>> {
+    let Some(addon) = query::get(view, id)? else {
+        return refuse(Refusal::NotFound { id: id.clone() });
+    };
+    if let Some(app) = apps::get(view, &id.app)?.filter(|app| !app.deleting)
+        && !addon.is_removing()
+        && query::required(view, &app.spec)?.contains(&id.kind)
+    {
+        return refuse(Refusal::Required { id: id.clone() });
+    }
+    let is_external = addon.service.is_some_and(|service| service.is_external());
+    let is_dropped = addon.state == State::Removing { is_on_server: false };
+    Ok(Event::Removing {
+        id: id.clone(),
+        is_on_server: is_external && !abandon && !is_dropped,
+    })
+}
+
+fn accept(view: &dyn View, id: &Id, requested: Revision, report: &Report) -> Result<Event, Stop<Refusal>> {
+    let stale = || refuse(Refusal::Stale { id: id.clone() });
+    let Some(addon) = query::get(view, id)?.filter(|addon| addon.requested == requested) else {
+        return stale();
+    };
+    Ok(match (report, addon.state, &addon.service) {
+        (Report::Assigned(service), State::Creating, None) => {
+            check_label("service app", &service.app.0).map_err(|error| Stop::Refuse(Refusal::Name(error)))?;
+            if apps::get(view, &service.app)?.is_some() || query::served_by(view, &service.app)?.is_some() {
+                return stale();
+            }
+            Event::Assigned {
+                id: id.clone(),
+                service: service.clone(),
+            }
+        }
+        (Report::Ensured { instance, variables }, State::Creating | State::Ready { .. }, Some(_)) => {
+            Event::Ready {
+                id: id.clone(),
+                instance: *instance,
+                variables: variables.clone(),
+            }
+        }
+        (Report::Failed { reason }, ..) => Event::Failed {
+            id: id.clone(),
+            reason: bounded(reason, REASON_BYTES_MAX),
+        },
+        (Report::Dropped, State::Removing { is_on_server: true }, _) => Event::Removing {
+            id: id.clone(),
+            is_on_server: false,
+        },
+        (Report::Removed, State::Removing { is_on_server: false }, _) => Event::Removed { id: id.clone() },
+        _ => return stale(),
+    })
+}

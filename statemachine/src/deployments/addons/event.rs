@@ -1,0 +1,98 @@
+use super::types::*;
+use crate::core::{Context, Fault, Revision, Txn};
+use crate::deployments::apps::Name;
+use serde::{Deserialize, Serialize};
+
+/// A change of one add-on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Event {
+    Requested {
+        id: Id,
+        is_preview: bool,
+    },
+    Assigned {
+        id: Id,
+        service: Service,
+    },
+    Ready {
+        id: Id,
+        instance: Revision,
+        variables: Vec<String>,
+    },
+    Failed {
+        id: Id,
+        reason: String,
+    },
+    Removing {
+        id: Id,
+        is_on_server: bool,
+    },
+    Removed {
+        id: Id,
+    },
+}
+
+impl Event {
+    pub fn id(&self) -> &Id {
+        match self {
+            Event::Requested { id, .. }
+            | Event::Assigned { id, .. }
+            | Event::Ready { id, .. }
+            | Event::Failed { id, .. }
+            | Event::Removing { id, .. }
+            | Event::Removed { id } => id,
+        }
+    }
+
+    /// The app that owns the add-on.
+    pub fn app(&self) -> &Name {
+        &self.id().app
+    }
+}
+
+pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
+    crate::deployments::touch(txn, ctx);
+    let key = event.id().key();
+    let mut row = ADDONS.get(txn, &key)?.unwrap_or(Addon {
+        state: State::Creating,
+        service: None,
+        variables: Vec::new(),
+        failure: None,
+        is_preview: false,
+        created: ctx.revision,
+        requested: ctx.revision,
+        requested_at: ctx.now,
+    });
+    row.failure = None;
+    if matches!(event, Event::Requested { .. } | Event::Removing { .. }) {
+        row.requested = ctx.revision;
+        row.requested_at = ctx.now;
+    }
+    match event {
+        Event::Requested { is_preview, .. } => {
+            row.state = State::Creating;
+            row.is_preview = *is_preview;
+        }
+        Event::Assigned { id, service } => {
+            SERVICES.put(txn, &service.app, id);
+            row.service = Some(service.clone());
+        }
+        Event::Ready {
+            instance, variables, ..
+        } => {
+            row.state = State::Ready { instance: *instance };
+            row.variables.clone_from(variables);
+        }
+        Event::Failed { reason, .. } => row.failure = Some(reason.clone()),
+        &Event::Removing { is_on_server, .. } => row.state = State::Removing { is_on_server },
+        Event::Removed { .. } => {
+            if let Some(service) = row.service {
+                SERVICES.delete(txn, &service.app);
+            }
+            ADDONS.delete(txn, &key);
+            return Ok(());
+        }
+    }
+    ADDONS.put(txn, &key, &row);
+    Ok(())
+}

@@ -1,0 +1,26 @@
+//! Add-ons: the databases and other services of apps.
+//!
+//! A row is an intent. The leader commits the add-on's [`Service`] and password before any hook runs, so a crash leaves no
+//! database that the log does not know. The password and the variables for the app are one sealed secret.
+//!
+//! An add-on has a *service app*, an ordinary app that runs its server, or only its backups if the site provides the server.
+//! Scheduling, backups, restores, logs and `exec` therefore work as for any app.
+//!
+//! Rows outlive their app, unless it is a preview. Only [`Command::Remove`] deletes data.
+//!
+//! Owns the `addons` and `addon services` tables. Limit: [`ADDONS_MAX`].
+
+mod check;
+mod command;
+mod event;
+mod query;
+mod types;
+
+pub(crate) use check::check;
+pub use command::{Command, Refusal, Report, check_add, decide};
+pub use event::Event;
+pub(crate) use event::evolve;
+pub(crate) use query::check_deletable;
+pub use query::{alarms, get, list, of_app, required, served_by, services};
+pub(crate) use types::TABLES;
+pub use types::*;

@@ -1,0 +1,72 @@
+use super::types::*;
+use crate::core::{Fault, Range, Stop, View};
+use crate::deployments::apps::{self, Name, Spec};
+use std::collections::BTreeSet;
+
+pub fn get(view: &dyn View, id: &Id) -> Result<Option<Addon>, Fault> {
+    ADDONS.get(view, &id.key())
+}
+
+fn with_ids(rows: Vec<((Name, String), Addon)>) -> Vec<(Id, Addon)> {
+    rows.into_iter()
+        .map(|((app, kind), row)| (Id { app, kind }, row))
+        .collect()
+}
+
+pub fn list(view: &dyn View) -> Result<Vec<(Id, Addon)>, Fault> {
+    Ok(with_ids(ADDONS.list(view, &Range::all(), usize::MAX)?))
+}
+
+pub fn of_app(view: &dyn View, app: &Name) -> Result<Vec<(Id, Addon)>, Fault> {
+    Ok(with_ids(ADDONS.list(view, &Range::within(app), usize::MAX)?))
+}
+
+/// The add-on whose service app this is.
+pub fn served_by(view: &dyn View, app: &Name) -> Result<Option<Id>, Fault> {
+    SERVICES.get(view, app)
+}
+
+/// All service apps with their add-ons.
+pub fn services(view: &dyn View) -> Result<Vec<(Name, Id)>, Fault> {
+    SERVICES.list(view, &Range::all(), usize::MAX)
+}
+
+/// The kinds of add-on that a deploy requires: those in `needs`, and for an environment or a preview those of its parent.
+pub fn required(view: &dyn View, spec: &Spec) -> Result<BTreeSet<String>, Fault> {
+    let mut kinds = spec.needs.clone();
+    if let Some(parent) = &spec.delivery.parent {
+        for (id, row) in of_app(view, &parent.app)? {
+            if row.service.is_some() && !row.is_removing() {
+                kinds.insert(id.kind);
+            }
+        }
+    }
+    Ok(kinds)
+}
+
+/// Refuses to delete a service app whose add-on is still in use.
+pub(crate) fn check_deletable(view: &dyn View, app: &Name) -> Result<(), Stop<apps::Refusal>> {
+    match served_by(view, app)? {
+        Some(id) if !ADDONS.expect(view, &id.key())?.is_removing() => {
+            Err(Stop::Refuse(apps::Refusal::ServesAddon {
+                app: app.clone(),
+                owner: id.app,
+                addon: id.kind,
+            }))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// One alarm for each add-on whose last operation failed.
+pub fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
+    let alarm = |(id, row): (Id, Addon)| {
+        let reason = row.failure?;
+        let brief = reason.lines().next().unwrap_or_default();
+        Some(format!(
+            "{id} failed: {brief}; see `onward addon list {}`",
+            id.app
+        ))
+    };
+    Ok(list(view)?.into_iter().filter_map(alarm).collect())
+}

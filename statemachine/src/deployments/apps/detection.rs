@@ -1,0 +1,134 @@
+//! Language detection: what a deploy adds to the declaration of an app.
+//!
+//! The spec of a release has the detected values in its ordinary fields, so the code that runs a release treats both alike.
+//! [`Detection`] records which fields were filled in, so that the declaration can be recovered.
+
+use super::container::{self, refuse};
+use super::{PATH_BYTES_MAX, Refusal, Site, Spec};
+use crate::core::check_length;
+use crate::deployments::builds::Plan;
+use crate::log::system::FEATURE_LEVEL_MAX;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The variable among the inputs of a build that names the app's subdirectory of the source.
+pub const DIRECTORY: &str = "ONWARD_DIRECTORY";
+const SYSTEM_PACKAGES_MAX: usize = 64;
+
+/// What a node detected in the source of a release. Fields that the app declares are `None`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Detection {
+    pub dockerfile: Option<String>,
+    pub base_image: Option<String>,
+    pub run: Option<String>,
+    pub site: Option<Site>,
+    /// `None` if the source needs no language runtime from Onward.
+    pub plan: Option<Plan>,
+    /// Default variables at run time.
+    pub env: BTreeMap<String, String>,
+    /// Lines for the person who deploys.
+    pub summary: Vec<String>,
+}
+
+impl Spec {
+    /// Whether only a deploy can determine if the app runs in a container.
+    pub fn awaits_detection(&self) -> bool {
+        self.detect && self.lineage.detection.is_none() && !self.is_contained()
+    }
+
+    /// The detected build plan of a release.
+    pub fn plan(&self) -> Option<&Plan> {
+        self.lineage.detection.as_ref()?.plan.as_ref()
+    }
+
+    /// Fills in the fields that the app does not declare, replacing any earlier detection.
+    pub fn with_detection(self, mut detection: Detection) -> Spec {
+        let mut spec = self.without_detection();
+        if spec.is_contained() {
+            detection.dockerfile = None;
+            detection.base_image = None;
+        }
+        if !spec.run.is_empty() || spec.site.is_some() {
+            detection.run = None;
+            detection.site = None;
+        }
+        let container = &mut spec.container;
+        container.dockerfile = container.dockerfile.take().or(detection.dockerfile.clone());
+        container.base_image = container.base_image.take().or(detection.base_image.clone());
+        spec.run = detection.run.clone().unwrap_or(spec.run);
+        spec.site = spec.site.or(detection.site.clone());
+        spec.lineage.detection = Some(Box::new(detection));
+        spec
+    }
+
+    /// The spec as the app declared it.
+    pub fn without_detection(mut self) -> Spec {
+        let Some(detection) = self.lineage.detection.take() else {
+            return self;
+        };
+        if detection.dockerfile.is_some() {
+            self.container.dockerfile = None;
+        }
+        if detection.base_image.is_some() {
+            self.container.base_image = None;
+        }
+        if detection.run.is_some() {
+            self.run.clear();
+        }
+        if detection.site.is_some() {
+            self.site = None;
+        }
+        self
+    }
+
+    /// Checks the container settings, such as volumes, that were accepted before it was known how the app runs.
+    pub fn check_detected(&self) -> Result<(), Refusal> {
+        container::check(self, FEATURE_LEVEL_MAX)
+    }
+}
+
+pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
+    if spec.source.image().is_some() && (spec.detect || spec.directory.is_some()) {
+        let field = if spec.detect { "detect" } else { "directory" };
+        return refuse(
+            field,
+            "requires source code, but the app is deployed from an image; remove it",
+        );
+    }
+    if let Some(directory) = &spec.directory {
+        check_length("directory", directory, PATH_BYTES_MAX)?;
+        let is_valid = |part: &str| !matches!(part, "" | "." | "..") && !part.contains(char::is_control);
+        if !directory.split('/').all(is_valid) {
+            return refuse(
+                "directory",
+                "must be a relative path within the source, such as `services/api`",
+            );
+        }
+    }
+    let packages = &spec.system_packages;
+    if !packages.is_empty() && !spec.detect {
+        return refuse(
+            "system_packages",
+            "requires `detect: true`; in a Dockerfile, install packages with RUN",
+        );
+    }
+    if packages.len() > SYSTEM_PACKAGES_MAX {
+        let rule = format!(
+            "too many packages: {} (maximum {SYSTEM_PACKAGES_MAX})",
+            packages.len()
+        );
+        return refuse("system_packages", &rule);
+    }
+    for package in packages {
+        check_length("system package", package, 128)?;
+        let is_valid = package.starts_with(|first: char| first.is_ascii_alphanumeric())
+            && package
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "+-._".contains(c));
+        if !is_valid {
+            let rule = format!("`{}` is not a valid package name", package.escape_debug());
+            return refuse("system_packages", &rule);
+        }
+    }
+    Ok(())
+}
