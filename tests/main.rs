@@ -1,6 +1,7 @@
 //! End to end: real processes, real peers, real signals; and the house rules as tests.
 
 mod access;
+mod addons;
 mod apps;
 mod assets;
 mod backup;

@@ -1,5 +1,7 @@
 //! From `git push` to an answer: pushes to the cluster, hooks of git servers, environments and previews.
 
+mod deploy_hooks;
+mod detection;
 mod hooks;
 mod limits;
 mod previews;
@@ -14,13 +16,13 @@ use std::path::Path;
 use std::process::Command;
 
 /// Somebody's clone of `running/app.py`.
-struct Clone {
+pub struct Clone {
     dir: tempfile::TempDir,
     environment: Vec<(&'static str, String)>,
 }
 
 impl Clone {
-    fn new() -> Clone {
+    pub fn new() -> Clone {
         let clone = Clone {
             dir: tempfile::tempdir().expect("a directory"),
             environment: Vec::new(),
@@ -32,16 +34,32 @@ impl Clone {
         clone
     }
 
+    /// A repository with the files of a directory.
+    pub fn of_directory(source: &str) -> Clone {
+        let clone = Clone::new();
+        clone.git("rm -q app.py");
+        let copied = Command::new("cp")
+            .arg("-R")
+            .arg(format!("{source}/."))
+            .arg(clone.path())
+            .status();
+        assert!(copied.expect("cp runs").success());
+        clone.commit("two");
+        clone
+    }
+
     fn path(&self) -> &Path {
         self.dir.path()
     }
 
-    fn write(&self, name: &str, text: &str) {
-        std::fs::write(self.path().join(name), text).expect("writable");
+    pub fn write(&self, name: &str, text: &str) {
+        let path = self.path().join(name);
+        std::fs::create_dir_all(path.parent().expect("a directory")).expect("writable");
+        std::fs::write(path, text).expect("writable");
     }
 
     /// Commits a version, and returns the commit.
-    fn commit(&self, version: &str) -> String {
+    pub fn commit(&self, version: &str) -> String {
         self.write("version", version);
         self.git("add --all");
         self.git(&format!(
@@ -69,7 +87,7 @@ impl Clone {
         )
     }
 
-    fn git(&self, line: &str) -> String {
+    pub fn git(&self, line: &str) -> String {
         let (is_done, said) = self.try_git(line);
         assert!(is_done, "git {line}: {said}");
         said
@@ -82,7 +100,7 @@ impl Clone {
 }
 
 /// What a host answers at the last node; nothing unless that is 200.
-fn page(cluster: &Cluster, host: &str) -> String {
+pub fn page(cluster: &Cluster, host: &str) -> String {
     let node = cluster.nodes.last().expect("a node");
     let answer = cluster
         .http
@@ -100,7 +118,7 @@ fn shows(cluster: &Cluster, host: &str, text: &str) {
     });
 }
 
-fn is_gone(cluster: &Cluster, app: &str) {
+pub fn is_gone(cluster: &Cluster, app: &str) {
     eventually(&format!("{app} is gone"), || {
         json(cluster, &format!("app get {app}"))["name"].is_null()
     });

@@ -73,3 +73,30 @@ fn scheduled_backups_take_what_a_command_of_the_app_writes() {
     answers(&cluster, "web/kept", "read good");
     eventually("the alarm ends", || !alarms(&cluster).contains("`web`"));
 }
+
+#[test]
+fn a_backup_is_downloaded_and_restored_into_another_app() {
+    let cluster = Cluster::start(1);
+    let source = Source::new();
+    for app in ["web", "copy"] {
+        declare(&cluster, app, &[RUN]);
+        source.deploy(&cluster, app);
+        ask(&cluster, &format!("{app}/keep/{app}"));
+        home(&cluster, app);
+    }
+    told(&cluster, "app backup web");
+    let file = cluster.dir.path().join("web.tar.gz").display().to_string();
+    told(&cluster, &format!("app download web --file {file}"));
+    told(&cluster, "app restore copy --from web --yes");
+    answers(&cluster, "copy/kept", "web");
+
+    ask(&cluster, "copy/keep/changed");
+    let complete = std::fs::read(&file).expect("the download");
+    std::fs::write(&file, &complete[..complete.len() - 4]).expect("writable");
+    let refusal = cluster.refusal(&["app", "restore", "copy", "--file", &file, "--yes"]);
+    assert!(refusal.contains("not a complete"), "{refusal}");
+    assert_eq!(ask(&cluster, "copy/kept"), "changed");
+    std::fs::write(&file, complete).expect("writable");
+    told(&cluster, &format!("app restore copy --file {file} --yes"));
+    answers(&cluster, "copy/kept", "web");
+}

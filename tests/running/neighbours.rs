@@ -29,7 +29,7 @@ fn variables_and_processes_hold_no_surprises() {
         "{said}"
     );
     let said = cluster.refusal(&["app", "set", "shop", "-f", &format!("{}/.env", source.path())]);
-    assert!(said.contains(".env files are not supported"), "{said}");
+    assert!(said.contains("--env-file"), "{said}");
 
     told(&cluster, "app stop db --yes");
     eventually("a stopped app answers 503", || {

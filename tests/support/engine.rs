@@ -184,7 +184,7 @@ impl Engine {
         self.build(name, folder.path());
     }
 
-    fn build(&self, name: &str, folder: &Path) {
+    pub fn build(&self, name: &str, folder: &Path) {
         self.docker(&["build", "--quiet", "--tag", name, folder.to_str().expect("UTF-8")]);
     }
 }

@@ -108,6 +108,13 @@ impl Cluster {
         Cluster::launch(dir, &arguments, environment.iter().map(owned).collect())
     }
 
+    /// As [`Cluster::start`], for a cluster that has no keys, and therefore no secrets.
+    pub fn start_without_keys(count: usize) -> Cluster {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let arguments = ["--nodes", &count.to_string(), "--base-port", "0", "--no-keys"];
+        Cluster::launch(dir, &arguments, Vec::new())
+    }
+
     fn launch(dir: tempfile::TempDir, arguments: &[&str], environment: Vec<(String, String)>) -> Cluster {
         let mut dev = Command::new(ONWARD)
             .envs(environment.iter().cloned())

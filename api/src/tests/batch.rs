@@ -9,7 +9,16 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 114] = [
+const RESERVED: [(&str, &str); 120] = [
+    ("Addons.Add", "a developer, on a route of its own"),
+    (
+        "Addons.Remove",
+        "a developer, on a route that requires confirmation",
+    ),
+    ("Addons.Report", "the node that ran the hook"),
+    ("Instances.Detect", "the node that works on the rollout"),
+    ("Instances.ReportHook", "the leader, after the post-deploy hook"),
+    ("Secrets.Discard", "the leader, for an add-on"),
     ("Apps.Preview", "the leader, for a branch"),
     (
         "Certificates.Put",

@@ -1,0 +1,4 @@
+//! Add-ons with real servers.
+
+mod hooks;
+mod postgres;

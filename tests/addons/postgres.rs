@@ -1,0 +1,153 @@
+//! The life of a PostgreSQL add-on in a cluster.
+
+use crate::pushes::{Clone, is_gone, page};
+use crate::running::{home, json, told};
+use crate::support::secure::open_folder;
+use crate::support::{Cluster, eventually};
+use std::os::unix::fs::PermissionsExt;
+
+fn sql(cluster: &Cluster, app: &str, statement: &str) -> String {
+    let arguments = ["addon", "shell", app, "postgres", "--", "-XAtc", statement];
+    cluster.ok(&arguments).trim().to_owned()
+}
+
+/// Runs a statement as the app would, with only its `DATABASE_URL`. Returns nothing if it fails.
+fn sql_in_app(cluster: &Cluster, app: &str, statement: &str) -> String {
+    let command = format!("psql -XAtc '{statement}' \"$DATABASE_URL\"");
+    let output = cluster.cli(&["exec", app, "--", "sh", "-c", &command]);
+    String::from_utf8_lossy(&output.stdout).trim().to_owned()
+}
+
+fn service_app(cluster: &Cluster, app: &str) -> String {
+    let listed = json(cluster, &format!("addon list {app}"));
+    let name = listed["addons"][0]["service_app"].as_str();
+    name.unwrap_or_else(|| panic!("no service app: {listed}"))
+        .to_owned()
+}
+
+#[test]
+fn a_pushed_app_gets_a_database_and_its_preview_gets_another() {
+    let cluster = Cluster::start(1);
+    let clone = Clone::new();
+    clone.write(
+        "onward.yaml",
+        "kind: app\nname: shop\nspec:\n  needs: [postgres]\n",
+    );
+    clone.commit("two");
+    clone.git(&format!("remote add onward {}/git/shop", cluster.nodes[0].http));
+    clone.git("push onward main");
+    sql(&cluster, "shop", "CREATE TABLE orders AS SELECT 7 AS id");
+    assert_eq!(sql_in_app(&cluster, "shop", "TABLE orders"), "7");
+
+    clone.git("push onward main:try");
+    assert_eq!(
+        sql_in_app(&cluster, "shop-try", "SELECT count(*) FROM pg_stat_user_tables"),
+        "0"
+    );
+    told(&cluster, "addon copy shop shop-try postgres --yes");
+    assert_eq!(sql_in_app(&cluster, "shop-try", "TABLE orders"), "7");
+    let preview_server = service_app(&cluster, "shop-try");
+    clone.git("push onward :try");
+    is_gone(&cluster, &preview_server);
+
+    let dump = cluster.dir.path().join("shop.dump").display().to_string();
+    told(&cluster, &format!("addon export shop postgres {dump}"));
+    sql(&cluster, "shop", "DELETE FROM orders");
+    let damaged = cluster.file("damaged.sql", "DROP TABLE orders; SELEC");
+    cluster.refusal(&["addon", "import", "shop", "postgres", &damaged, "--yes"]);
+    assert_eq!(sql(&cluster, "shop", "SELECT count(*) FROM orders"), "0");
+    told(&cluster, &format!("addon import shop postgres {dump} --yes"));
+
+    // Only a confirmed `addon remove` deletes the data.
+    let server = service_app(&cluster, "shop");
+    let refusal = cluster.refusal(&["addon", "remove", "shop", "postgres", "--yes"]);
+    assert!(refusal.contains("`needs`"), "{refusal}");
+    let refusal = cluster.refusal(&["app", "delete", &server, "--yes"]);
+    assert!(refusal.contains("addon remove"), "{refusal}");
+    told(&cluster, "app delete shop --yes");
+    is_gone(&cluster, "shop");
+    cluster.refusal(&["addon", "remove", "shop", "postgres"]);
+    assert_eq!(sql(&cluster, "shop", "TABLE orders"), "7");
+    told(&cluster, "addon remove shop postgres --yes");
+    is_gone(&cluster, &server);
+    assert!(!told(&cluster, "secret list").contains("addon"));
+}
+
+#[test]
+fn a_database_is_restored_on_another_node_under_its_running_app() {
+    let cluster = Cluster::start(3).restart_with(|text| format!("{text}\n[apps]\nlost_after_s = 6\n"));
+    let clone = Clone::new();
+    told(&cluster, "addon add shop postgres");
+    clone.git(&format!("push {}/git/shop main", cluster.nodes[0].http));
+    sql(&cluster, "shop", "CREATE TABLE orders AS SELECT 7 AS id");
+    told(&cluster, "addon backup shop postgres");
+
+    let server = service_app(&cluster, "shop");
+    let lost = home(&cluster, &server);
+    cluster.kill(lost);
+    let other = cluster.others(lost)[0].id;
+    told(&cluster, "kv put leader elected");
+    told(
+        &cluster,
+        &format!("addon restore shop postgres --node {other} --yes"),
+    );
+    assert_eq!(home(&cluster, &server), other);
+    eventually("the app reads the restored table", || {
+        sql_in_app(&cluster, "shop", "TABLE orders") == "7"
+    });
+}
+
+#[test]
+fn a_new_leader_finishes_an_interrupted_ensure_with_the_same_database() {
+    let cluster = Cluster::start(3);
+    let directory = open_folder();
+    let path = directory.path().display();
+    // The first call hangs until its leader has been killed.
+    let script = format!(
+        "#!/bin/sh\n[ \"$1\" = ensure ] || exit 0\necho \"$ADDON_NAME $ADDON_PASSWORD\" >>{path}/calls\n\
+         if mkdir {path}/first; then while [ -d {path}/first ] && [ ! -e {path}/killed ]; do sleep 0.1; done; exit 1; fi\n\
+         echo \"GREETING=$ADDON_NAME\"\n"
+    );
+    let hooks = cluster.dir.path().join("hooks/addons");
+    std::fs::create_dir_all(&hooks).unwrap();
+    std::fs::write(hooks.join("queue"), script).unwrap();
+    std::fs::set_permissions(hooks.join("queue"), PermissionsExt::from_mode(0o755)).unwrap();
+    let url = cluster.file("url", "queue://admin:sesame@queue.test");
+    told(&cluster, &format!("secret put queue-admin --file {url}"));
+    told(&cluster, "settings set apps.addon_servers.queue=queue-admin");
+
+    told(&cluster, "addon add shop queue --no-wait");
+    eventually("`ensure` is running", || directory.path().join("first").exists());
+    let leader = cluster.leader();
+    cluster.kill(leader);
+    std::fs::write(directory.path().join("killed"), "").unwrap();
+    eventually("the add-on is ready", || {
+        json(&cluster, "addon list shop")["addons"][0]["state"] == "ready"
+    });
+    let calls = std::fs::read_to_string(directory.path().join("calls")).unwrap();
+    let calls = Vec::from_iter(calls.lines());
+    assert!(
+        calls.len() > 1 && calls.iter().all(|call| *call == calls[0]),
+        "{calls:?}"
+    );
+
+    let _revived = cluster.revive(leader);
+    let survivor = &cluster.others(leader)[0].http;
+    Clone::new().git(&format!("push {survivor}/git/shop main"));
+    let database = calls[0].split(' ').next().unwrap();
+    eventually("the app has the add-on's variable", || {
+        page(&cluster, "shop.apps.onward.internal") == format!("one {database}")
+    });
+}
+
+#[test]
+fn an_addon_that_cannot_be_created_names_the_cause() {
+    let cluster = Cluster::start(1);
+    let refusal = cluster.refusal(&["addon", "add", "shop", "postgress"]);
+    assert!(refusal.contains("available add-ons: mail, mariadb"), "{refusal}");
+    is_gone(&cluster, "shop");
+
+    let keyless = Cluster::start_without_keys(1);
+    let refusal = keyless.refusal(&["addon", "add", "shop", "postgres"]);
+    assert!(refusal.contains("onward secure"), "{refusal}");
+}
