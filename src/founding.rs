@@ -22,7 +22,9 @@ pub fn permit(flags: &Flags, config: &Config) -> anyhow::Result<()> {
         return Ok(());
     }
     if Keys::exist(dir) {
-        if config.join.is_some() || FirstKey::load(dir)?.is_some() {
+        // `onward dev` generates keys that only encrypt secrets.
+        let is_development = is_alone(config) && !Keys::are_required(dir)?;
+        if config.join.is_some() || is_development || FirstKey::load(dir)?.is_some() {
             return Ok(());
         }
         bail!(

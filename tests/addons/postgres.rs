@@ -27,7 +27,7 @@ fn service_app(cluster: &Cluster, app: &str) -> String {
 
 #[test]
 fn a_pushed_app_gets_a_database_and_its_preview_gets_another() {
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::start_with_keys(1);
     let clone = Clone::new();
     clone.write(
         "onward.yaml",
@@ -75,7 +75,8 @@ fn a_pushed_app_gets_a_database_and_its_preview_gets_another() {
 
 #[test]
 fn a_database_is_restored_on_another_node_under_its_running_app() {
-    let cluster = Cluster::start(3).restart_with(|text| format!("{text}\n[apps]\nlost_after_s = 6\n"));
+    let cluster =
+        Cluster::start_with_keys(3).restart_with(|text| format!("{text}\n[apps]\nlost_after_s = 6\n"));
     let clone = Clone::new();
     told(&cluster, "addon add shop postgres");
     clone.git(&format!("push {}/git/shop main", cluster.nodes[0].http));
@@ -99,7 +100,7 @@ fn a_database_is_restored_on_another_node_under_its_running_app() {
 
 #[test]
 fn a_new_leader_finishes_an_interrupted_ensure_with_the_same_database() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::start_with_keys(3);
     let directory = open_folder();
     let path = directory.path().display();
     // The first call hangs until its leader has been killed.
@@ -114,7 +115,10 @@ fn a_new_leader_finishes_an_interrupted_ensure_with_the_same_database() {
     std::fs::set_permissions(hooks.join("queue"), PermissionsExt::from_mode(0o755)).unwrap();
     let url = cluster.file("url", "queue://admin:sesame@queue.test");
     told(&cluster, &format!("secret put queue-admin --file {url}"));
-    told(&cluster, "settings set apps.addon_servers.queue=queue-admin");
+    told(
+        &cluster,
+        r#"settings set apps.addon_servers={queue="queue-admin"}"#,
+    );
 
     told(&cluster, "addon add shop queue --no-wait");
     eventually("`ensure` is running", || directory.path().join("first").exists());
@@ -142,12 +146,12 @@ fn a_new_leader_finishes_an_interrupted_ensure_with_the_same_database() {
 
 #[test]
 fn an_addon_that_cannot_be_created_names_the_cause() {
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::start_with_keys(1);
     let refusal = cluster.refusal(&["addon", "add", "shop", "postgress"]);
     assert!(refusal.contains("available add-ons: mail, mariadb"), "{refusal}");
     is_gone(&cluster, "shop");
 
-    let keyless = Cluster::start_without_keys(1);
+    let keyless = Cluster::start(1);
     let refusal = keyless.refusal(&["addon", "add", "shop", "postgres"]);
     assert!(refusal.contains("onward secure"), "{refusal}");
 }

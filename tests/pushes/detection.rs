@@ -56,7 +56,7 @@ fn python_dependencies_are_installed_once() {
     let links = wheels.path().display();
     told(
         &cluster,
-        &format!("settings set apps.build_env.PIP_NO_INDEX=1 apps.build_env.PIP_FIND_LINKS={links}"),
+        &format!(r#"settings set apps.build_env={{PIP_NO_INDEX="1",PIP_FIND_LINKS="{links}"}}"#),
     );
     let clone = ordinary(
         &cluster,
@@ -215,7 +215,7 @@ fn with_a_container_runtime_the_site_names_the_base_image_or_the_builder() {
     let cluster = Cluster::start_with(1, &[("DOCKER_HOST", &engine.host())]);
     told(
         &cluster,
-        "settings set apps.base_images.node=stand-in/node:{version}",
+        r#"settings set apps.base_images={node="stand-in/node:{version}"}"#,
     );
     let package =
         r#"{"engines": {"node": "20.x"}, "scripts": {"start": "node ."}, "dependencies": {"express": "4"}}"#;

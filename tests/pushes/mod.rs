@@ -213,7 +213,7 @@ fn a_push_shows_its_build_and_is_refused_where_that_fails() {
     });
     clone.git("rm -q Procfile");
     clone.commit("four");
-    clone.refused("push onward main", "no Dockerfile, Procfile or index.html");
+    clone.refused("push onward main", "cannot detect how to run the app");
     clone.refused(
         &format!("push {}/git/No_Name main", cluster.nodes[0].http),
         "lowercase",

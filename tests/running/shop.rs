@@ -10,11 +10,8 @@ use std::process::Command;
 #[test]
 #[ignore = "takes minutes: make nightly"]
 fn the_shop_runs_after_one_push_and_outlives_its_node() {
-    let cluster = Cluster::start(3).restart_with(|text| format!("{text}\n[apps]\nlost_after_s = 6\n"));
-    // Builds get no variables from their node, so a package mirror's settings have to be passed on.
-    for (name, value) in std::env::vars().filter(|(name, _)| name.starts_with("PIP_")) {
-        cluster.ok(&["settings", "set", &format!("apps.build_env.{name}={value}")]);
-    }
+    let cluster =
+        Cluster::start_with_keys(3).restart_with(|text| format!("{text}\n[apps]\nlost_after_s = 6\n"));
     let clone = Clone::of_directory("examples/shop");
     let output = clone.git(&format!("push {}/git/shop main", cluster.nodes[0].http));
     assert!(output.contains("shop.localhost"), "{output}");

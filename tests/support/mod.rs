@@ -95,7 +95,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts `count` nodes on free ports and waits until all are ready.
+    /// Starts `count` nodes without keys on free ports and waits until all are ready.
     pub fn start(count: usize) -> Cluster {
         Cluster::start_with(count, &[])
     }
@@ -103,15 +103,15 @@ impl Cluster {
     /// As [`Cluster::start`], with these variables in the environment of all nodes.
     pub fn start_with(count: usize, environment: &[(&str, &str)]) -> Cluster {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let arguments = ["--nodes", &count.to_string(), "--base-port", "0"];
+        let arguments = ["--nodes", &count.to_string(), "--base-port", "0", "--no-keys"];
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         Cluster::launch(dir, &arguments, environment.iter().map(owned).collect())
     }
 
-    /// As [`Cluster::start`], for a cluster that has no keys, and therefore no secrets.
-    pub fn start_without_keys(count: usize) -> Cluster {
+    /// As [`Cluster::start`], with the keys that secrets and add-ons require.
+    pub fn start_with_keys(count: usize) -> Cluster {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let arguments = ["--nodes", &count.to_string(), "--base-port", "0", "--no-keys"];
+        let arguments = ["--nodes", &count.to_string(), "--base-port", "0"];
         Cluster::launch(dir, &arguments, Vec::new())
     }
 

@@ -269,7 +269,11 @@ async fn table_settings_accept_the_examples_in_their_descriptions() {
     let site = site().await;
     let mut examples = 0;
     for setting in OF_THE_SITE.iter().filter(|setting| setting.kind == Kind::Table) {
-        for example in setting.about.split('`').filter(|part| part.starts_with('{')) {
+        for example in setting
+            .about
+            .split('`')
+            .filter(|part| part.starts_with('{') && *part != "{version}")
+        {
             site.set(json!({setting.name: example})).await.ok();
             examples += 1;
         }
