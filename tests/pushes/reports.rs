@@ -122,6 +122,11 @@ fn branches_and_tags(cluster: &Cluster) {
 }
 
 fn failures(cluster: &Cluster) {
+    // Without detection, the declaration and the commit can disagree.
+    told(
+        cluster,
+        "app set shop --repository onward:shop --ref main --static . --refuse-failed",
+    );
     let clone = site(cluster, "shop");
     clone.write("package.json", r#"{"scripts": {"build": "vite build"}}"#);
     clone.publish("source");
