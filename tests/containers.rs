@@ -384,7 +384,7 @@ fn an_image_is_built_once_and_taken_by_other_engines() {
         let host = engines
             .get(place)
             .map_or("unix:///nowhere".to_owned(), Engine::host);
-        format!("{text}\n[apps]\ndocker_host = \"{host}\"\n")
+        text.replace("[apps]", &format!("[apps]\ndocker_host = \"{host}\""))
     });
     for id in &ids[..2] {
         cluster.ok(&["node", "label", &id.to_string(), "docker=yes"]);

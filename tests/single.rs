@@ -19,7 +19,7 @@ fn two_instances_never_run_at_once() {
     engine.make_image("shop:1", "one");
     let host = engine.host();
     let cluster = Cluster::start_with(3, &[("DOCKER_HOST", &host)]);
-    let cluster = cluster.restart_with(|text| format!("{text}\n[apps]\nlost_after_s = 4\n"));
+    let cluster = cluster.restart_with(|text| text.replace("[apps]", "[apps]\nlost_after_s = 4"));
     let sources = tempfile::tempdir().expect("a directory");
     let repository = Repository::create(sources.path());
     // An instance that is not alone fails.

@@ -76,7 +76,7 @@ fn a_pushed_app_gets_a_database_and_its_preview_gets_another() {
 #[test]
 fn a_database_is_restored_on_another_node_under_its_running_app() {
     let cluster =
-        Cluster::start_with_keys(3).restart_with(|text| format!("{text}\n[apps]\nlost_after_s = 6\n"));
+        Cluster::start_with_keys(3).restart_with(|text| text.replace("[apps]", "[apps]\nlost_after_s = 6"));
     let clone = Clone::new();
     told(&cluster, "addon add shop postgres");
     clone.git(&format!("push {}/git/shop main", cluster.nodes[0].http));
