@@ -204,7 +204,8 @@ fn with_a_container_runtime_the_site_names_the_base_image_or_the_builder() {
     engine.make_base("base:1");
     for (name, dockerfile) in IMAGES {
         let context = tempfile::tempdir().unwrap();
-        let setup = "RUN busybox --install -s /bin && mkdir -p /tmp && chmod 1777 /tmp";
+        let setup = "RUN busybox --install -s /bin && mkdir -p /tmp /etc && chmod 1777 /tmp \
+                     && echo root:x:0:0::/:/bin/sh >/etc/passwd && echo root:x:0: >/etc/group";
         std::fs::write(
             context.path().join("Dockerfile"),
             format!("{dockerfile}{setup}\n"),

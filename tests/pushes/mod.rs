@@ -211,7 +211,7 @@ fn a_push_shows_its_build_and_is_refused_where_that_fails() {
     eventually("the repository is gone", || {
         told(&cluster, "event list -o json").contains("dropped")
     });
-    clone.git("rm -q Procfile");
+    clone.git("rm -q Procfile app.py");
     clone.commit("four");
     clone.refused("push onward main", "cannot detect how to run the app");
     clone.refused(
