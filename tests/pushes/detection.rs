@@ -86,12 +86,7 @@ fn python_dependencies_are_installed_once() {
         "{output}"
     );
     assert_eq!(page(&cluster, HOST), "three installed 2");
-    assert_eq!(
-        json(&cluster, "app releases shop")["items"]
-            .as_array()
-            .map(Vec::len),
-        Some(2)
-    );
+    assert_eq!(json(&cluster, "app get shop")["serving"]["release"], 2);
 }
 
 #[test]
