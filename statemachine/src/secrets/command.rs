@@ -92,7 +92,7 @@ impl Needs for Command {
             }
             // Only members propose these commands.
             Command::Discard { .. } | Command::Keep { .. } | Command::Name { .. } => {
-                need(Verb::Write, Kind::Cluster, Objects::ONLY)
+                need(Verb::Write, Kind::Cluster, Objects::ONLY);
             }
         }
     }

@@ -11,7 +11,7 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
         match row.service {
             Some(service) => drop(expected.insert(service.app, id)),
             None if matches!(row.state, State::Ready { .. }) => {
-                broken(format!("{id} is ready but has no server"))
+                broken(format!("{id} is ready but has no server"));
             }
             None => {}
         }

@@ -62,7 +62,7 @@ impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
         match self {
             Command::Add { id } | Command::Remove { id, .. } => {
-                need(Verb::Write, Kind::App, Objects::named(&id.app.0))
+                need(Verb::Write, Kind::App, Objects::named(&id.app.0));
             }
             Command::Report { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
         }
