@@ -335,7 +335,7 @@ fn describe(spec: &Spec, found: Detected, runtimes: Vec<Runtime>, mut warnings: 
         )),
         (None, Some(run)) => summary.push(format!("start command: {run}")),
         (None, None) if found.has_procfile && spec.reads_procfile() => {
-            summary.push("start command: from the Procfile".to_owned())
+            summary.push("start command: from the Procfile".to_owned());
         }
         (None, None) => {}
     }

@@ -1,5 +1,7 @@
 //! Conformance tests for the add-on hooks. They call the verbs directly, against real servers and without a cluster.
 
+#![allow(clippy::unwrap_used, reason = "a failed set-up step fails the test")]
+
 use crate::support::{eventually, free_ports};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;

@@ -203,7 +203,7 @@ fn merge_fields(current: &mut Fields, last: &Fields, file: &Fields, prefix: &str
             Rule::FileWins => put(current, name, wanted),
             Rule::Count if COUNTS.contains(&name.as_str()) && !is_scaled => put(current, name, wanted),
             Rule::Count if !COUNTS.contains(&name.as_str()) && current.get(name) == last.get(name) => {
-                put(current, name, wanted)
+                put(current, name, wanted);
             }
             Rule::Count | Rule::Variables => {}
             // A process or an environment that the file drops is gone, even if it was scaled.
