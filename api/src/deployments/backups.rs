@@ -202,7 +202,7 @@ async fn import(app: App, Path(name): Path<String>, call: Call, Json(import): Js
             app: target.clone(),
             command,
         };
-        // Whoever may restore an app need not be allowed to write files.
+        // Restoring an app does not require write access to files.
         let own = Call {
             command_id: None,
             actor: Actor::new("node:backups"),

@@ -59,7 +59,7 @@ impl Hook {
         self
     }
 
-    /// Returns the standard output. An error says how the hook ended, and quotes only its standard error.
+    /// Returns the standard output. An error has the exit status and quotes only standard error.
     pub async fn output(self) -> Result<String, String> {
         self.execute(false).await
     }

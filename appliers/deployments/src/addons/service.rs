@@ -77,7 +77,7 @@ pub(super) fn declaration(kind: &str, service: &Service, hook: Digest, image: Op
         spec.run = "exec ./hook serve".to_owned();
         spec.health.deadline_ms = START_DEADLINE_MS;
         spec.stop_grace_ms = STOP_GRACE_MS;
-        // Connection pools never close by themselves, and a busy database is not hung.
+        // Pooled connections stay open, so draining would only time out. A busy database is not hung.
         spec.drain_ms = 0;
         spec.hung_after_s = 0;
         restore = format!("./hook ensure >/dev/null && {restore}");
