@@ -3,7 +3,8 @@
 //!
 //! Texts that this file puts into refusals or events are frozen: see `core::wording`.
 
-use super::command::{Refusal, refuse};
+use super::Refusal;
+use super::command::refuse;
 use super::{Name, Spec, container};
 use crate::core::{Stop, View};
 use crate::deployments::instances::{self, PRIVATE_PORTS, PrivatePorts};

@@ -1,6 +1,7 @@
 //! The apps that one declaration makes: decided together, so that all of them change or none.
 
-use super::command::{Refusal, check_declaration, check_shape, refuse};
+use super::Refusal;
+use super::command::{check_declaration, check_shape, refuse};
 use super::hosts::Hosts;
 use super::{App, Event, Name, Spec, enforces_isolation, environment_name, preview_name, query};
 use crate::access::Grants;

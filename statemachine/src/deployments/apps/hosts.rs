@@ -6,7 +6,8 @@
 //!
 //! Texts that this file puts into refusals or events are frozen: see `core::wording`.
 
-use super::command::{Refusal, refuse};
+use super::Refusal;
+use super::command::refuse;
 use super::delivery::BRANCH;
 use super::{App, Name, Route, Spec, query};
 use crate::access::{Grants, Kind, Objects, Verb};

@@ -25,6 +25,7 @@ mod hosts;
 mod lineage;
 mod processes;
 mod query;
+mod refusal;
 mod route_options;
 mod site;
 mod source;
@@ -37,7 +38,7 @@ pub use alarms::alarms;
 pub use archive::{ARCHIVE_HOLDERS, archive_holder, archive_id, archived};
 pub use backup::{BACKUPS_KEPT_DEFAULT, Backup};
 pub(crate) use check::check;
-pub use command::{Command, Refusal, decide};
+pub use command::{Command, decide};
 pub use container::{Container, Instruction, at as image_at, digest, digest_of};
 pub use delivery::{
     BRANCH, Delivery, Environment, Forge, Parent, Previews, Push, automatic_previews, environment_name,
@@ -51,6 +52,7 @@ pub(crate) use hosts::foreign_owner;
 pub use lineage::{BUILD_OWNER, Findings, ForeignBuild, Lineage, REBUILT};
 pub use processes::{Process, ProcessName, Procfile, check_procfile};
 pub use query::{children, get, list, route_owner, routes};
+pub use refusal::Refusal;
 pub use route_options::{HttpsOptions, RouteOptions};
 pub use site::Site;
 pub use source::{Source, pushed_to};
