@@ -126,8 +126,6 @@ fn the_state_machine_never_awaits_or_logs() {
     for (path, text) in sources("statemachine/src") {
         for (number, line) in text.lines().enumerate() {
             let code = line.split("//").next().unwrap_or_default();
-            // A method whose name only starts like the keyword.
-            let code = code.replace(".awaits_", "");
             for banned in [".await", "async fn", "tracing::", "println!", "f64", "f32"] {
                 let testing = path.starts_with("statemachine/src/testing");
                 assert!(

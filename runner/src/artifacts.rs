@@ -24,6 +24,17 @@ const CACHED: [(&str, &str); 3] = [
     ("npm_config_cache", "/npm"),
 ];
 
+/// The variables that name CA certificates. Detected builds inherit them, for sites whose package mirror has a private CA.
+const CA_VARIABLES: [&str; 7] = [
+    "SSL_CERT_FILE",
+    "SSL_CERT_DIR",
+    "NODE_EXTRA_CA_CERTS",
+    "REQUESTS_CA_BUNDLE",
+    "PIP_CERT",
+    "CARGO_HTTP_CAINFO",
+    "GIT_SSL_CAINFO",
+];
+
 /// The result of a build.
 #[derive(Clone)]
 pub(crate) enum Artifact {
@@ -175,6 +186,11 @@ impl Artifacts {
                 env.get("PATH").map(AsRef::as_ref),
             );
             env.insert("PATH".to_owned(), path.to_string_lossy().into_owned());
+            for name in CA_VARIABLES {
+                if let Ok(value) = std::env::var(name) {
+                    env.entry(name.to_owned()).or_insert(value);
+                }
+            }
         }
         if inputs.recipe != Recipe::Tree {
             let cache = self

@@ -66,18 +66,19 @@ impl Detector {
         previous: Option<&Plan>,
     ) -> Result<Detection, Failure> {
         if spec.container.dockerfile.is_some() {
-            return Ok(Detection::default());
+            return Ok(with_dockerfile(spec, Detection::default()));
         }
         let source = Directory::new(tree);
         let has_containers = self.drivers.can_run(ProgramKind::Image);
         let allows_dockerfile = spec.build.is_none() && spec.site.is_none() && !spec.is_contained();
         let has_dockerfile = allows_dockerfile && source.exists(DOCKERFILE);
         if has_dockerfile && has_containers {
-            return Ok(Detection {
+            let detection = Detection {
                 dockerfile: Some(DOCKERFILE.to_owned()),
                 summary: vec!["detected a Dockerfile".to_owned()],
                 ..Detection::default()
-            });
+            };
+            return Ok(with_dockerfile(spec, detection));
         }
         let mut found = detect(&source).map_err(Failure::permanent)?;
         if !spec.run.is_empty() || spec.site.is_some() || !spec.workers.is_empty() {
@@ -283,11 +284,22 @@ fn without_optional_languages(source: &Directory, found: &Detected) -> Option<De
     }
 }
 
+fn with_dockerfile(spec: &Spec, mut detection: Detection) -> Detection {
+    if !spec.system_packages.is_empty() {
+        detection.summary.push(
+            "warning: `system_packages` is ignored; install the packages with RUN in the Dockerfile"
+                .to_owned(),
+        );
+    }
+    detection
+}
+
 fn with_buildpacks(builder: String, spec: &Spec, found: &Detected) -> Detection {
     Detection {
         summary: vec![format!("building with Cloud Native Buildpacks from {builder}")],
         run: (!found.has_procfile).then(Dockerfile::buildpacks_web_command),
         base_image: Some(builder.clone()),
+        clients: found.addons.clone(),
         plan: Some(Plan {
             image: Some(builder),
             buildpacks: true,
@@ -352,6 +364,7 @@ fn describe(spec: &Spec, found: Detected, runtimes: Vec<Runtime>, mut warnings: 
             spa: site.spa,
         }),
         env: found.env,
+        clients: found.addons,
         base_image,
         run,
         plan,
@@ -384,9 +397,5 @@ fn headline(found: &Detected, runtimes: &[Runtime]) -> String {
             .to_owned(),
         );
     }
-    let mut line = format!("detected {}", parts.join(", "));
-    if !found.addons.is_empty() {
-        line += &format!("; has clients for {}", found.addons.join(", "));
-    }
-    line
+    format!("detected {}", parts.join(", "))
 }

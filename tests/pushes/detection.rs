@@ -2,8 +2,8 @@
 
 use super::{Clone, page};
 use crate::running::{json, told};
-use crate::support::Cluster;
 use crate::support::engine::Engine;
+use crate::support::{Cluster, ONWARD};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
@@ -112,6 +112,30 @@ fn a_site_in_a_subdirectory_is_built_and_then_served() {
         "{output}"
     );
     assert_eq!(page(&cluster, HOST), "built");
+}
+
+#[test]
+fn app_init_in_a_subdirectory_prepares_the_first_push() {
+    let cluster = Cluster::start(1);
+    let clone = ordinary(&cluster, &[("web/index.html", "home")]);
+    let init = || {
+        let output = Command::new(ONWARD)
+            .env("ONWARD_SERVER", cluster.servers())
+            .args(["app", "init", "shop"])
+            .current_dir(clone.path().join("web"))
+            .output();
+        output.unwrap().status.success()
+    };
+    assert!(init());
+    let written = std::fs::read_to_string(clone.path().join("web/onward.yaml")).unwrap();
+    clone.write(
+        "web/onward.yaml",
+        &format!("{written}  routes: [{{host: shop.test}}]\n"),
+    );
+    assert!(!init(), "the edited file was overwritten");
+    clone.commit("three");
+    clone.git("push onward main");
+    assert_eq!(page(&cluster, "shop.test"), "home");
 }
 
 #[test]

@@ -48,7 +48,7 @@ impl Clone {
         clone
     }
 
-    fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         self.dir.path()
     }
 

@@ -108,7 +108,7 @@ pub(crate) enum Runtime {
 
 impl Runtime {
     fn of(spec: &apps::Spec) -> Self {
-        if spec.awaits_detection() {
+        if spec.needs_detection() {
             Runtime::Undetected
         } else if spec.is_contained() && spec.site.is_none() {
             Runtime::Container

@@ -17,6 +17,7 @@ use onward_node::CallError;
 use onward_runner_drivers::{InstanceId, Status};
 use onward_runner_host::logs::without_output;
 use onward_statemachine::deployments::instances::{Instance, Progress, Step};
+use onward_statemachine::deployments::releases::Release;
 use std::sync::Arc;
 
 /// The end of a step: it succeeded, failed, or is no longer wanted.
@@ -46,6 +47,11 @@ impl<'a> Attempt<'a> {
         let app = assignment.apps.get(&id.app)?;
         let step = app.step.as_ref()?;
         (step.id(&id.app) == *id).then_some(Attempt { id, app, step })
+    }
+
+    /// The release that the rollout replaces.
+    fn serving(self) -> Option<&'a Release> {
+        self.app.release(self.step.serving_release?)
     }
 
     /// The instance that the rollout is bringing up.

@@ -78,11 +78,11 @@ impl Releaser {
         let mut spec = Spec::clone(spec);
         if spec.detect && spec.lineage.taken.is_none() {
             spec = spec.without_detection();
-            let serving = attempt
-                .step
-                .serving_release
-                .and_then(|number| attempt.app.release(number));
-            let detection = match self.detector.detect(code, &spec, &commit, serving).await {
+            let detection = match self
+                .detector
+                .detect(code, &spec, &commit, attempt.serving())
+                .await
+            {
                 Ok(detection) => detection,
                 Err(failure) => return Ok(failure.into()),
             };
@@ -287,10 +287,8 @@ fn unless_rolled_back(attempt: Attempt<'_>, spec: &Spec, newest: SourceId) -> Re
         return Ok(newest);
     }
     let serves = attempt
-        .step
-        .serving_release
-        .and_then(|number| attempt.app.release(number));
-    let serves = serves.filter(|release| spec.source.has_commits_of(release.spec.origin()));
+        .serving()
+        .filter(|release| spec.source.has_commits_of(release.spec.origin()));
     serves
         .map(|release| release.commit.clone())
         .ok_or_else(|| Failure {

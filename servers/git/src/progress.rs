@@ -4,9 +4,9 @@ use crate::Context;
 use crate::packets::{self, Band};
 use crate::summary::{short, what_serves};
 use futures::StreamExt;
-use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::apps::{self, Name, Spec};
 use onward_statemachine::deployments::instances::{self, Kind, Rollout, RolloutNumber, Step};
-use onward_statemachine::deployments::{builds, releases};
+use onward_statemachine::deployments::{addons, builds, releases};
 use onward_statemachine::{Fault, Revision, View};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -58,8 +58,8 @@ impl Sideband {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Serves,
-    /// It failed, or another rollout superseded it.
     Failed,
+    Superseded,
     Paused,
     /// It was still in progress after [`FOLLOW_TIMEOUT`], or when this node began to shut down.
     Unknown,
@@ -108,7 +108,10 @@ pub(crate) async fn rollout(
             rollout.step
         );
         sideband.write_line(&lines).await;
-        return Some(Outcome::Failed);
+        return Some(match rollout.step {
+            Step::Superseded => Outcome::Superseded,
+            _ => Outcome::Failed,
+        });
     };
     let row = reader.read(|view| releases::get(view, app, release));
     let lineage = row.map(|row| row.spec.lineage).unwrap_or_default();
@@ -173,16 +176,30 @@ async fn steps(context: &Context, app: &Name, number: RolloutNumber, sideband: &
     }
 }
 
-/// The declaration moves from the rollout to its release.
+/// What was detected. Until the app has served, this includes the add-ons that it may lack.
 fn detection_summary(view: &dyn View, app: &Name, rollout: &Rollout) -> Result<Vec<String>, Fault> {
-    let detection = match (&rollout.kind, rollout.release) {
-        (Kind::Deploy { spec: Some(spec), .. }, _) => spec.lineage.detection.clone(),
-        (_, Some(number)) => {
-            releases::get(view, app, number)?.and_then(|release| release.spec.lineage.detection)
-        }
+    // The declaration moves from the rollout to its release.
+    let spec = match (&rollout.kind, rollout.release) {
+        (Kind::Deploy { spec: Some(spec), .. }, _) => Some(Spec::clone(spec)),
+        (_, Some(number)) => releases::get(view, app, number)?.map(|release| release.spec),
         _ => None,
     };
-    Ok(detection.map(|detection| detection.summary).unwrap_or_default())
+    let Some(mut spec) = spec else {
+        return Ok(Vec::new());
+    };
+    let detection = spec.lineage.detection.take().unwrap_or_default();
+    let mut lines = detection.summary;
+    let serves = instances::serving(view, app)?.and_then(|serving| serving.release);
+    if serves.is_none() || serves == rollout.release {
+        let mut provided = addons::required(view, &spec)?;
+        provided.extend(addons::of_app(view, app)?.into_iter().map(|(id, _)| id.kind));
+        for kind in detection.clients.iter().filter(|kind| !provided.contains(*kind)) {
+            lines.push(format!(
+                "found a client library for {kind}; if the app needs a server, run `onward addon add {app} {kind}`"
+            ));
+        }
+    }
+    Ok(lines)
 }
 
 /// Shows the output of a rollout's build while it runs.

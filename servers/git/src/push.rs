@@ -8,7 +8,7 @@ use crate::detect::{self, AppKind};
 use crate::packets::{self, Band, FLUSH, Update};
 use crate::progress::{self, Outcome, Sideband};
 use crate::repositories::{Contents, Pack, Received};
-use crate::summary::{Summary, preview_branch};
+use crate::summary::{Summary, preview_branch, serving_commit};
 use futures::Stream;
 use onward_node::Freshness;
 use onward_statemachine::deployments::apps::{self, Name, SourceId, Spec};
@@ -427,6 +427,15 @@ impl Push {
         let queued = self.propose(Command::Instances(deploy)).await?;
         match progress::rollout(&self.context, app, queued, sideband).await {
             Some(Outcome::Serves | Outcome::Paused) => Ok(()),
+            // An earlier push of this commit, whose client was interrupted, has deployed it in the meantime.
+            Some(Outcome::Superseded)
+                if self.read(|view| serving_commit(view, app)).as_ref() == Some(commit) =>
+            {
+                Ok(())
+            }
+            Some(Outcome::Superseded) => Err(format!(
+                "another deploy of app `{app}` superseded this one; push again"
+            )),
             Some(Outcome::Failed) => Err(format!(
                 "the deploy of app `{app}` failed; fix the cause and push again"
             )),
@@ -476,7 +485,7 @@ impl Push {
             let Some(outcome) = progress::rollout(&self.context, &app, since, sideband).await else {
                 continue;
             };
-            if outcome == Outcome::Failed && preview_branch(&row).is_none() {
+            if matches!(outcome, Outcome::Failed | Outcome::Superseded) && preview_branch(&row).is_none() {
                 let line = format!(
                     "{app}: the deploy failed, but the push was accepted, so git reports success. To reject \
                      a push when its deploy fails: `onward app set {} --refuse-failed`",

@@ -29,7 +29,7 @@ fn tag_name<'a>(refs: &Refs, reference: &'a str) -> &'a str {
     }
 }
 
-fn serving_commit(view: &dyn View, app: &Name) -> Result<Option<SourceId>, Fault> {
+pub(crate) fn serving_commit(view: &dyn View, app: &Name) -> Result<Option<SourceId>, Fault> {
     let serving = instances::serving(view, app)?.unwrap_or_default();
     let Some(active) = serving.active.last() else {
         return Ok(None);

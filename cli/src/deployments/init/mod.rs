@@ -56,6 +56,17 @@ pub(super) async fn run(session: &mut Session<'_>, arguments: Init) -> Result {
     }
     let detected =
         detect(&Directory::new(root)).map_err(|error| Failure::usage(printable(&error.to_string())))?;
+    let prefix = create::git(&["rev-parse", "--show-prefix"]);
+    let directory = match (&prefix, directory) {
+        (None, directory) => directory,
+        (Some(prefix), None) => subdirectory(prefix)?,
+        (Some(_), Some(_)) => {
+            return Err(Failure::usage(
+                "--directory must be used in the root of the Git repository; alternatively, run the command \
+                 without it in the app's directory",
+            ));
+        }
+    };
     for line in summary(&detected) {
         session.output.message(&printable(&line));
     }
@@ -71,19 +82,18 @@ pub(super) async fn run(session: &mut Session<'_>, arguments: Init) -> Result {
     // The file is written last, so that a failed command can be repeated without --force.
     let mut next_steps = String::new();
     if !arguments.no_create {
-        next_steps = prepare_app(session, &mut result, directory)
+        next_steps = prepare_app(session, &mut result, directory.clone())
             .await
             .map_err(|failure| failure.and(&format!("; to write only {FILE}, pass --no-create")))?;
     }
-    write(&text).map_err(|error| Failure::Refused(format!("cannot write {FILE}: {error}")))?;
-    if let Some(prefix) = create::git(&["rev-parse", "--show-prefix"]) {
+    if let Some(directory) = directory.filter(|_| prefix.is_some() && !result.created) {
         session.output.message(&format!(
-            "warning: a push reads {FILE} only from the root of the Git repository; run `onward app init {} \
-             --directory {}` there",
+            "note: a push finds {FILE} in this directory only after `onward app set {} --directory {}`",
             result.app,
-            printable(prefix.trim_end_matches('/'))
+            printable(&directory)
         ));
     }
+    write(&text).map_err(|error| Failure::Refused(format!("cannot write {FILE}: {error}")))?;
     session
         .output
         .done(&result, |_| format!("wrote {FILE}{next_steps}"))

@@ -71,7 +71,7 @@ impl Spec {
 
     /// Whether the app may declare settings that only containers support.
     fn may_be_contained(&self) -> bool {
-        self.is_contained() || self.awaits_detection()
+        self.is_contained() || self.needs_detection()
     }
 
     /// Whether plain processes build or run the app.

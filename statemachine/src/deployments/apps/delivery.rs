@@ -316,7 +316,6 @@ impl Spec {
             spec.env = environment.env;
             spec.build_env = environment.build_env;
             spec.uses = Some(BTreeSet::new());
-            spec.before = None;
             spec.workers.clear();
             spec.web_only = true;
         }
@@ -451,6 +450,7 @@ mod tests {
             assert!(preview.env.is_empty() && preview.build_env.is_empty());
             assert_eq!(preview.uses, Some(BTreeSet::new()));
             assert_eq!(preview.before(), None);
+            assert_eq!(preview.release_command(), Some("./migrate"));
             assert_eq!(preview.process_names(), [ProcessName::default()]);
         }
         let earlier = preview_at(ISOLATION_FEATURE_LEVEL - 1, Previews::default());

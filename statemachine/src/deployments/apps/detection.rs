@@ -26,13 +26,15 @@ pub struct Detection {
     pub plan: Option<Plan>,
     /// Default variables at run time.
     pub env: BTreeMap<String, String>,
+    /// The kinds of add-on that the source has a client library for.
+    pub clients: Vec<String>,
     /// Lines for the person who deploys.
     pub summary: Vec<String>,
 }
 
 impl Spec {
     /// Whether only a deploy can determine if the app runs in a container.
-    pub fn awaits_detection(&self) -> bool {
+    pub fn needs_detection(&self) -> bool {
         self.detect && self.lineage.detection.is_none() && !self.is_contained()
     }
 

@@ -88,7 +88,7 @@ fn nowhere(view: &dyn View, spec: &Spec) -> Result<Option<String>, Fault> {
         let reason = "it takes a container engine, and none has one: install Docker or Podman, or set `docker_host` in `[apps]`";
         return Ok(Some(reason.to_owned()));
     }
-    if spec.runs_processes() && !spec.awaits_detection() && lack(&|offer| !offer.processes) {
+    if spec.runs_processes() && !spec.needs_detection() && lack(&|offer| !offer.processes) {
         let reason = "all run containers alone (`driver` in `[apps]`): give the app an `image`, a `dockerfile` or a `base_image`";
         return Ok(Some(reason.to_owned()));
     }
