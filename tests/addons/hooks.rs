@@ -1,7 +1,5 @@
 //! Conformance tests for the add-on hooks. They call the verbs directly, against real servers and without a cluster.
 
-#![allow(clippy::unwrap_used, reason = "a failed set-up step fails the test")]
-
 use crate::support::{eventually, free_ports};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
@@ -108,7 +106,7 @@ impl Drop for Process {
     }
 }
 
-struct Addon {
+pub(super) struct Addon {
     /// Declared first, so that it stops before its directory is deleted.
     server: Option<Process>,
     service: &'static Service,
@@ -126,10 +124,14 @@ impl Addon {
         let directory = tempfile::Builder::new()
             .prefix(&"d".repeat(110))
             .tempdir()
-            .unwrap();
-        let mut path = std::env::var("PATH").unwrap();
+            .expect("a directory");
+        let mut path = std::env::var("PATH").expect("PATH is set");
         if service.from_cache {
-            let programs = succeeded(Command::new("scripts/install-test-addons").output().unwrap());
+            let programs = succeeded(
+                Command::new("scripts/install-test-addons")
+                    .output()
+                    .expect("the script runs"),
+            );
             path = format!("{}:{path}", text(&programs));
         }
         let password: String = name
@@ -148,7 +150,7 @@ impl Addon {
         ]);
         for variable in ["DATA_DIR", "TMPDIR"] {
             let path = directory.path().join(variable);
-            fs::create_dir(&path).unwrap();
+            fs::create_dir(&path).expect("writable");
             environment.insert(variable, path.display().to_string());
         }
         Addon {
@@ -190,7 +192,8 @@ impl Addon {
     }
 
     fn admin_password(&self, kind: &str) -> String {
-        fs::read_to_string(format!("{}/{kind}/admin-password", self.environment["DATA_DIR"])).unwrap()
+        fs::read_to_string(format!("{}/{kind}/admin-password", self.environment["DATA_DIR"]))
+            .expect("the server has started")
     }
 
     /// The hook, with only the variables that the contract gives to this verb.
@@ -208,7 +211,10 @@ impl Addon {
     }
 
     fn run(&self, verb: &str, arguments: &[&str]) -> Output {
-        self.command(verb).args(arguments).output().unwrap()
+        self.command(verb)
+            .args(arguments)
+            .output()
+            .expect("the hook runs")
     }
 
     #[track_caller]
@@ -228,11 +234,11 @@ impl Addon {
 
     fn restore(&self, dump: &[u8]) -> Output {
         let path = self.directory.path().join("input");
-        fs::write(&path, dump).unwrap();
+        fs::write(&path, dump).expect("writable");
         self.command("restore")
-            .stdin(File::open(path).unwrap())
+            .stdin(File::open(path).expect("readable"))
             .output()
-            .unwrap()
+            .expect("the hook runs")
     }
 
     fn query(&self, query: &str) -> Output {
@@ -279,8 +285,8 @@ fn check_managed(service: &'static Service) -> Addon {
     assert!(!addon.has("kept"), "the server accepts a wrong password");
     addon.ensure();
 
-    let killed = addon.server.take().unwrap();
-    killpg(killed.pid(), Signal::SIGKILL).unwrap();
+    let killed = addon.server.take().expect("a running server");
+    killpg(killed.pid(), Signal::SIGKILL).expect("the server exists");
     drop(killed);
     addon.serve();
     assert!(addon.has("kept"));
@@ -289,11 +295,11 @@ fn check_managed(service: &'static Service) -> Addon {
 }
 
 fn check_stops_with_a_client(mut addon: Addon) {
-    let _client = TcpStream::connect(addon.address()).unwrap();
-    let server = addon.server.as_mut().unwrap();
-    kill(server.pid(), Signal::SIGTERM).unwrap();
+    let _client = TcpStream::connect(addon.address()).expect("the server listens");
+    let server = addon.server.as_mut().expect("a running server");
+    kill(server.pid(), Signal::SIGTERM).expect("the server exists");
     eventually("the server exits", || server.has_exited());
-    assert!(server.0.wait().unwrap().success());
+    assert!(server.0.wait().expect("the server exits").success());
 }
 
 /// Restores the dump of `source`, which has the key `kept`, into `target`.
@@ -326,7 +332,7 @@ fn check_external(service: &'static Service, url: &str, trespass: impl Fn(&Addon
                 .command("shell")
                 .args(trespass(&second))
                 .output()
-                .unwrap()
+                .expect("the hook runs")
                 .stdout,
         )
     };
@@ -362,7 +368,7 @@ fn site_redis(service: &'static Service) -> (Addon, String) {
             address.port()
         ),
     )
-    .unwrap();
+    .expect("writable");
     let mut command = Command::new("redis-server");
     command
         .arg(config)
@@ -373,9 +379,8 @@ fn site_redis(service: &'static Service) -> (Addon, String) {
     (site, format!("redis://:sesame@{address}"))
 }
 
-#[test]
-fn postgres_conforms() {
-    let server = check_managed(&POSTGRES);
+/// Creates an administrator who is not a superuser, and returns the URL.
+fn create_site_admin(server: &Addon) -> String {
     let login = format!(
         "postgresql://postgres:{}@{}/postgres",
         server.admin_password("postgres"),
@@ -383,10 +388,23 @@ fn postgres_conforms() {
     );
     let create_admin = "CREATE ROLE site LOGIN CREATEDB CREATEROLE PASSWORD 'p@ss/%'";
     server.ok("shell", &["-X", "-d", &login, "-c", create_admin]);
-    let url = format!(
+    format!(
         "postgresql://site:p%40ss%2F%25@{}/postgres?sslmode=require",
         server.address()
-    );
+    )
+}
+
+/// A PostgreSQL server outside of any cluster, and its administrator's URL.
+pub(super) fn site_postgres() -> (Addon, String) {
+    let server = Addon::managed(&POSTGRES, "site_server");
+    let url = create_site_admin(&server);
+    (server, url)
+}
+
+#[test]
+fn postgres_conforms() {
+    let server = check_managed(&POSTGRES);
+    let url = create_site_admin(&server);
     let addon = check_external(&POSTGRES, &url, |_| {
         words(&["-d", "myxshop", "-XAtc", "SELECT v FROM kept"])
     });

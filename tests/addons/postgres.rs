@@ -1,6 +1,7 @@
 //! The life of a PostgreSQL add-on in a cluster.
 
-use crate::pushes::{Clone, is_gone, page};
+use super::hooks::site_postgres;
+use crate::pushes::{Clone, is_gone};
 use crate::running::{home, json, told};
 use crate::support::secure::open_folder;
 use crate::support::{Cluster, eventually};
@@ -23,6 +24,14 @@ fn service_app(cluster: &Cluster, app: &str) -> String {
     let name = listed["addons"][0]["service_app"].as_str();
     name.unwrap_or_else(|| panic!("no service app: {listed}"))
         .to_owned()
+}
+
+/// Replaces the built-in hook.
+fn install_hook(cluster: &Cluster, script: &str) {
+    let hooks = cluster.dir.path().join("hooks/addons");
+    std::fs::create_dir_all(&hooks).expect("writable");
+    std::fs::write(hooks.join("postgres"), script).expect("writable");
+    std::fs::set_permissions(hooks.join("postgres"), PermissionsExt::from_mode(0o755)).expect("writable");
 }
 
 #[test]
@@ -54,12 +63,22 @@ fn a_pushed_app_gets_a_database_and_its_preview_gets_another() {
     told(&cluster, &format!("addon export shop postgres {dump}"));
     sql(&cluster, "shop", "DELETE FROM orders");
     let damaged = cluster.file("damaged.sql", "DROP TABLE orders; SELEC");
-    cluster.refusal(&["addon", "import", "shop", "postgres", &damaged, "--yes"]);
+    let refusal = cluster.refusal(&["addon", "import", "shop", "postgres", &damaged, "--yes"]);
+    assert!(!refusal.contains("may be incomplete"), "{refusal}");
     assert_eq!(sql(&cluster, "shop", "SELECT count(*) FROM orders"), "0");
     told(&cluster, &format!("addon import shop postgres {dump} --yes"));
 
-    // Only a confirmed `addon remove` deletes the data.
+    // A downloaded backup is imported while the server runs, and never restored under it.
     let server = service_app(&cluster, "shop");
+    let saved = cluster.dir.path().join("saved.tar.gz").display().to_string();
+    told(&cluster, "addon backup shop postgres");
+    told(&cluster, &format!("app download {server} --file {saved}"));
+    sql(&cluster, "shop", "DELETE FROM orders");
+    let refusal = cluster.refusal(&["app", "restore", &server, "--file", &saved, "--yes"]);
+    assert!(refusal.contains("addon import shop postgres"), "{refusal}");
+    told(&cluster, &format!("addon import shop postgres {saved} --yes"));
+
+    // Only a confirmed `addon remove` deletes the data.
     let refusal = cluster.refusal(&["addon", "remove", "shop", "postgres", "--yes"]);
     assert!(refusal.contains("`needs`"), "{refusal}");
     let refusal = cluster.refusal(&["app", "delete", &server, "--yes"]);
@@ -99,28 +118,28 @@ fn a_database_is_restored_on_another_node_under_its_running_app() {
 }
 
 #[test]
-fn a_new_leader_finishes_an_interrupted_ensure_with_the_same_database() {
+fn a_new_leader_finishes_an_interrupted_ensure_on_the_sites_server() {
+    let (_server, url) = site_postgres();
     let cluster = Cluster::start_with_keys(3);
     let directory = open_folder();
     let path = directory.path().display();
-    // The first call hangs until its leader has been killed.
-    let script = format!(
-        "#!/bin/sh\n[ \"$1\" = ensure ] || exit 0\necho \"$ADDON_NAME $ADDON_PASSWORD\" >>{path}/calls\n\
-         if mkdir {path}/first; then while [ -d {path}/first ] && [ ! -e {path}/killed ]; do sleep 0.1; done; exit 1; fi\n\
-         echo \"GREETING=$ADDON_NAME\"\n"
+    // The first `ensure` creates the database, and then hangs until its leader has been killed.
+    let hook = include_str!("../../appliers/deployments/hooks/postgres").replace(
+        "ensure() {\n    provision\n",
+        &format!(
+            "ensure() {{\n    provision\n\
+             echo \"$ADDON_NAME\" >>{path}/calls\n\
+             if mkdir {path}/first; then\n\
+             while [ -d {path}/first ] && [ ! -e {path}/killed ]; do sleep 0.1; done; exit 1\n\
+             fi\n"
+        ),
     );
-    let hooks = cluster.dir.path().join("hooks/addons");
-    std::fs::create_dir_all(&hooks).unwrap();
-    std::fs::write(hooks.join("queue"), script).unwrap();
-    std::fs::set_permissions(hooks.join("queue"), PermissionsExt::from_mode(0o755)).unwrap();
-    let url = cluster.file("url", "queue://admin:sesame@queue.test");
-    told(&cluster, &format!("secret put queue-admin --file {url}"));
-    told(
-        &cluster,
-        r#"settings set apps.addon_servers={queue="queue-admin"}"#,
-    );
+    install_hook(&cluster, &hook);
+    let secret = cluster.file("url", &url);
+    told(&cluster, &format!("secret put admin --file {secret}"));
+    told(&cluster, r#"settings set apps.addon_servers={postgres="admin"}"#);
 
-    told(&cluster, "addon add shop queue --no-wait");
+    told(&cluster, "addon add shop postgres --no-wait");
     eventually("`ensure` is running", || directory.path().join("first").exists());
     let leader = cluster.leader();
     cluster.kill(leader);
@@ -138,10 +157,24 @@ fn a_new_leader_finishes_an_interrupted_ensure_with_the_same_database() {
     let _revived = cluster.revive(leader);
     let survivor = &cluster.others(leader)[0].http;
     Clone::new().git(&format!("push {survivor}/git/shop main"));
-    let database = calls[0].split(' ').next().unwrap();
-    eventually("the app has the add-on's variable", || {
-        page(&cluster, "shop.apps.onward.internal") == format!("one {database}")
+    eventually("the app reaches its database", || {
+        sql_in_app(&cluster, "shop", "SELECT current_database()") == calls[0]
     });
+}
+
+#[test]
+fn a_repair_deploys_a_changed_hook_and_keeps_the_data() {
+    let cluster = Cluster::start_with_keys(1);
+    told(&cluster, "addon add shop postgres");
+    sql(&cluster, "shop", "CREATE TABLE orders AS SELECT 7 AS id");
+    let hook = include_str!("../../appliers/deployments/hooks/postgres");
+    install_hook(
+        &cluster,
+        &hook.replace("PGHOST=$host\n", "PGHOST=$host\nADDED=1\n"),
+    );
+    let repaired = told(&cluster, "addon add shop postgres");
+    assert!(repaired.contains("ADDED"), "{repaired}");
+    assert_eq!(sql(&cluster, "shop", "TABLE orders"), "7");
 }
 
 #[test]

@@ -13,6 +13,7 @@ use crate::server::request::{Call, Fresh, Json, MaybeJson, Params, Path};
 use crate::wire::app_data::{Backup, Backups, Import, Move, Restore, Restoring};
 use crate::wire::latest::apps::Event;
 use onward_access::{AuthorizedView, Denied};
+use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{self, BackupCommand, BackupEvent};
 use onward_statemachine::{Actor, Command, Fault, Millis, NodeId, View, files};
@@ -183,6 +184,14 @@ async fn import(app: App, Path(name): Path<String>, call: Call, Json(import): Js
         node: origin,
         ..
     } = imported(&app, import).await?;
+    let served = app.read(Fresh::default(), |view| addons::served_by(view, &target));
+    // The server would stay down if it rejected the dump, whereas an import checks the dump while the server runs.
+    if let Some(id) = served.await?.value {
+        return Err(BODY_INVALID.because(format!(
+            "app `{target}` runs an add-on; load other data with `onward addon import {} {} FILE` or `onward addon copy`",
+            id.app, id.kind
+        )));
+    }
     let newest = |view: &AuthorizedView<'_>| Ok(data::backups(view, &target)?.kept.pop().map(|it| it.digest));
     // A retried request finds the backup already added.
     if app.read(Fresh::default(), newest).await?.value != Some(digest) {

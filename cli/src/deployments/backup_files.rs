@@ -52,7 +52,10 @@ pub(super) async fn find(session: &Session<'_>, app: &str, number: Option<u64>) 
             Some(number) => format!(
                 "app `{app}` has no backup {number}; list its backups with `onward app backups {app}`"
             ),
-            None => format!("app `{app}` has no backups; create one with `onward app backup {app}`"),
+            None => format!(
+                "app `{app}` has no backups; create one with `onward app backup {app}`, or save an add-on's \
+                 data with `onward addon export`"
+            ),
         })
     })
 }
@@ -90,6 +93,21 @@ fn top_level_names(file: impl Read) -> io::Result<Vec<PathBuf>> {
     // The gzip checksum follows the last entry.
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
     Ok(names)
+}
+
+/// The dump in a downloaded backup of an add-on; `None` if the file is not such a backup.
+pub(super) fn addon_dump(file: &File) -> io::Result<Option<File>> {
+    let mut archive = tar::Archive::new(GzDecoder::new(file));
+    let is_dump = |path: &Path| path.strip_prefix(".").unwrap_or(path) == Path::new("backup/dump");
+    let mut entries = archive.entries()?.map_while(io::Result::ok);
+    let Some(mut entry) = entries.find(|entry| entry.path().is_ok_and(|path| is_dump(&path))) else {
+        return Ok(None);
+    };
+    let mut dump = tempfile::tempfile()?;
+    io::copy(&mut entry, &mut dump)?;
+    // The gzip checksum follows the last entry.
+    io::copy(&mut archive.into_inner(), &mut io::sink())?;
+    Ok(Some(dump))
 }
 
 /// Imports a local file through a temporary file in the cluster's file store. Returns the revision of the import.

@@ -90,7 +90,7 @@ impl AddonHook {
     }
 
     /// The source of a service app: a tar archive with the hook as `hook`.
-    pub(super) fn archive(&self) -> io::Result<tempfile::NamedTempFile> {
+    pub(super) fn archive(&self) -> io::Result<Vec<u8>> {
         let program = match self {
             AddonHook::BuiltIn(script) => script.as_bytes().to_vec(),
             AddonHook::Site(path) => std::fs::read(path)?,
@@ -98,7 +98,7 @@ impl AddonHook {
         let mut header = tar::Header::new_gnu();
         header.set_size(program.len() as u64);
         header.set_mode(0o755);
-        let mut archive = tar::Builder::new(tempfile::NamedTempFile::new()?);
+        let mut archive = tar::Builder::new(Vec::new());
         archive.append_data(&mut header, "hook", &program[..])?;
         archive.into_inner()
     }

@@ -2,7 +2,7 @@
 
 use super::hook::{AddonHook, default_image, parse_variables};
 use super::plan::{Action, Task};
-use super::service::{declaration, new_service, random_hex};
+use super::service::{declaration, new_service, random_hex, source};
 use super::variables::Credentials;
 use crate::config::Apps;
 use onward_node::applier::Pass;
@@ -14,7 +14,10 @@ use onward_runner_host::logs::with_tail;
 use onward_runner_host::processes::exit;
 use onward_statemachine::deployments::addons::{self, Addon, Report, Service};
 use onward_statemachine::deployments::{apps, data, instances, nodes};
+use onward_statemachine::files::Digest;
 use onward_statemachine::{Command, Outcome, Revision, files, secrets};
+use sha2::{Digest as _, Sha256};
+use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -107,7 +110,10 @@ impl Operation<'_> {
             (Action::ReportFailure(reason), _) => vec![self.report(Report::Failed {
                 reason: format!("its service app did not start: {reason}"),
             })],
-            (Action::Ensure(instance), Some(service)) => self.ensure(service, *instance).await?,
+            (Action::Ensure(instance), Some(service)) => match self.outdated_declaration(service) {
+                Some(row) => self.deploy_with_hook(service, row.spec, row.modified).await?,
+                None => self.ensure(service, *instance).await?,
+            },
             (Action::ReleaseService, Some(service)) => vec![give_up(&service.app)],
             (Action::Drop, Some(service)) => {
                 // Dropping a database must work even if its password was lost.
@@ -224,17 +230,37 @@ impl Operation<'_> {
             Err(_) if service.is_external() => None,
             image => image?,
         };
-        let archive = hook
-            .archive()
-            .map_err(|error| format!("cannot package the hook: {error}"))?;
+        let mut spec = declaration(&self.task.id.kind, service, image);
+        let stored = self.pass.read(|view| apps::get(view, &service.app));
+        let expect = stored.as_ref().map_or(Revision(0), |row| row.modified);
+        // A user may have moved the app to a node that has the programs.
+        spec.placement = stored.map(|row| row.spec.placement).unwrap_or_default();
+        self.deploy_with_hook(service, spec, expect).await
+    }
+
+    /// The service app, if its copy of the hook differs from this node's.
+    fn outdated_declaration(&self, service: &Service) -> Option<apps::App> {
+        let digest = Digest(Sha256::digest(self.hook().ok()?.archive().ok()?).into());
+        let stored = self.pass.read(|view| apps::get(view, &service.app));
+        stored.filter(|row| row.running && row.spec.source != source(digest))
+    }
+
+    async fn deploy_with_hook(
+        &self,
+        service: &Service,
+        mut spec: apps::Spec,
+        expect: Revision,
+    ) -> Result<Vec<Command>, String> {
+        let hook = self.hook()?;
+        let packaged = hook.archive().and_then(|bytes| {
+            let mut file = tempfile::NamedTempFile::new()?;
+            file.write_all(&bytes).map(|()| file)
+        });
+        let archive = packaged.map_err(|error| format!("cannot package the hook: {error}"))?;
         let added = self.node.files.add(archive.path()).await;
         let (digest, size) = added.map_err(|error| format!("cannot store the hook: {error}"))?;
         let name = service.app.clone();
-        let mut spec = declaration(&self.task.id.kind, service, digest, image);
-        let stored = self.pass.read(|view| apps::get(view, &name));
-        let expect = Some(stored.as_ref().map_or(Revision(0), |row| row.modified));
-        // A user may have moved the app to a node that has the programs.
-        spec.placement = stored.map(|row| row.spec.placement).unwrap_or_default();
+        spec.source = source(digest);
         Ok(vec![
             Command::Files(files::Command::Hold {
                 holder: apps::archive_holder(&name, digest),
@@ -245,7 +271,7 @@ impl Operation<'_> {
             Command::Apps(apps::Command::Set {
                 name: name.clone(),
                 spec: Box::new(spec),
-                expect,
+                expect: Some(expect),
             }),
             Command::Instances(instances::Command::Deploy {
                 app: name,

@@ -39,6 +39,7 @@ struct Owner {
 #[derive(Debug, Default)]
 struct ServiceApp {
     is_deleting: bool,
+    /// `None` during a rollout, which may stop that instance at any time.
     active: Option<Active>,
     /// Whether it has served, or has had a rollout since the add-on was last requested.
     is_deployed: bool,
@@ -133,7 +134,11 @@ impl ServiceApp {
         let has_served = serving.release.is_some();
         Ok(Some(ServiceApp {
             is_deleting: row.deleting,
-            active: serving.active.pop(),
+            active: if serving.rollout.is_none() {
+                serving.active.pop()
+            } else {
+                None
+            },
             is_deployed: has_served || recent.is_some() || !row.running,
             failure: recent
                 .filter(|rollout| !has_served && rollout.step == instances::Step::Failed)

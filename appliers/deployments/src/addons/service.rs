@@ -52,8 +52,9 @@ pub(super) fn source(hook: Digest) -> Source {
     }
 }
 
-pub(super) fn declaration(kind: &str, service: &Service, hook: Digest, image: Option<String>) -> Spec {
-    let mut spec = Spec::of(source(hook));
+/// The source is a placeholder until the hook is stored.
+pub(super) fn declaration(kind: &str, service: &Service, image: Option<String>) -> Spec {
+    let mut spec = Spec::of(source(Digest([0; 32])));
     spec.protocol = Protocol::Tcp;
     spec.single = Some(true);
     spec.uses = Some(BTreeSet::new());

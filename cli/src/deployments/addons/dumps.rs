@@ -1,6 +1,7 @@
 //! `onward addon export`, `import` and `copy`: dumps through the add-on's hook.
 
 use super::{Target, hook};
+use crate::deployments::backup_files;
 use crate::files::put;
 use crate::shell::{Failure, Result, Session, may_write, private_temporary_for, size};
 use clap::Args;
@@ -13,6 +14,8 @@ use std::pin::pin;
 use tokio::io::AsyncReadExt;
 
 const CHUNK_BYTES: usize = 16 << 10;
+/// How a hook's message ends if it rejects a dump.
+const UNCHANGED: &str = "nothing was changed";
 
 /// Arguments of `addon export`.
 #[derive(Debug, Args)]
@@ -100,13 +103,20 @@ pub(super) async fn import(session: &mut Session<'_>, Import { target, file, yes
     } else {
         File::open(&file)
     };
-    let source = source.map_err(|error| invalid(&error.to_string()))?;
+    let mut source = source.map_err(|error| invalid(&error.to_string()))?;
     let metadata = source.metadata().map_err(|error| invalid(&error.to_string()))?;
     if metadata.is_dir() {
         return Err(invalid("it is a directory"));
     }
     if metadata.is_file() && metadata.len() == 0 {
         return Err(invalid("it is empty"));
+    }
+    if metadata.is_file() {
+        let unpacked = backup_files::addon_dump(&source);
+        source = unpacked
+            .map_err(|error| invalid(&error.to_string()))?
+            .unwrap_or(source);
+        source.rewind().map_err(|error| invalid(&error.to_string()))?;
     }
     session
         .output
@@ -189,6 +199,7 @@ async fn restore(session: &mut Session<'_>, target: &Target, source: File) -> Re
         .app_exec(&service, &which, hook("restore"), None)
         .await?;
     let mut bytes = 0;
+    let mut is_unchanged = false;
     let status = {
         let mut sending = pin!(send(source, &mut input, &mut bytes));
         // A hook whose output is not read stops reading its input.
@@ -197,6 +208,7 @@ async fn restore(session: &mut Session<'_>, target: &Target, source: File) -> Re
                 match command.next().await {
                     Ok(CommandOutput::Output(chunk) | CommandOutput::Errors(chunk)) => {
                         session.output.error_bytes(&chunk);
+                        is_unchanged = chunk.trim_ascii_end().ends_with(UNCHANGED.as_bytes());
                     }
                     Ok(CommandOutput::Exited(status)) => return Ok(status),
                     Err(error) => return Err(Failure::Unknown(format!("{error}; {INCOMPLETE}"))),
@@ -212,8 +224,9 @@ async fn restore(session: &mut Session<'_>, target: &Target, source: File) -> Re
         }
     };
     if status != 0 {
+        let effect = if is_unchanged { UNCHANGED } else { INCOMPLETE };
         return Err(Failure::Refused(format!(
-            "cannot import into {target}: the restore command exited with status {status}; {INCOMPLETE}"
+            "cannot import into {target}: the restore command exited with status {status}; {effect}"
         )));
     }
     Ok(bytes)

@@ -159,14 +159,6 @@ pub(super) async fn remove(session: &mut Session<'_>, arguments: Remove) -> Resu
     };
     session.output.confirm(&what, yes)?;
     let requested = session.client.addon_remove(app, kind, abandon).await?;
-    if let Ok(found) = session.client.app_get(app).await
-        && found.value.spec.needs.contains(kind)
-    {
-        session.output.message(&format!(
-            "warning: app {app} lists {kind} in `needs`, so its next deploy creates an empty add-on; remove \
-             the entry from onward.yaml or with `onward app set {app} --needs`"
-        ));
-    }
     if waiting.no_wait {
         return session.output.done(&requested, |requested| {
             format!("{target}: removal requested at revision {}", requested.revision)
