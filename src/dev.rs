@@ -131,13 +131,14 @@ async fn run_in(dir: &Path, flags: &Flags, signals: &mut crate::Signals) -> anyh
                  directory",
                 dir.display()
             );
+            let base = nodes[0].config.http.listen.port();
             ensure!(
-                flags.base_port.is_none(),
+                flags.base_port.is_none_or(|wanted| wanted == base),
                 "--base-port: cannot change the ports of the existing cluster in {}; omit --base-port to \
                  resume it",
                 dir.display()
             );
-            let held = PortRange::claim_again(nodes[0].config.http.listen.port());
+            let held = PortRange::claim_again(base);
             (nodes, held)
         }
     };

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 /// Limits the growth of values through references.
 const VALUE_BYTES_MAX: usize = 1 << 20;
+/// An apostrophe within single quotes, as tools that print shell assignments write it.
+const SHELL_APOSTROPHE: &str = r"'\''";
 
 /// The content of a .env file.
 #[derive(Debug, Default)]
@@ -59,6 +61,8 @@ impl Parsed {
                 let (inner, after) = quoted(&start[1..], quote)?;
                 if quote == '"' {
                     (self.expand(inner, true, line)?, after)
+                } else if quote == '\'' {
+                    (inner.replace(SHELL_APOSTROPHE, "'"), after)
                 } else {
                     (inner.to_owned(), after)
                 }
@@ -140,6 +144,8 @@ fn quoted(text: &str, quote: char) -> Result<(&str, &str), &'static str> {
     while let Some((at, character)) = characters.next() {
         if character == '\\' && quote == '"' {
             characters.next();
+        } else if quote == '\'' && text[at..].starts_with(SHELL_APOSTROPHE) {
+            characters.nth(SHELL_APOSTROPHE.len() - 2);
         } else if character == quote {
             let (trailer, after) = split_line(&text[at + 1..]);
             if !is_blank_or_comment(trailer) {
@@ -198,6 +204,7 @@ mod tests {
             ("A=#fff", "#fff"),
             ("A=http://h/?a=b#c", "http://h/?a=b#c"),
             ("A=it's", "it's"),
+            (r"A='it'\''s'", "it's"),
             (r#"A={"a": "b"}"#, r#"{"a": "b"}"#),
             (r"A=C:\new", r"C:\new"),
             ("A=\" a # b \" # comment", " a # b "),
