@@ -81,4 +81,15 @@ fn a_folder_is_deployed_and_its_releases_keep_it() {
     cluster.ok(&["node", "drain", &first.to_string()]);
     assert_ne!(place(&cluster), first);
     is_served(&cluster, "one");
+
+    // With every node drained, the app has nowhere to go.
+    let last = place(&cluster);
+    for node in cluster.others(last) {
+        cluster.ok(&["node", "drain", &node.id.to_string()]);
+    }
+    let refusal = cluster.refusal(&["node", "drain", &last.to_string(), "--wait", "1"]);
+    assert!(
+        refusal.contains("still running on it after 1 s (web)"),
+        "{refusal}"
+    );
 }

@@ -1,7 +1,8 @@
 //! `onward node`: nodes as hosts of apps.
 
 use crate::shell::{
-    Cell, LabelChange, Result, Session, Table, changes_of, commands, exact, examples, joined, label_change,
+    Cell, Failure, LabelChange, Result, Session, Table, changes_of, commands, exact, examples, joined,
+    label_change,
 };
 use clap::Args;
 use onward_api_client::wire::nodes::{Labels, Nodes};
@@ -34,7 +35,8 @@ commands! {
 pub struct Drain {
     /// The node ID
     node: u64,
-    /// How long to wait for all apps to leave the node, in seconds
+    /// How long to wait for all apps to leave the node, in seconds; the command fails if any remain. With 0, it
+    /// fails only if an app has persistent data on the node
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     wait: u64,
 }
@@ -107,33 +109,70 @@ fn table(nodes: &Nodes) -> Table {
 async fn drain(session: &mut Session<'_>, Drain { node, wait }: Drain) -> Result {
     let done = session.client.node_drain(node).await?;
     let give_up = Instant::now() + Duration::from_secs(wait);
-    let left = loop {
-        let nodes = session.client.node_list().await?.value.nodes;
-        let left = nodes.into_iter().find(|found| found.node == node);
-        let left = left.map(|found| found.apps).unwrap_or_default();
-        let mut stays = BTreeSet::new();
-        for app in &left {
-            let data = session.client.app_get(app).await?.value.data;
-            if data.is_some_and(|data| data.node == node) {
-                stays.insert(app.clone());
-            }
-        }
-        if left.len() == stays.len() || Instant::now() >= give_up {
-            break left;
+    let (moving, pinned) = loop {
+        let (moving, pinned) = apps_on(session, node).await?;
+        if moving.is_empty() || Instant::now() >= give_up {
+            break (moving, pinned);
         }
         tokio::time::sleep(LOOK_EVERY).await;
     };
+    let is_empty = moving.is_empty() && pinned.is_empty();
+    // A node may be drained before it joins, so an unknown ID is not an error.
+    if is_empty
+        && let Ok(cluster) = session.client.cluster().await
+        && cluster.value.members.iter().all(|member| member.id != node)
+    {
+        session.output.message(&format!(
+            "warning: node {node} is not a member of the cluster; check the ID with `onward node list`"
+        ));
+    }
     session.output.done(&done, |done| {
         let revision = done.revision;
-        if left.is_empty() {
-            return format!("node {node}: drained at revision {revision}; no apps are running on it");
+        if is_empty {
+            format!("node {node}: drained at revision {revision}; no apps are running on it")
+        } else {
+            format!("node {node}: drain started at revision {revision}")
         }
-        format!(
-            "node {node}: drain started at revision {revision}; still running: {}; apps with persistent data \
-             are not moved automatically, so use `onward app move` or `onward app stop`",
-            left.join(", ")
-        )
-    })
+    })?;
+    let mut reasons = Vec::new();
+    if !pinned.is_empty() {
+        reasons.push(format!(
+            "apps with persistent data are not moved automatically ({}); use `onward app move` or `onward \
+             app stop`",
+            pinned.join(", ")
+        ));
+    }
+    if !moving.is_empty() && wait > 0 {
+        reasons.push(format!(
+            "apps are still running on it after {wait} s ({}); check that another node can run them, then \
+             run this command again",
+            moving.join(", ")
+        ));
+    }
+    if reasons.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::Refused(format!(
+        "node {node} is not drained: {}",
+        reasons.join("; ")
+    )))
+}
+
+/// The apps on a node: those that can move, and those that their persistent data pins to it.
+async fn apps_on(session: &Session<'_>, node: u64) -> Result<(Vec<String>, Vec<String>)> {
+    let nodes = session.client.node_list().await?.value.nodes;
+    let found = nodes.into_iter().find(|found| found.node == node);
+    let mut moving = Vec::new();
+    let mut pinned = Vec::new();
+    for app in found.map(|found| found.apps).unwrap_or_default() {
+        let data = session.client.app_get(&app).await?.value.data;
+        if data.is_some_and(|data| data.node == node) {
+            pinned.push(app);
+        } else {
+            moving.push(app);
+        }
+    }
+    Ok((moving, pinned))
 }
 
 async fn resume(session: &mut Session<'_>, Resume { node }: Resume) -> Result {

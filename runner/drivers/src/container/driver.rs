@@ -15,7 +15,7 @@ impl Driver for ContainerDriver {
     fn capabilities(&self) -> Capabilities {
         Capabilities {
             program: ProgramKind::Image,
-            is_available: self.shared.engine.host().is_some(),
+            is_available: self.shared.engine.is_present(),
             exec: true,
             limits_memory: true,
         }

@@ -99,6 +99,14 @@ impl Engine {
             .or_else(|| found().map(|socket| format!("unix://{socket}")))
     }
 
+    /// Whether there is an engine: a configured Unix socket counts only if it exists.
+    pub fn is_present(&self) -> bool {
+        self.host().is_some_and(|host| {
+            let socket = host.strip_prefix("unix://");
+            socket.is_none_or(|socket| Path::new(socket).exists())
+        })
+    }
+
     /// The connection, at a version of the protocol that both know.
     async fn connect(&self) -> Result<(String, Docker), EngineError> {
         let mut connected = self.connected.lock().await;
@@ -203,5 +211,20 @@ impl Engine {
                 reason: error.to_string(),
             },
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_configured_socket_must_exist() {
+        let directory = tempfile::tempdir().unwrap();
+        let socket = directory.path().join("docker.sock");
+        let engine = Engine::new(Some(format!("unix://{}", socket.display())));
+        assert!(!engine.is_present());
+        let _listener = std::os::unix::net::UnixListener::bind(socket).unwrap();
+        assert!(engine.is_present());
     }
 }
