@@ -193,6 +193,8 @@ fn count_pools(
     machines: &BTreeSet<IpAddr>,
     summary: &mut Summary,
 ) -> Result<(), Fault> {
+    let ports = settings::values_in_force(view, "dhcp.port")?;
+    summary.dhcp_disabled = ports.iter().all(|port| port == "0");
     let lists = settings::values_in_force(view, "dhcp.pools")?;
     let pools = lists
         .iter()

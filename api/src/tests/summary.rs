@@ -133,6 +133,11 @@ async fn a_pool_that_fills_up_whether_the_site_or_a_file_has_it() {
         .await;
         site.node.set_now(Millis(60_001));
         site.is_well().await;
+
+        for (port, is_disabled) in [(json!(null), true), (json!(67), false), (json!(0), true)] {
+            site.set(json!({"dhcp.port": port})).await.ok();
+            assert_eq!(site.get("/v1/summary").await.ok()["dhcp_disabled"], is_disabled);
+        }
     }
 }
 

@@ -11,6 +11,8 @@ const POOLS_MAX: usize = 3;
 
 /// How the state of something begins that the site does not have: that is neither well nor bad.
 const NONE: &str = "none";
+/// How the state of a disabled service begins.
+const OFF: &str = "off";
 
 /// One line of the table.
 struct Line {
@@ -115,7 +117,12 @@ fn lines(summary: &Summary, now: Time, wide: bool) -> Vec<Line> {
         *shown = line("certificates", count(alarms as u64, "alarm"), "onward https list");
     }
     lines.push(line("machines", machines(summary), "onward machine list"));
-    lines.extend(pools(&summary.pools, if wide { usize::MAX } else { POOLS_MAX }));
+    if summary.dhcp_disabled {
+        let state = format!("{OFF} (dhcp.port is 0 or unset)");
+        lines.push(line("dhcp", state, "onward settings explain dhcp.port"));
+    } else {
+        lines.extend(pools(&summary.pools, if wide { usize::MAX } else { POOLS_MAX }));
+    }
     lines.extend([
         line("zones", tally(summary.zones, "failing"), "onward dns zone list"),
         line(
@@ -152,7 +159,7 @@ fn table(summary: &Summary, mut lines: Vec<Line>) -> Table {
     for line in lines {
         let verdict = if is_bad(&line) {
             Cell::toned("BAD", Tone::Bad)
-        } else if line.state.starts_with(NONE) {
+        } else if line.state.starts_with(NONE) || line.state.starts_with(OFF) {
             Cell::toned("", Tone::Dim)
         } else {
             Cell::toned("ok", Tone::Good)
@@ -178,7 +185,7 @@ fn of_servers(servers: &Servers, now: Time) -> Vec<Line> {
         .iter()
         .filter_map(|member| Some((member.id, member.disk?)));
     let disks = disks.min_by_key(|(_, disk)| disk.free_bytes).map_or(
-        "not reported yet".to_owned(),
+        "none reported yet".to_owned(),
         |(node, disk)| {
             format!(
                 "lowest free space: {} of {} on node {node}",
@@ -322,7 +329,7 @@ mod tests {
             servers: Some(servers),
             ..Summary::default()
         };
-        let answer = Stamped {
+        let mut answer = Stamped {
             value,
             revision: 7,
             age_ms: None,
@@ -342,6 +349,15 @@ mod tests {
                 .lines()
                 .count()
                 > 260
+        );
+
+        answer.value.alarms.clear();
+        answer.value.dhcp_disabled = true;
+        let text = view(&answer, Time(chrono::Utc::now()), false, false);
+        let row = text.lines().find(|line| line.starts_with("dhcp")).unwrap();
+        assert_eq!(
+            Vec::from_iter(row.split_whitespace().take(3)),
+            ["dhcp", "-", "off"]
         );
     }
 }

@@ -38,6 +38,9 @@ pub struct Summary {
     pub servers: Option<Servers>,
     /// The number of machines in each state.
     pub machines: BTreeMap<String, u64>,
+    /// Whether DHCP is disabled or listens only on loopback on every server, because `dhcp.port` is 0 or unset.
+    #[serde(default)]
+    pub dhcp_disabled: bool,
     /// The DHCP pools, fullest first.
     pub pools: Vec<Pool>,
     /// The DNS zone counts.
