@@ -80,6 +80,11 @@ fn words(title: &str) -> Vec<String> {
         .collect()
 }
 
+/// Whether a column with this title holds the machine's name.
+pub(super) fn is_name_title(title: &str) -> bool {
+    Hint::of(title) == Some(Hint::Name)
+}
+
 fn is_secret(title: &str) -> bool {
     words(title)
         .iter()
@@ -308,6 +313,14 @@ impl Columns {
         cells.map(String::as_str).filter(|cell| !cell.is_empty())
     }
 
+    /// The cell of the `hostname` column, which takes precedence over a column such as `name`.
+    fn hostname<'r>(&self, row: &'r Row) -> Option<&'r str> {
+        let mut others = self.others.iter();
+        let (_, place) = others.find(|(title, _)| words(title).concat() == "hostname")?;
+        let cell = row.cells.get(*place)?;
+        Some(cell.as_str()).filter(|cell| !cell.is_empty())
+    }
+
     /// The first IPv4 address of a row; words, as `dhcp`, and IPv6 are none.
     fn address(&self, row: &Row) -> Result<Option<Address>, String> {
         let is_meant = |text: &String| {
@@ -373,7 +386,7 @@ impl Columns {
             line: row.line,
             serial: cells::serial(key).map_err(|why| format!("column serial: {why}"))?,
             has_serial: serial.is_some(),
-            name: name.map(str::to_owned),
+            name: self.hostname(row).or(name).map(str::to_owned),
             role: self.cell(row, "role").map(role),
             index,
             said,
@@ -404,7 +417,7 @@ impl Columns {
             }
         } else if serial.is_none() {
             // The name only identifies the machine.
-            entry.notes.retain(|title, _| Hint::of(title) != Some(Hint::Name));
+            entry.notes.retain(|title, _| !is_name_title(title));
         }
         let machine = entry.merge(defaults).ok_or_else(|| missing("role"))?;
         if bmc_address.is_some() && machine.spec.bmc.is_none() {

@@ -1,5 +1,6 @@
 //! Keeps the host names of an inventory that a machine can have.
 
+use super::columns::is_name_title;
 use super::{Machine, Report};
 use std::collections::BTreeMap;
 
@@ -26,6 +27,10 @@ pub(super) fn settle(machines: &mut [Machine], report: &mut Report) {
             }
             _ => {
                 taken.insert(name.clone(), *line);
+                // A name column is kept as a note only if it has more than the name, such as a domain.
+                if let Some(notes) = &mut spec.notes {
+                    notes.retain(|title, text| !(is_name_title(title) && text.eq_ignore_ascii_case(&name)));
+                }
                 spec.name = Some(name);
                 continue;
             }

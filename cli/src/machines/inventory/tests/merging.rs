@@ -88,6 +88,12 @@ fn a_host_name_identifies_a_machine() {
         merged("serial,name\nS8,web\n", &defaults).name.as_deref(),
         Some("web")
     );
+    let spec = merged("serial,name,hostname\nS8,Web server,web\n", &defaults);
+    assert_eq!(spec.name.as_deref(), Some("web"));
+    assert_eq!(
+        Vec::from_iter(spec.notes.unwrap().into_keys()),
+        ["Bought", "name"]
+    );
     for (text, expected) in [
         (
             "name,mac\nhpc-80,02:00:00:00:00:99\n",

@@ -359,9 +359,10 @@ fn devices_of_netbox_are_machines_where_they_have_a_serial_and_a_rack() {
     );
     assert_eq!(web.spec.bmc.unwrap().address, Some([10, 9, 0, 5].into()));
     let notes = web.spec.notes.unwrap();
+    assert_eq!(notes["Rack name"], "Rack 12");
     assert_eq!(
-        (notes["Rack name"].as_str(), notes["Name"].as_str()),
-        ("Rack 12", "web-1")
+        (web.spec.name.as_deref(), notes.get("Name")),
+        (Some("web-1"), None)
     );
     assert_eq!((db.spec.rack, db.spec.role.as_str()), (3, "database"));
     assert!(read.warnings[0].ends_with("skipped 1 device without a serial number or a rack: sw-1"));
