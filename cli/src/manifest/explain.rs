@@ -1,6 +1,6 @@
 //! Explains errors in the fields of an object, by its kind.
 
-use onward_api_client::wire::manifest::{App, Pair, ServiceInstance};
+use onward_api_client::wire::manifest::{App, KINDS, Pair, ServiceInstance};
 use onward_api_client::wire::{ipam, latest, netboot, zones};
 use onward_api_client::yaml;
 use serde::de::DeserializeOwned;
@@ -18,7 +18,12 @@ pub(super) fn field(kind: &str, value: &Value) -> Option<(Vec<String>, String)> 
         "zone" => error::<zones::Spec>(&value),
         "kv" => error::<Pair>(&value),
         "app" => error::<App>(&value),
-        _ => None,
+        "settings" => None,
+        _ => {
+            let kinds = [&KINDS[..], &["machine_inventory"]].concat();
+            let hint = yaml::suggestion(kind, &kinds);
+            Some((vec!["kind".to_owned()], format!("unknown kind; {hint}")))
+        }
     }
 }
 

@@ -52,6 +52,9 @@ pub struct Apply {
     /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
+    /// Show what would change without applying it, like `onward plan`
+    #[arg(long)]
+    dry_run: bool,
     /// After applying, deploy the apps whose running release does not match the manifest. Each app keeps its current
     /// code unless the manifest changes its source
     #[arg(long)]
@@ -121,6 +124,10 @@ fn tell_deploys(session: &mut Session<'_>, plan: &Planned) {
 
 /// Applies manifests, and deploys the apps whose running release differs.
 pub(crate) async fn apply(session: &mut Session<'_>, arguments: Apply) -> Result {
+    if arguments.dry_run {
+        let files = arguments.files;
+        return plan(session, Plan { files }).await;
+    }
     let (deploy, wait) = (arguments.deploy, arguments.wait.clone());
     let plan = apply_batch(session, arguments).await?;
     if deploy {

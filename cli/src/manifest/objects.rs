@@ -151,8 +151,11 @@ fn expand(
         return Ok(Vec::new());
     }
     fields.remove("kind");
-    let inventory: MachineInventory = serde_json::from_value(Value::Object(fields))
-        .map_err(|error| Failure::usage(format!("{place}: machine_inventory: {error}")))?;
+    let inventory: MachineInventory =
+        onward_api_client::yaml::deserialize(&Value::Object(fields)).map_err(|error| {
+            let line = documents::line_of(&document, &error.names);
+            Failure::usage(format!("{place}: {line}machine_inventory: {}", error.message))
+        })?;
     let file = place.folder().join(&inventory.file);
     let encoding = inventory.encoding.map(|name| text::encoding(&name)).transpose();
     let defaults = inventory::Defaults {
@@ -307,15 +310,15 @@ mod tests {
         );
         assert!(
             wrong("kind: kv\nkey: a\nvalue: b\n---\nkind: apps")
-                .starts_with("a.yaml, document 2: apps: unknown variant")
+                .starts_with("a.yaml, document 2: line 5: apps: unknown kind; did you mean `app`?")
         );
         assert!(
             wrong("kind: kv\nkey: a\nvalu: b")
-                .starts_with("a.yaml, document 1: line 3: kv: unknown field `valu`")
+                .starts_with("a.yaml, document 1: line 3: kv: unknown field `valu`; did you mean `value`?")
         );
         assert!(
             wrong("kind: machine\nserial: S1\nrack: x\nrole: w")
-                .starts_with("a.yaml, document 1: line 3: machine: field `rack`: invalid type: string")
+                .starts_with("a.yaml, document 1: line 3: machine: field `rack`: expected an integer")
         );
         let second = "# one\n---\nkind: kv\nkey: a\nvalue: b\n---\nkind: machine\nserial: S1\nbmc:\n  address: x\nrack: 1";
         assert!(
@@ -331,7 +334,7 @@ mod tests {
         );
         assert!(
             wrong("kind: machine_inventory\nfiles: x")
-                .starts_with("a.yaml, document 1: machine_inventory: unknown field")
+                .starts_with("a.yaml, document 1: line 2: machine_inventory: unknown field `files`; did")
         );
     }
 

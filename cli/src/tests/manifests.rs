@@ -44,6 +44,8 @@ fn apply_shows_the_plan_and_applies_what_it_saw() {
         "what changed since the plan is not overwritten"
     );
     assert_eq!(setting.run(&["plan", "-f", "-"]).output, format!("{plan}\n"));
+    let ran = setting.run(&["apply", "-f", "-", "--dry-run"]);
+    assert_eq!(ran.output, format!("{plan}\n"));
     let ran = setting.run(&["apply", "-f", "-", "-o", "json"]);
     assert_eq!(
         serde_json::from_str::<Value>(&ran.output).unwrap()["revision"],
@@ -123,7 +125,8 @@ fn a_file_that_is_wrong_is_told_by_line_and_field() {
     };
     let plan = "kind: address_plan\nindex_offset: 3\nmachines_per_rack_max: many\n";
     let ran = setting(plan).run(&["machine", "plan", "set", "-f", "-"]);
-    let told = "error: standard input, document 1: line 3: field `machines_per_rack_max`: invalid type: string \"many\"";
+    let told =
+        "error: standard input, document 1: line 3: field `machines_per_rack_max`: expected an integer";
     assert!(ran.code == 2 && ran.error.starts_with(told), "{ran:?}");
     let ran = setting("writes: [{oid: 1}]\n---\nwrites: []\n").run(&["object", "commit", "-f", "-"]);
     assert_eq!(

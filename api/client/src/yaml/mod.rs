@@ -6,7 +6,7 @@ mod json;
 mod tree;
 mod written;
 
-pub use fields::{FieldError, deserialize, read};
+pub use fields::{FieldError, deserialize, read, suggestion};
 
 use serde_json::Value;
 use std::fmt;
@@ -78,11 +78,39 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_field_is_reported_with_its_path() {
-        let error = read::<App>(&json!({"name": "a", "spec": {"neds": []}})).unwrap_err();
-        assert!(
-            error.starts_with("field `spec.neds`: unknown field `neds`"),
-            "{error}"
-        );
+    fn errors_name_the_field_and_what_to_write() {
+        for (spec, expected) in [
+            (
+                json!({"neds": []}),
+                "unknown field `spec.neds`; did you mean `needs`?",
+            ),
+            (
+                json!({"xyz": 1}),
+                "unknown field `spec.xyz`; see the manifest reference (docs/reference/manifests.md)",
+            ),
+            (
+                json!({"routes": [{"url": "a"}]}),
+                "unknown field `spec.routes[0].url`; expected one of host, path",
+            ),
+            (
+                json!({"protocol": "htp"}),
+                "field `spec.protocol`: unknown value `htp`; did you mean `http`?",
+            ),
+            (
+                json!({"source": "x"}),
+                "field `spec.source`: expected a mapping, found string \"x\"",
+            ),
+            (
+                json!({"routes": {}}),
+                "field `spec.routes`: expected a list, found a mapping",
+            ),
+            (
+                json!({"port": 99999}),
+                "field `spec.port`: expected an integer from 0 to 65535, found integer `99999`",
+            ),
+        ] {
+            let error = read::<App>(&json!({"name": "a", "spec": spec})).unwrap_err();
+            assert_eq!(error, expected);
+        }
     }
 }

@@ -27,7 +27,7 @@ pub struct LogOptions {
     #[arg(short, long)]
     follow: bool,
     /// The number of recent lines to show, or `all` for all retained lines [default: 100, or all with `--grep`]
-    #[arg(short = 'n', long, value_name = "COUNT", value_parser = lines)]
+    #[arg(short = 'n', long, visible_alias = "tail", value_name = "COUNT", value_parser = lines)]
     lines: Option<String>,
     /// Show logs since this time (such as 2h, 14:30 or yesterday), including logs of instances that have exited
     #[arg(long, value_name = "WHEN", value_parser = moment, conflicts_with_all = ["lines", "build", "run"])]
