@@ -66,8 +66,8 @@ async fn begin(session: &Session<'_>) -> Result<Download> {
         .backup()
         .await
         .map_err(|error| match Failure::from(error) {
-            failure @ Failure::Unreachable(_) if needs_majority => {
-                failure.and("; if the cluster has lost quorum, add `--consistency local`")
+            Failure::Unreachable(message) if needs_majority && !message.contains("--consistency") => {
+                Failure::Unreachable(message + "; if the cluster has lost quorum, add `--consistency local`")
             }
             failure => failure,
         })

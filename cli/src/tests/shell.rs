@@ -55,7 +55,11 @@ fn nobody_there_is_unreachable_and_a_lost_answer_is_unknown() {
     let setting = Setting::of(&no_majority);
     let ran = setting.run(&["--timeout", "300ms", "kv", "put", "k", "v"]);
     assert_eq!(ran.code, 3, "{ran:?}");
-    assert!(ran.error.contains("no leader is known"), "{ran:?}");
+    let expected = format!(
+        "error: no quorum: {} cannot reach a majority of the servers; see `onward cluster status`\n",
+        no_majority.url()
+    );
+    assert_eq!(ran.error, expected);
 
     let silent = Server::start(|_| None);
     let setting = Setting::of(&silent);

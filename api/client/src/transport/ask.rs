@@ -41,6 +41,8 @@ pub(super) enum AttemptResult<T> {
     Refused(Box<Problem>),
     /// The server did nothing; worth retrying after a while.
     NotDone { reason: String, retry_after: Duration },
+    /// As `NotDone`, because the server knows no leader.
+    NoLeader { reason: String, retry_after: Duration },
     /// The connection was refused or has no route; nothing was sent.
     Closed { reason: String },
     /// The outcome is unknown.
@@ -62,6 +64,8 @@ struct Failures {
     hopeless: BTreeMap<usize, Error>,
     /// The servers that refuse connections.
     closed: BTreeSet<usize>,
+    /// The servers whose last response was that they know no leader.
+    leaderless: BTreeSet<usize>,
     /// Whether an attempt ended with an unknown outcome.
     lost: bool,
     /// How long to wait, as a server says.
@@ -72,8 +76,14 @@ impl Failures {
     fn note<T>(&mut self, index: usize, server: &Url, failed: AttemptResult<T>) {
         self.hopeless.remove(&index);
         self.closed.remove(&index);
+        if matches!(failed, AttemptResult::NoLeader { .. }) {
+            self.leaderless.insert(index);
+        } else if !matches!(failed, AttemptResult::Lost { .. }) {
+            self.leaderless.remove(&index);
+        }
         let reason = match failed {
-            AttemptResult::NotDone { reason, retry_after } => {
+            AttemptResult::NotDone { reason, retry_after }
+            | AttemptResult::NoLeader { reason, retry_after } => {
                 self.retry_after = self.retry_after.max(retry_after);
                 self.declined.insert(index, reason.clone());
                 reason
@@ -118,7 +128,20 @@ impl Failures {
         each.collect::<Vec<_>>().join("; ")
     }
 
-    fn into_error(self, command_id: Option<Uuid>) -> Error {
+    fn into_error(self, command_id: Option<Uuid>, servers: &[Url]) -> Error {
+        // This explains the failure, so the errors of the other servers are omitted.
+        if let Some(&index) = self.leaderless.first() {
+            let server = servers[index].as_str().trim_end_matches('/');
+            let reason = format!("no quorum: {server} cannot reach a majority of the servers");
+            return match command_id {
+                Some(command_id) if self.lost => Error::OutcomeUnknown { command_id, reason },
+                Some(_) => Error::Unreachable(format!("{reason}; see `onward cluster status`")),
+                None => Error::Unreachable(format!(
+                    "{reason}; see `onward cluster status`, or read possibly stale data with `--consistency \
+                     local`"
+                )),
+            };
+        }
         let reasons: Vec<String> = self.reasons.into_values().collect();
         let reason = match reasons.as_slice() {
             [] => "the timeout is 0".to_owned(),
@@ -192,7 +215,7 @@ impl Client {
                         // An earlier try may have arrived.
                         let unknown = call.command_id.is_some() && failures.lost;
                         let first = failures.hopeless.pop_first().filter(|_| !unknown);
-                        return Err(first.map_or_else(|| failures.into_error(call.command_id), |(_, error)| error));
+                        return Err(first.map_or_else(|| failures.into_error(call.command_id, &self.servers), |(_, error)| error));
                     }
                     if newest.is_some_and(|newest| newest != index) {
                         continue;
@@ -231,7 +254,7 @@ impl Client {
                 }
             }
         }
-        Err(failures.into_error(call.command_id))
+        Err(failures.into_error(call.command_id, &self.servers))
     }
 
     /// The indexes of all servers, starting with the one that answered last.

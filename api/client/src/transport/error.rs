@@ -15,9 +15,8 @@ pub enum Error {
     Unreachable(String),
     /// The write may have been done, or may yet be.
     #[error(
-        "the outcome of command {command_id} is unknown: it may have been applied, or may still be applied \
-         later ({reason}); check the current state, or retry the same request with this ID as its \
-         idempotency key"
+        "the outcome of command {command_id} is unknown ({reason}); it may still be applied, so check the \
+         current state, or retry with this ID as the idempotency key"
     )]
     OutcomeUnknown {
         /// The `Idempotency-Key` that it was sent under.

@@ -65,6 +65,7 @@ impl Client {
             AttemptResult::Answered(body) => self.read_json(index, &body).map_err(Broken::Final),
             AttemptResult::Refused(problem) => Err(Broken::Final(Error::Refused(problem))),
             AttemptResult::NotDone { reason, .. }
+            | AttemptResult::NoLeader { reason, .. }
             | AttemptResult::Closed { reason }
             | AttemptResult::Lost { reason } => Err(Broken::Passing(reason)),
             AttemptResult::Foreign { reason } | AttemptResult::Distrusted { reason } => {
