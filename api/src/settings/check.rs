@@ -1,9 +1,11 @@
 //! The rules for a change of the settings that the state machine does not know.
 
 use super::values::value;
+use crate::server::access::own_token;
 use crate::server::app::App;
 use crate::server::problem::{Problem, SETTINGS_CUT_OFF, SETTINGS_INVALID, ZONE_RESERVED};
 use onward_node::settings::Setting;
+use onward_statemachine::access::{Kind, Objects, Refusal, Verb};
 use onward_statemachine::dns::zones::{self, Name};
 use onward_statemachine::settings::{self, Changes, FEATURE_LEVEL_HOLD, Site};
 use onward_statemachine::{Command, Fault, View, system};
@@ -19,6 +21,7 @@ pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
     if changes.is_empty() {
         return Ok(());
     }
+    check_acme_permission(app, &changes)?;
     let reader = &app.dependencies.reader;
     let site = reader.read(settings::site);
     let values = site.with(&changes);
@@ -52,6 +55,24 @@ pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
              this change; connect to a server by IP address and retry"
         ))),
     }
+}
+
+/// The `acme.*` settings decide which CA certifies which hosts, so they require the permission to manage certificates.
+fn check_acme_permission(app: &App, changes: &Changes) -> Result<(), Problem> {
+    if !changes.keys().any(|name| name.starts_with("acme.")) {
+        return Ok(());
+    }
+    let is_allowed = app.session.look(|view| {
+        Ok(view
+            .grants()
+            .allow(Verb::Write, Kind::Cluster, Objects::named("")))
+    })?;
+    if is_allowed {
+        return Ok(());
+    }
+    let token = own_token(&app.session).unwrap_or_default().to_owned();
+    let missing = format!("{} {}", Verb::Write, Kind::Cluster);
+    Err(Refusal::Forbidden { token, missing }.into())
 }
 
 /// The zone of services and machines, where `dns.zone` has this value.

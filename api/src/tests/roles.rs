@@ -169,6 +169,7 @@ async fn a_setting_takes_the_permission_for_what_it_opens() {
     for (change, missing) in [
         (json!({"backup.keep": 1}), "read backup"),
         (json!({"zeo.networks": ["0.0.0.0/0"]}), "write storage/*"),
+        (json!({"acme.directory": "letsencrypt"}), "write cluster"),
         (json!({"git.credentials_secret": "bmc"}), "write secret/*"),
     ] {
         set("onward_names", &change)
