@@ -216,7 +216,14 @@ fn only_a_second_unsign_removes_the_keys_and_sign_cancels_the_first() {
     run("sign");
     assert_eq!(digests(&cluster), signed_with);
     run("unsign");
-    run("unsign");
+    let early = cluster
+        .cli(&["dns", "zone", "unsign", "example.org"])
+        .output()
+        .expect("it runs");
+    let error = String::from_utf8_lossy(&early.stderr);
+    assert!(!early.status.success());
+    assert!(error.contains("retry in 24 hours"), "{error}");
+    cluster.ok(&["dns", "zone", "unsign", "example.org", "--force"], "");
     let zone = cluster.ok(&["dns", "zone", "get", "example.org", "-o", "json"], "");
     let zone: Value = serde_json::from_str(&zone).expect("JSON");
     assert_eq!(zone["signing"], Value::Null);

@@ -5,7 +5,7 @@ use super::openapi::{
 };
 use super::page::{Page, code_list, link, one_line, sentence};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 const INTRODUCTION: &str = "# HTTP API reference
 
@@ -178,16 +178,17 @@ fn body(media_type: &str, schema: &Value) -> String {
 }
 
 fn add_error_codes(page: &mut Page) {
-    let mut by_status: BTreeMap<u16, BTreeSet<&str>> = BTreeMap::new();
-    for error in onward_api::problem::table() {
-        by_status.entry(error.status).or_default().insert(error.code);
-    }
-    let rows = by_status.into_iter().map(|(status, codes)| {
-        let status = reqwest::StatusCode::from_u16(status).expect("a valid status");
-        [status.to_string(), code_list(codes)]
+    let mut errors = onward_api::problem::table();
+    errors.sort_by_key(|error| error.code);
+    let rows = errors.into_iter().map(|error| {
+        [
+            format!("`{}`", error.code),
+            error.status.to_string(),
+            error.description.to_owned(),
+        ]
     });
     page.add(ERRORS);
-    page.table(["Status", "Codes"], rows);
+    page.table(["Code", "Status", "Description"], rows);
 }
 
 fn add_schema(page: &mut Page, schema: &Value) {

@@ -22,22 +22,39 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(access::Refusal {
+    /// The token has been revoked.
     TokenUnknown => 401 "token_unknown",
+    /// The token has expired.
     TokenExpired => 401 "token_expired",
+    /// The token lacks a required permission.
     Forbidden => 403 "forbidden",
+    /// A token cannot grant a permission that it does not have.
     GivesMore => 403 "token_gives_more",
+    /// A role name, token name or rule is invalid.
     Name => 400 "access_name",
+    /// Built-in roles cannot be changed or deleted.
     RoleBuiltIn => 409 "role_built_in",
+    /// The role does not exist.
     RoleNotFound => 404 "role_not_found",
+    /// A token still has the role.
     RoleInUse => 409 "role_in_use",
+    /// The role is not at the expected revision.
     RevisionMismatch => 412 "role_revision_mismatch",
+    /// An access control limit, such as the number of roles or tokens, would be exceeded.
     TooMany => 400 "access_too_many",
+    /// A token with this name already exists.
     TokenExists => 409 "token_exists",
+    /// The token does not exist.
     TokenNotFound => 404 "token_not_found",
+    /// Another token has the same secret.
     SecretTaken => 409 "token_secret_taken",
+    /// The token's expiration time is in the past.
     ExpiresInPast => 400 "token_expires_in_past",
+    /// The invitation's lifetime is out of range.
     InvitationTime => 400 "invitation_time",
+    /// The invitation is unknown, already used or expired.
     InvitationInvalid => 403 "invitation_invalid",
+    /// Without access control, this operation is allowed only through a server's Unix socket.
     OnlyLocally => 403 "access_only_locally",
 });
 

@@ -24,9 +24,13 @@ use std::fmt;
 const CERTIFICATES: Cursors = Cursors("certificates");
 
 codes!(certificates::Refusal {
+    /// The certificate name is invalid.
     Name => 400 "certificate_name",
+    /// The certificate does not exist.
     NotFound => 404 "certificate_not_found",
+    /// An uploaded certificate cannot be renewed.
     Given => 409 "certificate_given",
+    /// The certificate has no DNS names, or too many.
     Hosts => 400 "certificate_hosts",
 });
 

@@ -15,14 +15,23 @@ use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::{Command, Fault, View};
 
 codes!(addons::Refusal {
+    /// The add-on name is invalid.
     Name => 400 "addon_name",
+    /// The app does not exist.
     AppNotFound => 404 "addon_app_not_found",
+    /// The add-on does not exist.
     NotFound => 404 "addon_not_found",
+    /// Add-ons require a sealing key, and the cluster has none.
     NoKey => 409 "addon_no_key",
+    /// The app already has the maximum number of add-ons.
     TooMany => 409 "addon_too_many",
+    /// An app that runs an add-on cannot have add-ons.
     Nested => 409 "addon_nested",
+    /// The add-on is being removed.
     Removing => 409 "addon_removing",
+    /// The add-on cannot be removed while the app's `needs` lists it.
     Required => 409 "addon_required",
+    /// A status report about the add-on is outdated.
     Stale => 409 "addon_stale",
 });
 

@@ -13,13 +13,21 @@ use onward_statemachine::deployments::data;
 use onward_statemachine::{Command as AnyCommand, Fault, View};
 
 codes!(data::Refusal {
+    /// The app does not exist.
     AppNotFound => 404 "app_data_app_not_found",
+    /// The app's persistent data is on another node.
     Elsewhere => 409 "app_data_elsewhere",
+    /// The app has no recorded persistent data.
     NotFound => 404 "app_data_not_found",
+    /// The app has not written any persistent data.
     Empty => 409 "app_data_empty",
+    /// The app backup does not exist.
     BackupNotFound => 404 "app_data_backup_not_found",
+    /// The app's data is being restored.
     Restoring => 409 "app_data_restoring",
+    /// The node does not exist or does not run apps.
     NodeNotFound => 404 "app_data_node_not_found",
+    /// A backup or restore of the app is in progress.
     Busy => 409 "app_data_busy",
 });
 

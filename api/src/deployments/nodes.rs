@@ -16,8 +16,11 @@ use onward_statemachine::{Command as AnyCommand, Fault, NodeId, View};
 use std::collections::{BTreeMap, BTreeSet};
 
 codes!(nodes::Refusal {
+    /// 0 is not a valid node ID.
     NoNode => 400 "node_id",
+    /// A node label's name or value is invalid.
     Label => 400 "node_label",
+    /// The node would have too many labels.
     Labels => 400 "node_labels",
 });
 

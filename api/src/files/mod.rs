@@ -25,11 +25,17 @@ use std::fmt;
 use std::sync::Arc;
 
 codes!(files::Refusal {
+    /// The file name is invalid.
     Name => 400 "file_name",
+    /// The file does not exist.
     NotFound => 404 "file_not_found",
+    /// The file is not at the expected revision.
     RevisionMismatch => 412 "file_revision_mismatch",
+    /// The specified size differs from the size of the content with this digest.
     SizeDiffers => 409 "file_size_differs",
+    /// The file storage quota would be exceeded.
     QuotaExceeded => 413 "file_quota_exceeded",
+    /// An object references too many files.
     TooMany => 409 "file_too_many",
 });
 

@@ -14,7 +14,11 @@ use onward_statemachine::{Command, Fault, NodeId, View};
 use std::net::IpAddr;
 
 /// The code of any address that is in use.
-const ADDRESS_TAKEN: Code = Code::new(409, "machine_address_taken");
+const ADDRESS_TAKEN: Code = Code::new(
+    409,
+    "machine_address_taken",
+    "An Onward server has the IP address.",
+);
 
 /// A machine that has the address of a server.
 #[derive(PartialEq, Eq)]

@@ -18,31 +18,57 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(objects::Refusal {
+    /// An object changed after the transaction read it.
     Conflict => 409 "objects_conflict",
+    /// The object does not exist.
     NotFound => 404 "objects_not_found",
+    /// An object is written twice in one transaction.
     Duplicate => 400 "objects_duplicate",
+    /// An object ID is out of range.
     OidRange => 400 "objects_oid_range",
+    /// An object is too large.
     ObjectLength => 413 "objects_object_length",
+    /// The transaction neither writes nor checks an object.
     Empty => 400 "objects_empty",
+    /// The transaction exceeds a size limit.
     PartLength => 400 "objects_part_length",
+    /// The request allocates no object IDs, or too many.
     OidCount => 400 "objects_oid_count",
+    /// The storage has run out of object IDs.
     OidsExhausted => 409 "objects_oids_exhausted",
+    /// The cluster's clock is beyond the range of transaction IDs.
     TidsExhausted => 409 "objects_tids_exhausted",
+    /// Another transaction has locked an object.
     Taken => 409 "objects_taken",
+    /// The storage name is invalid.
     StorageName => 400 "objects_storage_name",
+    /// The storage does not exist.
     NoStorage => 404 "objects_no_storage",
+    /// The transaction was already committed or aborted.
     NotPending => 409 "objects_not_pending",
+    /// The transaction cannot be committed before its vote succeeds.
     NotReady => 409 "objects_not_ready",
+    /// The transaction is being committed and can no longer be changed.
     Voted => 409 "objects_voted",
+    /// Part of the transaction's data is missing or was sent out of order.
     DataOrder => 400 "objects_data_order",
+    /// An object record in a ZODB transaction is too large.
     RecordLength => 413 "objects_record_length",
+    /// The transaction's object data is too large.
     TransactionLength => 413 "objects_transaction_length",
+    /// The transaction ID must be greater than the latest transaction ID.
     TidOrder => 409 "objects_tid_order",
+    /// The transaction failed because of a conflict, a missing object or an impossible undo.
     Failed => 409 "objects_failed",
+    /// The storage has not been packed up to this transaction.
     NotPacked => 409 "objects_not_packed",
+    /// The storage's quota would be exceeded.
     Quota => 409 "objects_quota",
+    /// The storage is read-only during an import.
     Importing => 409 "objects_importing",
+    /// The default storage cannot be deleted.
     FirstStays => 409 "objects_first_stays",
+    /// The blob is still in use.
     BlobUsed => 409 "objects_blob_used",
 });
 

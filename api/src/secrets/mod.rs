@@ -17,14 +17,23 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(secrets::Refusal {
+    /// The secret name is invalid.
     Name => 400 "secret_name",
+    /// The cluster has no sealing key.
     NoKey => 409 "secret_no_key",
+    /// The secrets or the sealing key were modified concurrently.
     Outdated => 409 "secret_outdated",
+    /// The secret does not exist.
     NotFound => 404 "secret_not_found",
+    /// An app uses the secret.
     InUse => 409 "secret_in_use",
+    /// The total size of all secrets would exceed the limit.
     TooMuch => 413 "secret_too_much",
+    /// The request names too many secrets.
     TooMany => 400 "secret_too_many",
+    /// DNS keys are derived from the secret, so it cannot be changed or deleted.
     KeysOfZones => 409 "secret_of_zones",
+    /// The secret's name is reserved for Onward.
     Kept => 409 "secret_kept",
 });
 

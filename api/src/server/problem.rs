@@ -20,11 +20,17 @@ pub struct Code {
     pub status: u16,
     /// The stable name, in snake case, the area first.
     pub code: &'static str,
+    /// One sentence for the documentation.
+    pub description: &'static str,
 }
 
 impl Code {
-    pub(crate) const fn new(status: u16, code: &'static str) -> Self {
-        Code { status, code }
+    pub(crate) const fn new(status: u16, code: &'static str, description: &'static str) -> Self {
+        Code {
+            status,
+            code,
+            description: description.trim_ascii(),
+        }
     }
 
     /// A problem of this kind.
@@ -51,16 +57,16 @@ pub(crate) trait Coded {
     fn code(&self) -> Code;
 }
 
-/// The codes of an area's refusals. A refusal without one does not compile.
+/// The codes of an area's refusals. A refusal without a code and a one-line doc comment does not compile.
 macro_rules! codes {
-    ($refusal:ty { $($variant:ident => $status:literal $code:literal,)* }) => {
+    ($refusal:ty { $(#[doc = $doc:literal] $variant:ident => $status:literal $code:literal,)* }) => {
         impl $crate::server::problem::Coded for $refusal {
             const CODES: &'static [$crate::server::problem::Code] =
-                &[$($crate::server::problem::Code::new($status, $code)),*];
+                &[$($crate::server::problem::Code::new($status, $code, $doc)),*];
             fn code(&self) -> $crate::server::problem::Code {
                 type Refused = $refusal;
                 match self {
-                    $(Refused::$variant { .. } => $crate::server::problem::Code::new($status, $code),)*
+                    $(Refused::$variant { .. } => $crate::server::problem::Code::new($status, $code, $doc),)*
                 }
             }
         }
@@ -99,134 +105,136 @@ pub fn table() -> Vec<Code> {
 }
 
 macro_rules! edge_codes {
-    ($($(#[$doc:meta])* $name:ident = $status:literal $code:literal;)*) => {
-        $($(#[$doc])* pub(crate) const $name: Code = Code::new($status, $code);)*
+    ($(#[doc = $doc:literal] $name:ident = $status:literal $code:literal;)*) => {
+        $(#[doc = $doc] pub(crate) const $name: Code = Code::new($status, $code, $doc);)*
         /// The problems that never reached a decision of the log.
         const EDGE: &[Code] = &[$($name),*];
     };
 }
 edge_codes! {
-    /// The body is not the JSON that the route takes.
+    /// The request body is not valid JSON for this endpoint.
     BODY_INVALID = 400 "body_invalid";
-    /// A field is JSON of the right shape, but its value is invalid.
+    /// A field has an invalid value.
     FIELD_INVALID = 400 "field_invalid";
-    /// Servers could not go by the settings after a change.
+    /// The change would leave the site settings invalid.
     SETTINGS_INVALID = 400 "settings_invalid";
-    /// A change of the settings may end the name under which the caller reaches the cluster.
+    /// The change may stop DNS from resolving the host name that the client is connected to.
     SETTINGS_CUT_OFF = 409 "settings_cut_off";
     /// A query parameter is unknown or invalid.
     QUERY_INVALID = 400 "query_invalid";
-    /// A part of the path is invalid.
+    /// A path segment is invalid.
     PATH_INVALID = 400 "path_invalid";
-    /// The request came without TLS, and this cluster requires it.
+    /// The cluster requires TLS.
     HTTPS_REQUIRED = 400 "https_required";
-    /// A header is invalid.
+    /// A request header is invalid.
     HEADER_INVALID = 400 "header_invalid";
-    /// A cursor that this list did not give.
+    /// The cursor is not from this list.
     CURSOR_INVALID = 400 "cursor_invalid";
-    /// The caller is not signed in.
+    /// The request has no credentials.
     NOT_SIGNED_IN = 401 "not_signed_in";
     /// No token has this secret.
     TOKEN_UNKNOWN = 401 "token_secret_unknown";
-    /// A session or a ticket that has ended, or that no server made.
+    /// The session or ticket has expired or is invalid.
     SESSION_ENDED = 401 "session_ended";
-    /// Only a token opens a session.
+    /// Only a token can start a session.
     SESSION_NEEDS_TOKEN = 409 "session_needs_token";
-    /// An inventory cannot be read.
+    /// The inventory cannot be parsed.
     INVENTORY_INVALID = 400 "inventory_invalid";
-    /// A certificate of another authority.
+    /// The client certificate was not issued by the cluster CA.
     CERTIFICATE_FOREIGN = 401 "certificate_foreign";
-    /// The request comes from a web page of another site.
+    /// The request comes from a web page with a different origin.
     ORIGIN_FOREIGN = 403 "origin_foreign";
-    /// No route has this path.
+    /// No endpoint has this path.
     ROUTE_NOT_FOUND = 404 "route_not_found";
     /// The object does not exist.
     NOT_FOUND = 404 "not_found";
-    /// The path takes other methods.
+    /// The endpoint does not support this method.
     METHOD_NOT_ALLOWED = 405 "method_not_allowed";
-    /// A storage has other transactions than the file to import.
+    /// The storage's transactions do not match the file to import.
     OBJECTS_OTHER = 409 "objects_other";
-    /// A history that does not reach back so far.
+    /// The requested history is no longer retained.
     COMPACTED = 410 "compacted";
-    /// A revision whose state is no longer kept.
+    /// The state at this revision is no longer retained.
     REVISION_COMPACTED = 410 "revision_compacted";
-    /// A revision that has not come yet.
+    /// The revision does not exist yet.
     REVISION_FUTURE = 404 "revision_future";
-    /// The cluster has no keys to give.
+    /// The cluster keys that the operation requires are missing or being rotated.
     NO_KEYS = 409 "no_keys";
-    /// A server does not take part in the renewal of the keys.
+    /// The key rotation did not complete on every server.
     KEYS_NOT_RENEWED = 409 "keys_not_renewed";
-    /// This server cannot open what is sealed.
+    /// The server cannot decrypt or use a secret.
     SECRET_UNREADABLE = 409 "secret_unreadable";
-    /// The zone has the names of services and machines.
+    /// The zone conflicts with the zone for services and machines (`dns.zone`).
     ZONE_RESERVED = 409 "zone_reserved";
-    /// A hook is not signed with the secret of an app.
+    /// The zone's old DNSSEC keys cannot be removed until one day after they were retired.
+    ZONE_TOO_EARLY = 409 "zone_too_early";
+    /// The webhook's signature is missing or invalid.
     HOOK_SIGNATURE = 401 "hook_signature";
-    /// A push does nothing to the app.
+    /// Deploy on push is not enabled for the app.
     NOT_FOLLOWING = 409 "app_not_following";
-    /// Files are no certificate with its key.
+    /// The upload is not a valid certificate with a matching private key.
     CERTIFICATE_INVALID = 400 "certificate_invalid";
-    /// git failed on a repository that the cluster keeps.
+    /// A Git operation on a hosted repository failed.
     REPOSITORY_FAILED = 500 "repository_failed";
-    /// State moved on since the plan was made.
+    /// An object changed after the plan was computed.
     PLAN_STALE = 412 "plan_stale";
-    /// The body did not arrive in time.
+    /// The request body did not arrive in time.
     BODY_TIMEOUT = 408 "body_timeout";
-    /// The body is larger than the route takes.
+    /// The request body exceeds the endpoint's limit.
     BODY_TOO_LARGE = 413 "body_too_large";
-    /// The command is larger than the log takes.
+    /// The command exceeds the maximum size of a Raft log entry.
     COMMAND_TOO_LARGE = 413 "command_too_large";
-    /// More changed than one comparison holds.
+    /// The diff exceeds the size limit.
     DIFF_TOO_LARGE = 413 "diff_too_large";
-    /// There is more than one export holds.
+    /// The export exceeds the size limit.
     EXPORT_TOO_LARGE = 413 "export_too_large";
-    /// The upload does not go on where the last one broke off.
+    /// The upload does not resume at the offset where it stopped.
     UPLOAD_OFFSET = 409 "upload_offset";
-    /// Another number of bytes came than was announced.
+    /// The upload's size differs from the declared size.
     UPLOAD_SIZE = 400 "upload_size";
-    /// The content that came has another digest than was announced.
+    /// The upload's digest differs from the declared digest.
     UPLOAD_DIGEST = 422 "upload_digest";
-    /// The node is asked by a name that is not its own.
+    /// The request's host name is not a name of this server.
     HOST_UNKNOWN = 421 "host_unknown";
-    /// The body is of a type that the route does not take.
+    /// The endpoint does not accept this content type.
     MEDIA_TYPE_UNSUPPORTED = 415 "media_type_unsupported";
-    /// The content of an object is invalid, such as a template that does not parse.
+    /// An object's content is invalid, such as a template with a syntax error.
     CONTENT_INVALID = 422 "content_invalid";
-    /// Too many proposals are under way, too many reads wait, or too much is being received.
+    /// The server has too many requests in progress.
     OVERLOADED = 429 "overloaded";
-    /// Too many streams are open.
+    /// The server has too many open streams.
     STREAMS_EXHAUSTED = 429 "streams_exhausted";
-    /// As many backups as a node takes at a time are under way.
+    /// The server has too many backups in progress.
     BACKUPS_EXHAUSTED = 429 "backups_exhausted";
-    /// The command would break every node.
+    /// The command was rejected because applying it would stop every server.
     COMMAND_POISONOUS = 500 "command_poisonous";
-    /// The state of this node could not be copied.
+    /// The server could not create the backup.
     BACKUP_FAILED = 500 "backup_failed";
-    /// The node that has the requested data does not answer this node.
+    /// The server that has the requested data is not responding.
     NODE_SILENT = 502 "node_silent";
-    /// No majority.
+    /// No leader is available, because of an election or because the cluster has no quorum.
     NO_LEADER = 503 "no_leader";
-    /// The revision that was asked for has not arrived at this node.
+    /// The server has not applied the requested revision yet.
     REVISION_NOT_APPLIED = 503 "revision_not_applied";
-    /// This node's state is not confirmed to be right.
+    /// The server cannot confirm that its data matches a majority of the members.
     NOT_VOUCHED = 503 "not_vouched";
-    /// An earlier state is still being put together, or the disk of the node has no room for that.
+    /// The past state is still being rebuilt, or the server lacks the disk space for it.
     HISTORY_NOT_READY = 503 "history_not_ready";
-    /// This node cannot serve yet, or any more.
+    /// The server is not ready to handle the request.
     NOT_READY = 503 "not_ready";
-    /// This node is going down.
+    /// The server is shutting down.
     SHUTTING_DOWN = 503 "shutting_down";
-    /// The management controller of a machine does not answer, or refuses to.
+    /// The machine's BMC is not responding or rejected the request.
     CONTROLLER_SILENT = 502 "controller_silent";
-    /// No member that answers has the content of a file.
+    /// No reachable server has the file's content.
     FILE_UNAVAILABLE = 503 "file_unavailable";
-    /// Too few members have the content of a file for it to be durable.
+    /// The upload could not be stored on a majority of the servers.
     UPLOAD_NOT_KEPT = 503 "upload_not_kept";
-    /// The disk of this node failed.
+    /// A disk operation on the server failed.
     FILE_FAILED = 500 "file_failed";
-    /// The disks have no room for writes that add data.
+    /// The servers have too little disk space for writes that add data.
     DISK_NEARLY_FULL = 507 "disk_nearly_full";
-    /// The command may have been done, or may yet be.
+    /// The command may have been applied; retry with the same `Idempotency-Key`.
     OUTCOME_UNKNOWN = 504 "outcome_unknown";
 }
 
@@ -418,7 +426,7 @@ mod tests {
     #[test]
     fn codes_are_unique_snake_case_and_hold_error_statuses() {
         let mut seen = BTreeSet::new();
-        for Code { status, code } in table() {
+        for Code { status, code, .. } in table() {
             assert!(seen.insert(code), "{code} is there twice");
             assert!((400..600).contains(&status), "{code} has status {status}");
             assert!(

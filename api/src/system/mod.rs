@@ -18,15 +18,25 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(system::Refusal {
+    /// The new feature level must be higher than the current level.
     FeatureLevelNotHigher => 409 "system_feature_level_not_higher",
+    /// The revision to compact the event log to is out of range.
     JournalFloor => 409 "system_journal_floor",
+    /// The `Idempotency-Key` has expired, or the client's clock is behind.
     CommandIdStale => 400 "command_id_stale",
+    /// The `Idempotency-Key` must be a version 7 UUID.
     CommandIdVersion => 400 "command_id_version",
+    /// The batch is empty, has too many commands or contains another batch.
     BatchShape => 400 "batch_shape",
+    /// The operation requires a higher feature level than the cluster has.
     FeatureLevelTooLow => 409 "system_feature_level_too_low",
+    /// The event log's retention period is too short.
     JournalAge => 400 "system_journal_age",
+    /// The event log's size limit is too small.
     JournalBytes => 400 "system_journal_bytes",
+    /// The retention settings require the events that compaction would remove.
     JournalKept => 409 "system_journal_kept",
+    /// The `Idempotency-Key` was already used for a different request.
     CommandIdReused => 422 "idempotency_key_reused",
 });
 

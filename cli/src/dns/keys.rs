@@ -254,8 +254,23 @@ fn next(signing: Option<&Signing>) -> String {
     }
 }
 
-pub(super) async fn unsign(session: &mut Session<'_>, Name { zone }: Name) -> Result {
-    let done = session.client.zone_unsign(&zone, None).await?;
+/// Arguments of `dns zone unsign` and `dns zone rollover`.
+#[derive(Debug, Args)]
+pub struct ChangeKeys {
+    /// The name of the zone
+    zone: String,
+    /// On the second run, remove the old keys without waiting one day. Resolvers that have cached their DS records
+    /// will fail to resolve the zone
+    #[arg(long)]
+    force: bool,
+}
+
+pub(super) async fn unsign(session: &mut Session<'_>, ChangeKeys { zone, force }: ChangeKeys) -> Result {
+    let done = if force {
+        session.client.zone_force_unsign(&zone, None).await?
+    } else {
+        session.client.zone_unsign(&zone, None).await?
+    };
     let signing = session.client.zone_get(&zone).await?.value.signing;
     session.output.done(&done, |done| match &signing {
         Some(signing) => next(Some(signing)),
@@ -263,8 +278,12 @@ pub(super) async fn unsign(session: &mut Session<'_>, Name { zone }: Name) -> Re
     })
 }
 
-pub(super) async fn roll(session: &mut Session<'_>, Name { zone }: Name) -> Result {
-    let done = session.client.zone_roll_key(&zone, None).await?;
+pub(super) async fn roll(session: &mut Session<'_>, ChangeKeys { zone, force }: ChangeKeys) -> Result {
+    let done = if force {
+        session.client.zone_force_roll_key(&zone, None).await?
+    } else {
+        session.client.zone_roll_key(&zone, None).await?
+    };
     let signing = session.client.zone_get(&zone).await?.value.signing;
     session.output.done(&done, |_| next(signing.as_ref()))
 }

@@ -70,13 +70,14 @@ commands! {
         /// Sign a zone with DNSSEC
         #[command(after_help = examples!["dns zone sign example.org", "dns zone sign example.org --algorithm ed25519 --nsec3"])]
         Sign(SignZone) => keys::sign,
-        /// Disable DNSSEC for a zone: run once to start, and again after the DS record is removed from the parent zone
+        /// Disable DNSSEC for a zone: run once to start, and again one day after the DS record is removed from the
+        /// parent zone
         #[command(after_help = examples!["dns zone unsign example.org"])]
-        Unsign(Name) => keys::unsign,
-        /// Roll over a zone's DNSSEC key: run once to start, and again after the parent zone publishes the new DS
-        /// record
+        Unsign(keys::ChangeKeys) => keys::unsign,
+        /// Roll over a zone's DNSSEC key: run once to start, and again one day after the parent zone publishes the
+        /// new DS record
         #[command(name = "rollover", alias = "roll", after_help = examples!["dns zone rollover example.org"])]
-        Roll(Name) => keys::roll,
+        Roll(keys::ChangeKeys) => keys::roll,
         /// Configure a secondary zone that is transferred from other name servers
         #[command(after_help = examples!["dns zone follow example.org 10.0.0.53 10.0.1.53 --key onward"])]
         Follow(Follow) => keys::follow,

@@ -87,6 +87,18 @@ impl Client {
         self.call(call.if_match(expect)).await
     }
 
+    /// As [`Client::zone_unsign`], but finishes without the one-day wait.
+    pub async fn zone_force_unsign(&self, zone: &str, expect: Option<u64>) -> Done {
+        let call = ZONE_UNSIGN.with(&[&zone])?.query("force", "true");
+        self.call(call.if_match(expect)).await
+    }
+
+    /// As [`Client::zone_roll_key`], but finishes without the one-day wait.
+    pub async fn zone_force_roll_key(&self, zone: &str, expect: Option<u64>) -> Done {
+        let call = ZONE_ROLL_KEY.with(&[&zone])?.query("force", "true");
+        self.call(call.if_match(expect)).await
+    }
+
     /// Begins or finishes a key rollover of a zone.
     pub async fn zone_roll_key(&self, zone: &str, expect: Option<u64>) -> Done {
         let call = ZONE_ROLL_KEY.with(&[&zone])?;

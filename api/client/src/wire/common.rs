@@ -84,6 +84,9 @@ pub struct ProblemCode {
     pub status: u16,
     /// The stable error code, such as `kv_revision_mismatch`.
     pub code: String,
+    /// A one-line description of the error.
+    #[serde(default)]
+    pub description: String,
 }
 
 /// A field whose JSON has the right shape, but whose value is invalid.

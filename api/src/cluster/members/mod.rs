@@ -21,17 +21,29 @@ use std::net::IpAddr;
 const ADDRESS_BYTES_MAX: usize = 260;
 
 codes!(membership::ChangeRefusal {
+    /// The node is not a member of the cluster.
     NotMember => 404 "member_not_found",
+    /// The only voter cannot be removed.
     LastVoter => 409 "member_last_voter",
+    /// The change would leave the cluster without a quorum.
     QuorumLost => 409 "member_quorum_lost",
+    /// Another node is still joining the cluster.
     Joining => 409 "member_change_under_way",
+    /// Another membership change is in progress.
     Voting => 409 "member_voters_changing",
+    /// Another member uses the address.
     AddressTaken => 409 "member_address_taken",
+    /// The joining node is configured with a different cluster name.
     OtherCluster => 409 "member_other_cluster",
+    /// The node is still a learner and cannot become the leader.
     NotVoter => 409 "member_not_voter",
+    /// No other voter is available to take over leadership.
     NoTransferTarget => 409 "member_no_heir",
+    /// The node that should become the leader is not responding.
     Silent => 409 "member_silent",
+    /// The leadership transfer timed out.
     NotTakenOver => 409 "member_not_taken_over",
+    /// Too few of the voters after the change are up to date.
     Behind => 409 "member_behind",
 });
 

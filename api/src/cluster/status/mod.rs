@@ -199,6 +199,7 @@ async fn errors() -> Response {
         .map(|code| ProblemCode {
             status: code.status,
             code: code.code.to_owned(),
+            description: code.description.to_owned(),
         })
         .collect();
     let body = serde_json::to_vec(&json!({"codes": codes})).expect("codes are JSON");

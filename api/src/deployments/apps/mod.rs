@@ -28,40 +28,75 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(apps::Refusal {
+    /// The app's name, or a name in its specification, is invalid.
     Name => 400 "app_name",
+    /// The app does not exist.
     NotFound => 404 "app_not_found",
+    /// The app is being deleted.
     Deleting => 409 "app_deleting",
+    /// The app is not at the expected revision.
     RevisionMismatch => 412 "app_revision_mismatch",
+    /// The app cannot be removed until its resources have been cleaned up.
     NotEmpty => 409 "app_not_empty",
+    /// The source repository is invalid or not allowed.
     Repository => 400 "app_repository",
+    /// The Git ref is not a valid branch, tag or commit.
     Reference => 400 "app_reference",
+    /// A command is blank or contains a zero byte.
     CommandText => 400 "app_command_text",
+    /// The app has too many environment variables.
     EnvEntries => 400 "app_env_entries",
+    /// The app's environment variables are too large.
     EnvBytes => 400 "app_env_bytes",
+    /// The name of an environment variable is invalid.
     EnvName => 400 "app_env_name",
+    /// The name of an environment variable is reserved for Onward.
     EnvReserved => 400 "app_env_reserved",
+    /// The value of an environment variable contains a zero byte.
     EnvValue => 400 "app_env_value",
+    /// The app has too many routes.
     Routes => 400 "app_routes",
+    /// A TCP app cannot have HTTP routes.
     RouteOfTcp => 400 "app_route_of_tcp",
+    /// The routes are not sorted by host and path, or contain a duplicate.
     RouteOrder => 400 "app_route_order",
+    /// The path of a route is invalid.
     RoutePath => 400 "app_route_path",
+    /// An HTTP path in the specification is invalid.
     Path => 400 "app_path",
+    /// The route belongs to another app.
     RouteTaken => 409 "app_route_taken",
+    /// A duration in the specification is out of range.
     Time => 400 "app_time",
+    /// The app refers to a secret that does not exist.
     SecretNotFound => 404 "app_secret_not_found",
+    /// The image reference is invalid.
     Image => 400 "app_image",
+    /// A field of the specification is invalid or conflicts with another field.
     Container => 400 "app_container",
+    /// The number of replicas is out of range.
     Replicas => 400 "app_replicas",
+    /// The app has too many jobs.
     Jobs => 400 "app_jobs",
+    /// Another app publishes the port.
     PortTaken => 409 "app_port_taken",
+    /// The ref of an archive must be `latest` or a file digest.
     ArchiveReference => 400 "app_archive_reference",
+    /// The app refers to a secret that is reserved for Onward.
     SecretKept => 409 "app_secret_kept",
+    /// An environment or preview can be changed only through its parent app.
     Derived => 409 "app_derived",
+    /// Another app has the name that an environment or preview would get.
     NameTaken => 409 "app_name_taken",
+    /// The specification of an environment or preview is invalid.
     Member => 400 "app_environment",
+    /// The app has no preview for the branch.
     NoPreview => 409 "app_no_preview",
+    /// The route's host belongs to an app that the token cannot write.
     HostTaken => 409 "app_host_taken",
+    /// A route on this host requires an additional permission.
     HostReserved => 403 "app_host_reserved",
+    /// The app runs an add-on and can be deleted only by removing the add-on.
     ServesAddon => 409 "app_serves_addon",
 });
 

@@ -19,11 +19,17 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(builds::Refusal {
+    /// The app does not exist.
     AppNotFound => 404 "build_app_not_found",
+    /// The build does not exist.
     NotFound => 404 "build_not_found",
+    /// The commit is not a full commit hash.
     Commit => 400 "build_commit",
+    /// The build has already succeeded.
     Succeeded => 409 "build_succeeded",
+    /// A progress report for the build is outdated.
     Stale => 409 "build_stale",
+    /// An app's builds cannot be removed until the app is deleted.
     Kept => 409 "build_kept",
 });
 

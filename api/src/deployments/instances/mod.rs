@@ -25,26 +25,47 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(instances::Refusal {
+    /// The app does not exist.
     AppNotFound => 404 "rollout_app_not_found",
+    /// The app is stopped or being deleted.
     AppStopped => 409 "rollout_app_stopped",
+    /// The app has not been stopped or deleted.
     AppRunning => 409 "rollout_app_running",
+    /// The ref to deploy is invalid.
     Reference => 400 "rollout_reference",
+    /// The release does not exist.
     ReleaseNotFound => 404 "rollout_release_not_found",
+    /// The app has no earlier successful release to roll back to.
     NoEarlierRelease => 409 "rollout_no_earlier_release",
+    /// The app has no release to run.
     NoRelease => 409 "rollout_no_release",
+    /// A route of the release now belongs to another app.
     RouteTaken => 409 "rollout_route_taken",
+    /// Another rollout of the app is in progress.
     Busy => 409 "rollout_busy",
+    /// The instance to replace is not active.
     NotActive => 409 "rollout_not_active",
+    /// The rollout does not exist.
     NotFound => 404 "rollout_not_found",
+    /// A progress report for the rollout is outdated.
     Stale => 409 "rollout_stale",
+    /// A reported result does not apply to the rollout's current step.
     OutOfPlace => 409 "rollout_out_of_place",
+    /// The app instance does not exist.
     InstanceNotFound => 404 "rollout_instance_not_found",
+    /// An active instance cannot be marked as lost.
     StillActive => 409 "rollout_still_active",
+    /// An app's rollouts cannot be removed until the app is deleted and has no instances.
     Kept => 409 "rollout_kept",
+    /// The app has no rollout to cancel.
     NothingUnderWay => 409 "rollout_nothing_under_way",
+    /// The rollout is already live and cannot be canceled.
     ServesAlready => 409 "rollout_serves_already",
+    /// The rollout restarts an app that is down, and cannot be canceled.
     Restarts => 409 "rollout_restarts",
+    /// No node meets the app's requirements.
     NoPlace => 409 "rollout_no_place",
+    /// A build cannot be shared between a container app and an app without a container.
     Unlike => 409 "rollout_unlike",
 });
 

@@ -25,11 +25,17 @@ const RUNS: Cursors = Cursors("runs");
 const ALARMS_MAX: usize = 5;
 
 codes!(jobs::Refusal {
+    /// The app does not exist.
     AppNotFound => 404 "job_app_not_found",
+    /// The app has no running replica to run jobs.
     NotServing => 409 "job_not_serving",
+    /// The app's current release has no such job.
     NotFound => 404 "job_not_found",
+    /// The job is already running.
     Running => 409 "job_running",
+    /// The job run is not in progress.
     Stale => 409 "job_stale",
+    /// An app's job runs cannot be removed until the app is deleted.
     Kept => 409 "job_kept",
 });
 

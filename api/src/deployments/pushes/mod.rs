@@ -10,9 +10,13 @@ use crate::wire::pushes::{Hook, Receipt};
 use onward_statemachine::deployments::pushes;
 
 codes!(pushes::Refusal {
+    /// The app does not exist.
     NotFound => 404 "push_app_not_found",
+    /// The pushed ref is not allowed.
     Reference => 400 "push_reference",
+    /// Another push updated the ref.
     Moved => 409 "push_moved",
+    /// Another app uses the repository as its source.
     InUse => 409 "push_repository_in_use",
 });
 

@@ -19,8 +19,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(releases::Refusal {
+    /// The rollout does not exist or is not at the step that creates a release.
     Rollout => 409 "release_rollout",
+    /// The build has not succeeded or does not match the release.
     Build => 409 "release_build",
+    /// An app's releases cannot be removed until the app is deleted.
     Kept => 409 "release_kept",
 });
 

@@ -10,17 +10,30 @@ use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
 use crate::server::endpoints::endpoints;
-use crate::server::params::{List, Read};
-use crate::server::problem::{Coded, Problem, SECRET_UNREADABLE};
+use crate::server::params::{List, Read, query};
+use crate::server::problem::{Coded, Problem, SECRET_UNREADABLE, ZONE_TOO_EARLY};
 use crate::server::request::{Call, Conditional, Fresh, Json, Params, Path};
 use crate::wire::zones::{Key, KeySecret, Origin, SetKey, Sign};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onward_access::{DnsSeed, tsig_secret};
-use onward_statemachine::dns::zones::{self, Command, Denial, Hmac, Name, SEED, SigningKey, Stage, Zone};
+use onward_api_client::spelling;
+use onward_statemachine::dns::zones::{
+    self, Command, Denial, Hmac, Name, SEED, Signing, SigningKey, Stage, Zone,
+};
 use onward_statemachine::{Command as AnyCommand, Revision};
 
 const KEYS: Cursors = Cursors("dns keys");
+
+/// How long old keys stay after they are retired, so that resolvers drop the parent zone's `DS` records for them.
+const DS_WAIT_MS: u64 = 24 * 3600 * 1000;
+
+query! {
+    Finish {
+        /// Remove the old keys even if they were retired less than one day ago.
+        force: Option<bool>,
+    }
+}
 
 endpoints! {
     tag "services", and super::query::routes;
@@ -31,11 +44,11 @@ endpoints! {
 
     /// Start disabling DNSSEC for a zone, or finish once the parent zone has removed its `DS` records
     ZONE_UNSIGN => unsign,
-        Named(Write, Zone), writes_if_match, done;
+        Named(Write, Zone), query<Finish>, writes_if_match, done;
 
     /// Start a DNSSEC key rollover, or finish it once the parent zone has the new `DS` record
     ZONE_ROLL_KEY => roll,
-        Named(Write, Zone), writes_if_match, done;
+        Named(Write, Zone), query<Finish>, writes_if_match, done;
 
     /// Get the primary servers of a secondary zone
     ZONE_ORIGIN => get_origin,
@@ -116,6 +129,19 @@ fn is_unsigning(keys: &[SigningKey]) -> bool {
     keys.iter().all(|key| key.stage == Stage::Old)
 }
 
+/// Refuses to remove a zone's old keys before [`DS_WAIT_MS`] has passed.
+fn check_wait(app: &App, zone: &Name, signing: &Signing, finish: &Finish) -> Result<(), Problem> {
+    let waited_ms = app.dependencies.proposer.now().since(signing.changed);
+    if waited_ms >= DS_WAIT_MS || finish.force == Some(true) {
+        return Ok(());
+    }
+    Err(ZONE_TOO_EARLY.because(format!(
+        "cannot remove the old DNSSEC keys of zone `{zone}` yet: resolvers that have cached their DS records \
+         would fail to resolve the zone; retry in {}, or pass `--force` if no resolver has those records",
+        spelling::duration(DS_WAIT_MS - waited_ms)
+    )))
+}
+
 async fn sign(
     app: App,
     Path(zone): Path<String>,
@@ -170,7 +196,12 @@ async fn propose(
     app.propose(call, AnyCommand::Zones(command)).await?.answer()
 }
 
-async fn unsign(app: App, Path(zone): Path<String>, Conditional { call, expect }: Conditional) -> Answer {
+async fn unsign(
+    app: App,
+    Path(zone): Path<String>,
+    Params(finish): Params<Finish>,
+    Conditional { call, expect }: Conditional,
+) -> Answer {
     let zone = name(&zone)?;
     let found = zone_of(&app, &zone).await?;
     let Some(signing) = found.signing.clone() else {
@@ -178,7 +209,10 @@ async fn unsign(app: App, Path(zone): Path<String>, Conditional { call, expect }
         return Err(refusal.code().because(refusal.to_string()));
     };
     let keys = match is_unsigning(&signing.keys) {
-        true => Vec::new(),
+        true => {
+            check_wait(&app, &zone, &signing, &finish)?;
+            Vec::new()
+        }
         // Validators follow the parent zone, which has to remove its `DS` records first.
         false => {
             let old = |key: SigningKey| SigningKey {
@@ -191,14 +225,19 @@ async fn unsign(app: App, Path(zone): Path<String>, Conditional { call, expect }
     propose(&app, call, (zone, found), signing.denial, keys, expect).await
 }
 
-async fn roll(app: App, Path(zone): Path<String>, Conditional { call, expect }: Conditional) -> Answer {
+async fn roll(
+    app: App,
+    Path(zone): Path<String>,
+    Params(finish): Params<Finish>,
+    Conditional { call, expect }: Conditional,
+) -> Answer {
     let zone = name(&zone)?;
     let found = zone_of(&app, &zone).await?;
     let Some(signing) = found.signing.clone() else {
         let refusal = zones::Refusal::NotSigned { zone };
         return Err(refusal.code().because(refusal.to_string()));
     };
-    let mut keys = signing.keys;
+    let mut keys = signing.keys.clone();
     if is_unsigning(&keys) {
         let detail = format!(
             "cannot roll over the keys of zone `{zone}` while DNSSEC is being disabled; \
@@ -208,7 +247,10 @@ async fn roll(app: App, Path(zone): Path<String>, Conditional { call, expect }: 
     }
     let is_old = |key: &SigningKey| key.stage == Stage::Old;
     match keys.iter().any(is_old) {
-        true => keys.retain(|key| !is_old(key)),
+        true => {
+            check_wait(&app, &zone, &signing, &finish)?;
+            keys.retain(|key| !is_old(key));
+        }
         false if keys.iter().all(|key| key.stage == Stage::Present) => {
             let algorithm = keys.last().map_or(0, |key| key.algorithm);
             keys.extend(new_key(&seed(&app).await?, &zone, &keys, algorithm, Stage::New));

@@ -17,18 +17,31 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(assets::Refusal {
+    /// An asset name, version name or file name is invalid.
     Name => 400 "asset_name",
+    /// The asset version has no files, or too many.
     Files => 400 "asset_files",
+    /// A file of the asset version has not been uploaded.
     FileMissing => 409 "asset_file_missing",
+    /// A file has changed since the asset version was created.
     FileChanged => 409 "asset_file_changed",
+    /// The asset version already exists with different files.
     Exists => 409 "asset_version_exists",
+    /// The cluster already has the maximum number of assets.
     TooMany => 409 "asset_too_many",
+    /// The asset already has the maximum number of versions.
     TooManyVersions => 409 "asset_too_many_versions",
+    /// The asset does not exist.
     NotFound => 404 "asset_not_found",
+    /// The asset version does not exist.
     VersionNotFound => 404 "asset_version_not_found",
+    /// The percentage must be between 1 and 100.
     Percent => 400 "asset_percent",
+    /// The asset's machine selector is invalid.
     Selector => 400 "asset_selector",
+    /// The asset has no earlier release to roll back to.
     NothingBefore => 409 "asset_nothing_before",
+    /// The asset version is currently served to machines.
     InUse => 409 "asset_in_use",
 });
 

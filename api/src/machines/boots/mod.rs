@@ -18,8 +18,11 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 codes!(boots::Refusal {
+    /// The machine does not exist.
     NotFound => 404 "boot_machine_not_found",
+    /// The one-time boot template is empty or too large.
     BodyLength => 400 "boot_body_length",
+    /// The machine has no one-time boot template.
     NothingOnce => 409 "boot_nothing_once",
 });
 

@@ -18,10 +18,15 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(ipam::Refusal {
+    /// The address plan is invalid.
     Unsound => 400 "address_plan_unsound",
+    /// The address plan cannot be changed while machines are registered.
     InUse => 409 "address_plan_in_use",
+    /// The address plan is not at the expected revision.
     RevisionMismatch => 412 "address_plan_revision_mismatch",
+    /// The new address plan would change the address of a machine.
     Renumbers => 409 "address_plan_renumbers",
+    /// The address plan is incompatible with the registered machines.
     Unsuited => 409 "address_plan_unsuited",
 });
 

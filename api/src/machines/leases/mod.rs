@@ -20,10 +20,15 @@ use std::collections::BTreeSet;
 const LEASES: Cursors = Cursors("leases");
 
 codes!(leases::Refusal {
+    /// The address is leased to another DHCP client.
     Taken => 409 "lease_taken",
+    /// The address is assigned to a registered machine.
     Planned => 409 "lease_planned",
+    /// The DHCP lease duration is out of range.
     Duration => 400 "lease_duration",
+    /// The cluster already has the maximum number of DHCP leases.
     Full => 409 "lease_full",
+    /// Only an address that a DHCP client has declined can be freed.
     NotDeclined => 409 "lease_not_declined",
 });
 

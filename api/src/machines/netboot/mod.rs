@@ -19,11 +19,17 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(netboot::Refusal {
+    /// The boot template name is invalid.
     Name => 400 "boot_template_name",
+    /// The boot template's machine selector is invalid.
     Selector => 400 "boot_template_selector",
+    /// The boot template is empty or too large.
     BodyLength => 400 "boot_template_body_length",
+    /// The cluster already has the maximum number of boot templates.
     TooMany => 409 "boot_template_too_many",
+    /// The boot template does not exist.
     NotFound => 404 "boot_template_not_found",
+    /// The boot template is not at the expected revision.
     RevisionMismatch => 412 "boot_template_revision_mismatch",
 });
 

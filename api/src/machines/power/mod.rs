@@ -17,9 +17,13 @@ use onward_statemachine::machines::power;
 use std::collections::BTreeSet;
 
 codes!(power::Refusal {
+    /// The machine does not exist.
     NotFound => 404 "power_machine_not_found",
+    /// The machine has no BMC address.
     NoController => 409 "power_no_controller",
+    /// The power request changed before its result was recorded.
     Stale => 409 "power_stale",
+    /// The power action `keep` requires a boot device.
     Nothing => 400 "power_nothing",
 });
 

@@ -22,6 +22,7 @@ use std::collections::BTreeSet;
 const DISCOVERED: Cursors = Cursors("discovered machines");
 
 codes!(progress::Refusal {
+    /// No discovered machine has the MAC address.
     NotFound => 404 "discovered_not_found",
 });
 

@@ -22,12 +22,19 @@ use std::collections::BTreeSet;
 const ROUNDS: Cursors = Cursors("rounds of reboots");
 
 codes!(reboots::Refusal {
+    /// The rolling reboot has no machines, or too many.
     Length => 400 "reboot_length",
+    /// At least one machine must be rebooted at a time.
     AtOnce => 400 "reboot_at_once",
+    /// The machine does not exist.
     MachineNotFound => 404 "reboot_machine_not_found",
+    /// A machine in the rolling reboot has no BMC address.
     NoController => 409 "reboot_no_controller",
+    /// The rolling reboot does not exist.
     NotFound => 404 "reboot_not_found",
+    /// The rolling reboot has already ended.
     Ended => 409 "reboot_ended",
+    /// A progress report for the rolling reboot is outdated.
     Stale => 409 "reboot_stale",
 });
 

@@ -20,27 +20,49 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(registry::Refusal {
+    /// The request registers no machines, or too many.
     RegisterLength => 400 "machine_register_length",
+    /// The serial number is invalid.
     Serial => 400 "machine_serial",
+    /// A field of the machine, such as its role or a label, is invalid.
     Field => 400 "machine_field",
+    /// The label's name is reserved for a built-in field.
     LabelReserved => 400 "machine_label_reserved",
+    /// The machine has too many labels.
     TooManyLabels => 400 "machine_too_many_labels",
+    /// The machine has too many MAC addresses.
     TooManyMacs => 400 "machine_too_many_macs",
+    /// The MAC address is a multicast or all-zero address.
     MacNotUnicast => 400 "machine_mac_not_unicast",
+    /// The machine is already registered or appears twice in the request.
     SerialTaken => 409 "machine_serial_taken",
+    /// Another machine has the MAC address.
     MacTaken => 409 "machine_mac_taken",
+    /// Another machine or an Onward server has the IP address.
     AddressTaken => 409 "machine_address_taken",
+    /// Another machine has this index in the rack.
     SlotTaken => 409 "machine_slot_taken",
+    /// The index is outside the range for the machine's role.
     SlotOutside => 400 "machine_slot_outside",
+    /// The rack is full.
     RackFull => 409 "machine_rack_full",
+    /// The rack is outside the address plan.
     RackOutsidePlan => 409 "machine_rack_outside_plan",
+    /// The machine does not exist.
     NotFound => 404 "machine_not_found",
+    /// The machine is not at the expected revision.
     RevisionMismatch => 412 "machine_revision_mismatch",
+    /// This request cannot change the machine's rack or index.
     Moved => 409 "machine_moved",
+    /// This request cannot change the machine's role to or from `boot`.
     RoleFixed => 409 "machine_role_fixed",
+    /// The machine cannot change from its current state to the requested state.
     Transition => 409 "machine_transition",
+    /// The machine must be retired before it is deleted.
     NotRetired => 409 "machine_not_retired",
+    /// A registered machine has the same serial number in a different letter case.
     SerialAlike => 409 "machine_serial_alike",
+    /// Another machine has the host name or DHCP identifier.
     AliasTaken => 409 "machine_name_taken",
 });
 

@@ -18,17 +18,29 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(catalog::Refusal {
+    /// A name in the service registration is invalid.
     Name => 400 "catalog_name",
+    /// The service instance is not registered.
     NotFound => 404 "catalog_not_found",
+    /// The service instance has no TTL to renew.
     NoTtl => 409 "catalog_no_ttl",
+    /// The service instance is not at the expected revision.
     RevisionMismatch => 412 "catalog_revision_mismatch",
+    /// The service instance's address is not a unicast address.
     Address => 400 "catalog_address",
+    /// The service instance's port must not be 0.
     Port => 400 "catalog_port",
+    /// A list in the service registration has too many entries.
     TooMany => 400 "catalog_too_many",
+    /// A metadata value is too large.
     MetadataLength => 400 "catalog_metadata_length",
+    /// A duration in the service registration is out of range.
     Time => 400 "catalog_time",
+    /// A service instance appears twice in the request.
     Duplicate => 400 "catalog_duplicate",
+    /// The request contains no service instances, or too many.
     BulkLength => 400 "catalog_bulk_length",
+    /// The service already has the maximum number of instances.
     ServiceFull => 409 "catalog_service_full",
 });
 

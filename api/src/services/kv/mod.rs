@@ -18,12 +18,19 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 codes!(kv::Refusal {
+    /// The key is empty or too long.
     KeyLength => 400 "kv_key_length",
+    /// The value is too large.
     ValueLength => 413 "kv_value_length",
+    /// The key is not at the expected revision.
     RevisionMismatch => 412 "kv_revision_mismatch",
+    /// An expected revision cannot be used with a prefix.
     ExpectWithPrefix => 400 "kv_expect_with_prefix",
+    /// The transaction has too many comparisons or operations.
     TxnLength => 400 "kv_txn_length",
+    /// A key is written twice in one transaction.
     DuplicateKey => 400 "kv_duplicate_key",
+    /// The request would delete too many keys.
     DeleteTooWide => 400 "kv_delete_too_wide",
 });
 
