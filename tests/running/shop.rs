@@ -15,7 +15,11 @@ fn the_shop_runs_after_one_push_and_outlives_its_node() {
     let clone = Clone::of_directory("examples/shop");
     let output = clone.git(&format!("push {}/git/shop main", cluster.nodes[0].http));
     assert!(output.contains("shop.localhost"), "{output}");
-    told(&cluster, "app set shop --route shop.test TITLE=Prints");
+    // `Requests` uses the second host.
+    told(
+        &cluster,
+        "app set shop --route shop.test --route web.test TITLE=Prints",
+    );
     let listed = json(&cluster, "addon list shop");
     let db = listed["addons"][0]["service_app"]
         .as_str()

@@ -172,7 +172,13 @@ pub(super) async fn remove(session: &mut Session<'_>, arguments: Remove) -> Resu
             with_quoted(&reason)
         )));
     }
-    session.output.done(&requested, |_| format!("{target} removed"))
+    let mut message = format!("{target} removed");
+    if let Ok(found) = session.client.app_get(app).await
+        && found.value.serving.release.is_some()
+    {
+        message += &format!("; running replicas keep its variables until you run `onward deploy {app}`");
+    }
+    session.output.done(&requested, |_| message.clone())
 }
 
 /// Prints an add-on's progress until it is ready, has failed or no longer exists.
