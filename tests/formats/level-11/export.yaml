@@ -1,4 +1,4 @@
-# 371 objects at revision 407
+# 372 objects at revision 486
 ---
 kind: settings
 apps:
@@ -5205,7 +5205,7 @@ value: tokyo-2
 ---
 kind: kv
 key: site/operators
-value: '["hanako", "taro"]'
+value: '["network-team", "facilities"]'
 ---
 kind: app
 name: blog
@@ -5225,6 +5225,30 @@ spec:
     deadline_ms: 30000
   stop_grace_ms: 10000
   drain_ms: 30000
+---
+kind: app
+name: detected
+spec:
+  source:
+    repository: onward:detected
+    ref: main
+  run: ''
+  protocol: http
+  health:
+    interval_ms: 250
+    timeout_ms: 2000
+    deadline_ms: 30000
+  stop_grace_ms: 10000
+  drain_ms: 30000
+  push:
+    refuse_failed: true
+  previews:
+    branches: none
+    inherit: false
+  detect: true
+  directory: web
+  needs:
+  - echo
 ---
 kind: app
 name: guest
@@ -5265,7 +5289,7 @@ kind: app
 name: hello
 spec:
   source:
-    repository: /tmp/onward-format.MJ7LnV/hello-site/.git
+    repository: /tmp/onward-format.BkSYUK/hello-site/.git
     ref: main
   build: python3 build.py
   run: exec python3 serve.py
@@ -5303,7 +5327,7 @@ kind: app
 name: keeper
 spec:
   source:
-    repository: /tmp/onward-format.MJ7LnV/hello-site/.git
+    repository: /tmp/onward-format.BkSYUK/hello-site/.git
     ref: main
   before: echo prepared
   jobs:
@@ -5334,7 +5358,7 @@ kind: app
 name: never
 spec:
   source:
-    repository: /tmp/onward-format.MJ7LnV/hello-site/.git
+    repository: /tmp/onward-format.BkSYUK/hello-site/.git
     ref: main
   run: exec sleep 600
   protocol: http
