@@ -148,7 +148,7 @@ pub enum Refusal {
         variable: String,
         secret: String,
     },
-    /// A change of an environment or a preview by itself.
+    /// A direct change to an environment or a preview.
     Derived {
         app: Name,
         parent: Name,
