@@ -3,6 +3,7 @@
 //! Each node is this binary's own `serve` with a configuration file under the directory, so a directory is all that a
 //! resumed cluster needs. A node that dies is not restarted, so that its end can be looked into.
 
+mod agents;
 mod secure;
 
 use crate::config::{self, Config};
@@ -31,6 +32,9 @@ pub struct Flags {
     /// The number of nodes
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=7))]
     nodes: Option<u64>,
+    /// The number of agents. With agents, apps do not run on the nodes (`apps.run_on_servers`)
+    #[arg(long, value_name = "N", conflicts_with = "no_keys", value_parser = clap::value_parser!(u16).range(0..=agents::COUNT_MAX))]
+    agents: Option<u16>,
     /// Store the cluster's data in this directory, or resume the cluster stored there. Defaults to a temporary
     /// directory
     #[arg(long, value_name = "DIR")]
@@ -38,7 +42,7 @@ pub struct Flags {
     /// The first node's HTTP port, or 0 to pick free ports
     ///
     /// The other ports are offsets from this port: +1 for peers, +53 for DNS, and +80 and +43 for the ingress. Each
-    /// additional node adds 100.
+    /// additional node adds 100. The agents use the ports from +10 to +39.
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
     /// Print only a single line of JSON, when all nodes are ready
@@ -67,6 +71,8 @@ const PORTS_EACH: u16 = 75;
 #[derive(Debug, Serialize)]
 struct Announcement<'a> {
     nodes: Vec<NodeOutput<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    agents: Vec<agents::Output<'a>>,
     /// With `--secure`: the files that clients need.
     #[serde(flatten)]
     access: Option<Access>,
@@ -86,6 +92,18 @@ struct Node {
     id: u64,
     dir: PathBuf,
     config: Config,
+}
+
+/// A running node or agent.
+struct Process {
+    /// `node 1` or `agent 1001`.
+    name: String,
+    /// `serve` or `agent`.
+    command: &'static str,
+    /// Contains `onward.toml` and `onward.log`.
+    dir: PathBuf,
+    data_dir: PathBuf,
+    child: Child,
 }
 
 /// Runs the cluster until SIGINT or SIGTERM.
@@ -113,7 +131,7 @@ pub async fn run(flags: Flags) -> anyhow::Result<()> {
 }
 
 async fn run_in(dir: &Path, flags: &Flags, signals: &mut crate::Signals) -> anyhow::Result<()> {
-    let (nodes, _held) = match resume(dir)? {
+    let (nodes, mut ports) = match resume(dir)? {
         nodes if nodes.is_empty() => lay_out(dir, flags)?,
         nodes => {
             if let Some(wanted) = flags.nodes {
@@ -152,31 +170,35 @@ async fn run_in(dir: &Path, flags: &Flags, signals: &mut crate::Signals) -> anyh
             })
             .with_context(|| format!("cannot restrict the permissions of {}", node.dir.display()))?;
     }
+    let configs = agents::lay_out(dir, &nodes[0].config, flags, ports.as_mut())?;
     let mut children = Vec::new();
-    let started = start(dir, &nodes, &mut children, flags.json, signals).await;
-    let outcome = match started {
-        Ok(true) => {
-            if !flags.json {
-                eprintln!("\nPress Ctrl-C to stop the cluster.");
-            }
-            watch(&nodes, &mut children, signals).await;
-            Ok(())
-        }
-        Ok(false) => Ok(()),
-        Err(error) => Err(error),
+    let started = tokio::select! {
+        started = start(dir, &nodes, &configs, &mut children, flags.json) => Some(started),
+        () = signals.recv() => None,
     };
-    stop(&nodes, children).await;
-    outcome
+    if let Some(Ok(())) = started {
+        if !flags.json {
+            eprintln!("\nPress Ctrl-C to stop the cluster.");
+        }
+        watch(&mut children, signals).await;
+    }
+    stop(children).await;
+    started.unwrap_or(Ok(()))
 }
 
-/// Waits for a signal; for each node that exits before it, prints how it ended and how to restart it.
-async fn watch(nodes: &[Node], children: &mut [Child], signals: &mut crate::Signals) {
-    let ends = nodes.iter().zip(children);
-    let mut ends: FuturesUnordered<_> = ends
-        .map(|(node, child)| async move { (node, child.wait().await) })
-        .collect();
+/// Waits for a signal; for each process that exits before it, prints how it ended and how to restart it.
+async fn watch(children: &mut [Process], signals: &mut crate::Signals) {
+    let ends = children
+        .iter_mut()
+        .map(|process| async move { (process.child.wait().await, process) });
+    let mut ends = FuturesUnordered::from_iter(ends);
     loop {
-        let (node, ended) = tokio::select! {
+        let (
+            ended,
+            Process {
+                name, command, dir, ..
+            },
+        ) = tokio::select! {
             () = signals.recv() => return,
             Some(ended) = ends.next() => ended,
         };
@@ -184,31 +206,33 @@ async fn watch(nodes: &[Node], children: &mut [Child], signals: &mut crate::Sign
             Ok(status) => status.to_string(),
             Err(error) => error.to_string(),
         };
-        let (id, dir) = (node.id, node.dir.display());
+        let dir = dir.display();
         eprintln!(
-            "node {id} exited ({how}); see {dir}/onward.log, and restart it with `onward serve --config \
+            "{name} exited ({how}); see {dir}/onward.log, and restart it with `onward {command} --config \
              {dir}/onward.toml`"
         );
     }
 }
 
-/// Starts all nodes and waits until each is ready; `false` if a signal came first.
+/// Starts all nodes and agents, and waits until each is ready.
 async fn start(
     dir: &Path,
     nodes: &[Node],
-    children: &mut Vec<Child>,
+    agents: &[agents::Agent],
+    children: &mut Vec<Process>,
     json: bool,
-    signals: &mut crate::Signals,
-) -> anyhow::Result<bool> {
+) -> anyhow::Result<()> {
     for node in nodes {
-        children.push(spawn(node)?);
+        children.push(spawn(
+            format!("node {}", node.id),
+            "serve",
+            &node.dir,
+            &node.config.data_dir,
+        )?);
     }
     let deadline = Instant::now() + READY_TIMEOUT;
-    for (node, child) in nodes.iter().zip(children.iter_mut()) {
-        tokio::select! {
-            ready = wait_ready(node, child, deadline) => ready?,
-            () = signals.recv() => return Ok(false),
-        }
+    for (node, process) in nodes.iter().zip(children.iter_mut()) {
+        wait_ready(process, deadline, async || is_ready(&node.config).await).await?;
     }
     let access = if secure::is_secure(nodes)? {
         Some(secure::access(dir, nodes).await?)
@@ -216,29 +240,33 @@ async fn start(
         secure::enable_secrets(dir, nodes).await?;
         None
     };
+    let agents = agents::start(&nodes[0].config, agents, children).await?;
     let scheme = if access.is_some() { "https" } else { "http" };
-    let announced = nodes.iter().zip(children.iter()).filter_map(|(node, child)| {
-        let mut config = node.config.clone();
-        let mut listens: BTreeMap<_, _> = PORTS
-            .iter()
-            .map(|port| (port.name, (port.setting)(&mut config).to_string()))
-            .collect();
-        listens.insert("http", format!("{scheme}://{}", config.http.listen));
-        Some(NodeOutput {
-            id: node.id,
-            pid: child.id()?,
-            dir: &node.dir,
-            listens,
-        })
-    });
+    let announced = nodes
+        .iter()
+        .zip(children.iter())
+        .filter_map(|(node, Process { child, .. })| {
+            let mut config = node.config.clone();
+            let mut listens: BTreeMap<_, _> = PORTS
+                .iter()
+                .map(|port| (port.name, (port.setting)(&mut config).to_string()))
+                .collect();
+            listens.insert("http", format!("{scheme}://{}", config.http.listen));
+            Some(NodeOutput {
+                id: node.id,
+                pid: child.id()?,
+                dir: &node.dir,
+                listens,
+            })
+        });
     announce(
         &Announcement {
             nodes: announced.collect(),
+            agents,
             access,
         },
         json,
-    )?;
-    Ok(true)
+    )
 }
 
 #[expect(clippy::print_stdout, reason = "the announcement is this command's output")]
@@ -260,6 +288,18 @@ fn announce(announcement: &Announcement<'_>, json: bool) -> anyhow::Result<()> {
             node.listens["dns"],
             node.listens["ingress"],
             node.dir.display()
+        );
+    }
+    if !announcement.agents.is_empty() {
+        println!("\n{:<7}{:<9}{:<18}DIR", "AGENT", "PID", "INGRESS");
+    }
+    for agent in &announcement.agents {
+        println!(
+            "{:<7}{:<9}{:<18}{}",
+            agent.id,
+            agent.pid,
+            agent.ingress,
+            agent.dir.display()
         );
     }
     let nodes = announcement.nodes.iter();
@@ -410,46 +450,49 @@ impl PortRange {
     }
 }
 
-fn spawn(node: &Node) -> anyhow::Result<Child> {
-    let log_path = node.dir.join("onward.log");
+fn spawn(name: String, command: &'static str, dir: &Path, data_dir: &Path) -> anyhow::Result<Process> {
+    let log_path = dir.join("onward.log");
     let log = std::fs::File::options()
         .create(true)
         .append(true)
         .open(&log_path)
         .with_context(|| format!("cannot open {}", log_path.display()))?;
     let binary = std::env::current_exe().context("cannot locate the onward executable")?;
-    Command::new(binary)
-        .arg("serve")
-        .arg("--config")
-        .arg(node.dir.join("onward.toml"))
+    let child = Command::new(binary)
+        .args([command, "--config"])
+        .arg(dir.join("onward.toml"))
         .arg("--exit-with-parent")
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
-        // Ctrl-C goes to the whole foreground group; the nodes are stopped by this process, in order.
+        // Ctrl-C goes to the whole foreground group; the children are stopped by this process, in order.
         .process_group(0)
         .spawn()
-        .with_context(|| format!("cannot start node {}", node.id))
+        .with_context(|| format!("cannot start {name}"))?;
+    Ok(Process {
+        name,
+        command,
+        dir: dir.to_owned(),
+        data_dir: data_dir.to_owned(),
+        child,
+    })
 }
 
-async fn wait_ready(node: &Node, child: &mut Child, deadline: Instant) -> anyhow::Result<()> {
+async fn wait_ready(
+    process: &mut Process,
+    deadline: Instant,
+    is_ready: impl AsyncFn() -> bool,
+) -> anyhow::Result<()> {
+    let Process { name, dir, child, .. } = process;
     loop {
         if let Some(status) = child.try_wait()? {
-            bail!(
-                "node {} exited during startup ({status}):\n{}",
-                node.id,
-                log_tail(&node.dir)
-            );
+            bail!("{name} exited during startup ({status}):\n{}", log_tail(dir));
         }
-        if is_ready(&node.config).await {
+        if is_ready().await {
             return Ok(());
         }
         if Instant::now() > deadline {
-            bail!(
-                "node {} is not ready after {READY_TIMEOUT:?}:\n{}",
-                node.id,
-                log_tail(&node.dir)
-            );
+            bail!("{name} is not ready after {READY_TIMEOUT:?}:\n{}", log_tail(dir));
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -485,27 +528,24 @@ fn log_tail(dir: &Path) -> String {
     lines[lines.len().saturating_sub(15)..].join("\n")
 }
 
-/// Asks all nodes to stop, and kills those that do not in time.
-async fn stop(nodes: &[Node], mut children: Vec<Child>) {
-    for child in &children {
-        if let Some(pid) = child.id() {
-            crate::terminate(pid);
-        }
+/// Asks all processes to stop, and kills those that do not in time.
+async fn stop(mut children: Vec<Process>) {
+    for pid in children.iter().filter_map(|process| process.child.id()) {
+        crate::terminate(pid);
     }
     let deadline = Instant::now() + STOP_TIMEOUT;
-    for (node, child) in nodes.iter().zip(&mut children) {
+    for Process { name, child, .. } in &mut children {
         if tokio::time::timeout_at(deadline, child.wait()).await.is_err() {
-            tracing::warn!(node = node.id, "node did not shut down in time; killing it");
+            tracing::warn!("{name} did not shut down in time; killing it");
             if let Err(error) = child.kill().await {
-                tracing::error!(node = node.id, %error, "cannot kill the node's process");
+                tracing::error!(%error, "cannot kill {name}");
             }
         }
     }
     // Instances outlive their node, but not this cluster.
-    for node in nodes {
-        let data_dir = &node.config.data_dir;
+    for Process { name, data_dir, .. } in &children {
         if let Err(error) = onward_appliers_deployments::stop_instances(data_dir, APP_GRACE).await {
-            tracing::warn!(node = node.id, %error, "cannot stop the node's apps");
+            tracing::warn!(%error, "cannot stop the apps of {name}");
         }
     }
 }

@@ -35,7 +35,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     (
         "Cluster",
         &[
-            "serve", "join", "cluster", "node", "settings", "verify", "restore",
+            "serve", "join", "agent", "cluster", "node", "settings", "verify", "restore",
         ],
     ),
     (

@@ -4,6 +4,7 @@
 //! server, such as `serve`, `init` and `restore`. The client commands are in [`onward_cli`].
 
 mod access;
+mod agent;
 mod certificate;
 mod config;
 mod dev;
@@ -71,6 +72,12 @@ enum Command {
     /// Reads the invitation secret from standard input. Run `onward cluster invite` to create an invitation.
     #[command(after_help = JOIN_EXAMPLES)]
     Join(join::Arguments),
+    /// Run an agent, which runs apps on a machine that is not a server
+    ///
+    /// An agent stores none of the cluster's data or keys. The machine must first join with `onward agent join`. Apps
+    /// keep running when the agent stops.
+    #[command(after_help = AGENT_EXAMPLES)]
+    Agent(agent::Arguments),
     /// Enable TLS and access control on an existing cluster
     ///
     /// Converts an open cluster one server at a time. Each run performs one step and prints what to do next.
@@ -104,7 +111,8 @@ enum Command {
 }
 
 /// The client options that each non-client command honours.
-const HEEDING: [(&str, &[&str]); 9] = [
+const HEEDING: [(&str, &[&str]); 10] = [
+    ("agent", &["output"]),
     ("serve", &[]),
     ("init", &["output"]),
     ("join", &["output", "timeout"]),
@@ -137,6 +145,11 @@ const JOIN_EXAMPLES: &str = "Examples:
   echo SECRET | onward join https://10.0.0.1:7400 --ca-fingerprint 5f2c...           set up the server
   echo SECRET | onward join https://10.0.0.1:7400 --ca-fingerprint 5f2c... --serve   also start it";
 
+const AGENT_EXAMPLES: &str = "Examples:
+  echo TOKEN | onward agent join https://10.0.0.1:7400   join with a token from `onward node invite`
+  onward agent                                           run the agent, as its systemd unit does
+  onward agent --config /srv/agent.toml                  use another configuration file";
+
 const SECURE_EXAMPLES: &str = "Examples:
   onward secure                run on the first server, and repeat after each step
   onward secure --data-dir D   use a custom data directory";
@@ -149,6 +162,7 @@ const DEV_EXAMPLES: &str = "Examples:
   onward dev                                  run one temporary node on the default ports
   onward dev --nodes 3 --dir ./site           run three nodes and store their data in ./site
   onward dev --dir ./site                     resume that cluster
+  onward dev --nodes 3 --agents 3             also start three agents, and run apps only on them
   onward dev --nodes 3 --secure               enable TLS and access control, like `onward init`
   onward dev --nodes 3 --base-port 0 --json   pick free ports and print JSON, for scripts";
 
@@ -205,6 +219,10 @@ fn main() -> ExitCode {
                 start_logging(&serving);
                 join::run(&global, arguments).await
             }
+            Command::Agent(arguments) => {
+                start_logging("info");
+                agent::run(&global, arguments).await
+            }
             Command::Secure(arguments) => secure::run(&global, arguments).await,
             Command::Certificate(arguments) => certificate::run(&global, arguments),
             Command::Dev(flags) => {
@@ -232,6 +250,7 @@ fn main() -> ExitCode {
                     Some(StartError::Diverged { .. } | StartError::OldCopy(_)) => {
                         ExitCode::from(onward_raft::DIVERGED_EXIT_CODE)
                     }
+                    _ if error.is::<onward_agent::Removed>() => ExitCode::from(agent::REMOVED_EXIT_CODE),
                     _ => ExitCode::FAILURE,
                 }
             }

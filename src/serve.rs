@@ -40,6 +40,11 @@ pub async fn run(flags: Flags, inherited: InheritedSockets) -> anyhow::Result<()
     #[cfg(feature = "mutants")]
     crate::mutants::plant()?;
     let layers = Layers::load(&flags)?;
+    anyhow::ensure!(
+        !onward_agent::is_joined(&layers.own.data_dir),
+        "{} is the data directory of an agent; run `onward agent` instead, or choose another directory",
+        layers.own.data_dir.display()
+    );
     founding::permit(&flags, &layers.own)?;
     private::close_data(&layers.own);
     let data_dir = layers.own.data_dir.clone();
@@ -93,9 +98,9 @@ async fn stop_apps(data_dir: &Path) {
 }
 
 /// Ends this process when the one that started it ends, however that comes about.
-fn exit_with_parent() -> anyhow::Result<()> {
+pub fn exit_with_parent() -> anyhow::Result<()> {
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGTERM)
-        .context("cannot configure the server to exit when its parent process exits")
+        .context("cannot configure the process to exit when its parent process exits")
 }
 
 /// A running node.

@@ -2,6 +2,7 @@
 
 mod access;
 mod addons;
+mod agents;
 mod apps;
 mod assets;
 mod backup;
@@ -29,6 +30,8 @@ mod https;
 mod jobs;
 mod logs;
 mod lookups;
+mod machine_agents;
+mod machine_agents_qemu;
 mod machines;
 mod makers;
 mod manual;

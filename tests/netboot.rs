@@ -104,8 +104,16 @@ impl Site {
     }
 }
 
-/// The first file system of the machine.
-fn initrd(folder: &Path, modules: &Path) -> PathBuf {
+/// The directory with the machine's `vmlinuz` and `modules`.
+pub fn test_kernel() -> PathBuf {
+    let kernel = Command::new("scripts/install-test-kernel")
+        .output()
+        .expect("it runs");
+    PathBuf::from(String::from_utf8(kernel.stdout).expect("a path").trim())
+}
+
+/// Packs the machine's initial file system, including any files that are already in `folder/root`.
+pub fn initrd(folder: &Path, modules: &Path, init: &str) -> PathBuf {
     let root = folder.join("root");
     fs::create_dir_all(root.join("bin")).expect("a folder");
     let busybox = ["/bin/busybox", "/usr/bin/busybox"].map(PathBuf::from);
@@ -114,7 +122,7 @@ fn initrd(folder: &Path, modules: &Path) -> PathBuf {
         .find(|path| path.exists())
         .expect("busybox-static is installed");
     fs::copy(busybox, root.join("bin/busybox")).expect("copies");
-    for (name, text) in [("init", INIT), ("lease", LEASE)] {
+    for (name, text) in [("init", init), ("lease", LEASE)] {
         fs::write(root.join(name), text).expect("writable");
         let all = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         fs::set_permissions(root.join(name), all).expect("allowed");
@@ -135,16 +143,13 @@ fn initrd(folder: &Path, modules: &Path) -> PathBuf {
 #[test]
 #[ignore = "takes minutes: `make nightly`"]
 fn a_bare_machine_is_switched_on_and_reports_for_work() {
-    let kernel = Command::new("scripts/install-test-kernel")
-        .output()
-        .expect("it runs");
-    let kernel = PathBuf::from(String::from_utf8(kernel.stdout).expect("a path").trim());
+    let kernel = test_kernel();
     let mut site = Site::start();
     let dir = site.dir.path().to_owned();
     fs::write(dir.join("site.yaml"), SITE).expect("writable");
     fs::write(dir.join("account"), "me:to@ken").expect("writable");
     let path = |path: &Path| path.to_str().expect("UTF-8").to_owned();
-    let initrd = path(&initrd(&dir, &kernel.join("modules")));
+    let initrd = path(&initrd(&dir, &kernel.join("modules"), INIT));
     let vmlinuz = path(&kernel.join("vmlinuz"));
     site.ok(1, &["asset", "put", "test", "1", &vmlinuz, &initrd]);
     site.ok(

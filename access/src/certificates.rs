@@ -1,5 +1,6 @@
 //! The authorities of a cluster, and the certificates that they sign.
 
+use crate::leaf::Leaf;
 use crate::trust::Trust;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
@@ -8,7 +9,7 @@ use rcgen::{
 use rustls::client::ResolvesClientCert;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ClientHello, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
@@ -213,17 +214,27 @@ impl Authority {
         now: SystemTime,
         life: Duration,
     ) -> Result<CertifiedKey, CertificateError> {
+        self.leaf(names, purpose, now, life)?.certified()
+    }
+
+    /// As [`Authority::issue`], with the whole chain.
+    pub(crate) fn leaf(
+        &self,
+        names: &[String],
+        purpose: Purpose,
+        now: SystemTime,
+        life: Duration,
+    ) -> Result<Leaf, CertificateError> {
         let (certificate, key) = self.issue(names, purpose, now, life)?;
         let mut chain: Vec<CertificateDer<'static>> = vec![certificate.into()];
         chain.extend(CertificateDer::pem_slice_iter(self.vouchers.as_bytes()).flatten());
         // A joining server compares the CA's own certificate with a fingerprint. It comes last because OpenSSL follows
         // the first issuer that it finds, and a client with the previous CA needs the cross-certificate.
         chain.push(self.certificate.clone());
-        Ok(CertifiedKey::from_der(
-            chain,
-            PrivateKeyDer::from(key),
-            &provider(),
-        )?)
+        Ok(Leaf {
+            chain: chain.iter().map(|certificate| certificate.to_vec()).collect(),
+            key: key.serialize_der(),
+        })
     }
 }
 

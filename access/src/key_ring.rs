@@ -174,6 +174,21 @@ impl KeyRing {
         self.held().trusted().map(Keys::api_authority_pem).collect()
     }
 
+    /// The certificates of the CAs by which agents recognize the servers. The CA that this server presents comes first.
+    pub fn member_cas(&self) -> Vec<Vec<u8>> {
+        let held = self.held();
+        let others = held
+            .trusted()
+            .filter(|keys| !Arc::ptr_eq(&keys.members, &held.shown().members));
+        let all = std::iter::once(held.shown()).chain(others);
+        all.map(|keys| keys.members.certificate().to_vec()).collect()
+    }
+
+    /// The SHA-256 hash of the first of [`KeyRing::member_cas`], which is the second part of a join token.
+    pub fn member_ca_fingerprint(&self) -> String {
+        self.held().shown().members.fingerprint()
+    }
+
     /// A vault that seals and opens secrets with the keys current at each use.
     pub fn vault(&self) -> Vault {
         self.0.vault.clone()

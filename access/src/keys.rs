@@ -85,9 +85,11 @@ impl Keys {
     /// If no certificate can be made.
     pub fn successor(&self) -> Result<Keys, KeysError> {
         let api = self.api.successor("API").map_err(KeysError::NotMade)?;
+        // Agents that are offline during a rotation still recognize the servers afterwards.
+        let members = self.members.successor("members").map_err(KeysError::NotMade)?;
         Ok(Keys {
+            members: Arc::new(members),
             api: Arc::new(api),
-            ..Keys::new()?
         })
     }
 

@@ -8,6 +8,7 @@ mod dns;
 mod grants;
 mod key_ring;
 mod keys;
+mod leaf;
 mod networks;
 mod opener;
 mod renewal;
@@ -28,15 +29,18 @@ pub use certificates::CertificateError;
 pub use dns::{DnsSeed, ECDSA_P256, ED25519, ZoneKey, ds, tsig_secret};
 pub use key_ring::{KeyRing, Step};
 pub use keys::{Keys, KeysError};
+pub use leaf::Leaf;
 pub use networks::Networks;
 pub use onward_formats::pem::{NotInFile, certificates as certificates_in};
 pub use opener::Opener;
 pub use renewal::{KeyRetirement, Renewal, RenewalError};
 pub use secret::{hash, hash_digits, new_secret};
 pub use session::{AuthorizedView, Caller, Denied, Name, Need, NotProposed, ReadResult, Session};
-pub use site_certificates::{ACME_TLS, NotACertificate, SealedCertificate, SiteCertificates, presenting};
+pub use site_certificates::{
+    ACME_TLS, NotACertificate, SealedCertificate, SiteCertificates, challenge_certificate, presenting,
+};
 pub use site_keys::{SharedAuthority, SiteKeys, Unsealed};
-pub use tls::{ApiTls, MemberTls};
+pub use tls::{ApiTls, MEMBER, MemberTls};
 pub use vault::{FirstKey, Vault, VaultError};
 
 use std::path::Path;

@@ -3,9 +3,10 @@
 //! A certificate is opened when a client first asks for one of its hosts, and kept until any certificate changes. So neither a
 //! handshake nor a change costs more where there are thousands.
 
-use crate::certificates::{Authority, LIFE, Purpose, provider};
+use crate::certificates::{Authority, LIFE, Purpose};
 use crate::chain::{NoPair, pair};
 use crate::chain_check::{self, ChainError, CheckedChain};
+use crate::leaf::Leaf;
 use crate::site_keys::SiteKeys;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -154,6 +155,18 @@ impl SiteCertificates {
             return Some(certificate.clone());
         }
         drop(cache);
+        let (leaf, until) = self.stored_leaf(host)?;
+        let certificate = Arc::new(leaf.certified().ok()?);
+        let mut cache = self.cache();
+        if cache.changed == changed {
+            cache.stored.insert(host.to_owned(), (certificate.clone(), until));
+        }
+        Some(certificate)
+    }
+
+    /// The same without the cache, and until when it is the best.
+    fn stored_leaf(&self, host: &str) -> Option<(Leaf, Millis)> {
+        let (reader, now) = (&self.keys.context().reader, self.now());
         let (pair, until) = reader.read(|view| {
             let Some((name, issued)) = certificates::best_for(view, host, now)? else {
                 return Ok(None);
@@ -162,17 +175,12 @@ impl SiteCertificates {
             let until = successor.map_or(issued.ends, |begins| begins.min(issued.ends));
             Ok(certificates::pair(view, &name)?.map(|pair| (pair, until)))
         })?;
-        let key = PrivateKeyDer::try_from(self.keys.open(&pair.sealed_key)?.bytes).ok()?;
         let chain = pem::certificates(pair.chain.as_bytes()).ok()?;
-        let certificate = Arc::new(CertifiedKey::new(
-            chain,
-            provider().key_provider.load_private_key(key).ok()?,
-        ));
-        let mut cache = self.cache();
-        if cache.changed == changed {
-            cache.stored.insert(host.to_owned(), (certificate.clone(), until));
-        }
-        Some(certificate)
+        let leaf = Leaf {
+            chain: chain.iter().map(|certificate| certificate.to_vec()).collect(),
+            key: self.keys.open(&pair.sealed_key)?.bytes,
+        };
+        Some((leaf, until))
     }
 
     /// The certificate for a host: one in the log, or else one of the cluster's authority. That signs only for hosts which
@@ -226,19 +234,19 @@ impl SiteCertificates {
         reader.read(|view| certificates::get(view, host))?.challenge
     }
 
-    /// The certificate that answers TLS-ALPN-01 for a host.
-    pub async fn for_challenge(&self, host: &str) -> Option<Arc<CertifiedKey>> {
-        let digest = Sha256::digest(self.challenge(host).await?.answer);
-        let (mut params, key) = (
-            CertificateParams::new([host.to_owned()]).ok()?,
-            KeyPair::generate().ok()?,
-        );
-        params.custom_extensions = vec![CustomExtension::new_acme_identifier(&digest)];
-        let chain = vec![params.self_signed(&key).ok()?.into()];
-        Some(Arc::new(CertifiedKey::new(
-            chain,
-            provider().key_provider.load_private_key(key.into()).ok()?,
-        )))
+    /// The certificate for a host together with its private key, for an agent's ingress. Unlike [`Self::for_host`], this has no
+    /// fallback, because the API also presents `localhost`.
+    pub async fn export(&self, host: &str, may_sign: bool) -> Option<Leaf> {
+        if let Some((leaf, _)) = self.stored_leaf(host) {
+            return Some(leaf);
+        }
+        if !may_sign || !certificates::domains_allow(&self.ca_domains.get(), host) {
+            return None;
+        }
+        let authority = self.keys.authority().await.ok()?;
+        authority
+            .leaf(&[host.to_owned()], Purpose::Server, SystemTime::now(), LIFE)
+            .ok()
     }
 
     /// As `config`, but clients that ask for one of `names` get the certificate that the log has for it.
@@ -251,6 +259,20 @@ impl SiteCertificates {
         });
         Arc::new(config)
     }
+}
+
+/// The certificate that answers TLS-ALPN-01 for a host.
+pub fn challenge_certificate(host: &str, challenge: &Challenge) -> Option<Arc<CertifiedKey>> {
+    let key = KeyPair::generate().ok()?;
+    let mut params = CertificateParams::new([host.to_owned()]).ok()?;
+    params.custom_extensions = vec![CustomExtension::new_acme_identifier(&Sha256::digest(
+        &challenge.answer,
+    ))];
+    let leaf = Leaf {
+        chain: vec![params.self_signed(&key).ok()?.der().to_vec()],
+        key: key.serialize_der(),
+    };
+    leaf.certified().ok().map(Arc::new)
 }
 
 /// Parses and checks the files. Blocks, because it may read the system's root certificates.

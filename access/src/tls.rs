@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use webpki::EndEntityCert;
 
 /// The name in the certificates of all members: each may take the place of any other.
-const MEMBER: &str = "member.onward";
+pub const MEMBER: &str = "member.onward";
 
 /// TLS between members. Both sides present a certificate, so that a stranger does not get past the handshake.
 pub struct MemberTls {

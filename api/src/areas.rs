@@ -49,7 +49,7 @@ areas! {
     AddressPlan "address_plan" = Ipam;
     BootTemplates "boot_templates" = Netboot;
     Objects "objects" = Objects;
-    Apps "apps" = Apps, AppData, Nodes, Jobs, Addons;
+    Apps "apps" = Apps, AppData, Nodes, Jobs, Addons, Agents;
     Builds "builds" = Builds;
     Releases "releases" = Releases;
     Rollouts "rollouts" = Instances;

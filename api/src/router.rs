@@ -104,6 +104,7 @@ pub(crate) fn routes() -> Routes {
         deployments::jobs::routes,
         deployments::logs::routes,
         deployments::nodes::routes,
+        deployments::agents::routes,
         batch::routes,
         history::routes,
         journal::routes,

@@ -186,8 +186,8 @@ commands! {
         /// List and inspect an app's rollouts
         #[command(subcommand, visible_alias = "rollouts", after_help = examples!["rollout list hello", "rollout get hello 4"])]
         Rollout(deploy::Command) => deploy::run,
-        /// List the apps on each node and drain nodes for maintenance
-        #[command(subcommand, visible_alias = "nodes", after_help = examples!["node list", "node drain 3"])]
+        /// List, label and drain the nodes that run apps; add and remove agents
+        #[command(subcommand, visible_alias = "nodes", after_help = examples!["node list", "node invite --builder", "node drain 3"])]
         Node(node::Command) => node::run,
         /// Create, list and revoke access tokens
         #[command(subcommand, visible_alias = "tokens", after_help = examples!["token create ann --role admin", "token list"])]

@@ -2,11 +2,12 @@
 
 use crate::{BoxFuture, CallError, RunningCommand, Times};
 use onward_statemachine::deployments::apps::Name;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 /// An app on one node. What is counted is counted since the node started.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppFigures {
     /// How long the answers took to begin that this node's ingress passed on.
     pub requests: Times,

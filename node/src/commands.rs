@@ -3,15 +3,16 @@
 use crate::{BoxFuture, CallError};
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::{apps, instances, releases};
+use serde::{Deserialize, Serialize};
 
 /// The size of a terminal, in characters.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Terminal {
     pub columns: u16,
     pub rows: u16,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Within {
     /// In the folder, environment and container of this instance.
     Instance {
@@ -24,7 +25,7 @@ pub enum Within {
     Release(releases::Number),
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct AppCommand {
     pub app: apps::Name,
     pub within: Within,
@@ -35,7 +36,7 @@ pub struct AppCommand {
 }
 
 /// Input to a command.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Input {
     Bytes(Vec<u8>),
     /// The terminal was resized.
@@ -45,7 +46,7 @@ pub enum Input {
 }
 
 /// Output of a command, or its exit.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CommandEvent {
     Output(Vec<u8>),
     Errors(Vec<u8>),

@@ -1,9 +1,10 @@
 //! The error of calls whose callers only have to decide whether to retry.
 
 use crate::{ProposeError, ReadError};
+use serde::{Deserialize, Serialize};
 
 /// Why a call failed. The text is a complete message for the user.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum CallError {
     /// The same call may succeed later: there is no leader, a peer is unreachable, a disk is full.
     #[error("{0}")]

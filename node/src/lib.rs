@@ -1,6 +1,7 @@
 //! Interfaces to a running node: proposing commands, reading state and inspecting the cluster. The Raft crate, the
 //! servers and the appliers implement these interfaces and use them to call each other.
 
+mod agents;
 pub mod applier;
 mod apps;
 mod backups;
@@ -26,6 +27,7 @@ mod tasks;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
+pub use agents::{AgentFigures, Agents};
 pub use apps::{AppFigures, Apps};
 pub use backups::{Backup, BackupError, BackupPieces, Backups, Schedule, ScheduleStatus, ScheduledBackup};
 pub use cluster::{Cluster, ClusterStatus, Disk, Member, Role};

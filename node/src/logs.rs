@@ -3,8 +3,9 @@
 use crate::BoxFuture;
 use onward_statemachine::deployments::{apps, builds, instances, jobs, releases};
 use onward_statemachine::{Millis, Revision};
+use serde::{Deserialize, Serialize};
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Output {
     /// The output of an instance.
     Instance {
@@ -28,7 +29,7 @@ pub enum Output {
 }
 
 /// A place in an output. The output grows, and its file may be rotated meanwhile.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogPosition {
     /// The id of the rotated file that was the older part.
     pub aside: u64,
@@ -36,7 +37,7 @@ pub struct LogPosition {
     pub offset: u64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Start {
     /// So many lines before the end.
     Last(u64),
@@ -47,7 +48,7 @@ pub enum Start {
 }
 
 /// Some bytes of an output.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Piece {
     /// Whole lines, as far as there are any; none at the present end.
     pub bytes: Vec<u8>,

@@ -1,6 +1,7 @@
 //! The metrics of a running node, as `/metrics` shows them. Nothing here is replicated state, and nothing here reads a
 //! clock: callers pass the times that they measured.
 
+use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -94,7 +95,7 @@ impl Histogram {
 }
 
 /// A snapshot of a [`Histogram`].
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Times {
     /// A count for each of [`BOUNDS_US`], and one for all longer durations.
     pub buckets: [u64; BUCKETS],

@@ -2,11 +2,12 @@
 
 use crate::{BoxFuture, CallError};
 use onward_statemachine::secrets;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
 /// The value of a secret, which no message shows.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unsealed(pub Vec<u8>);
 
 impl fmt::Debug for Unsealed {

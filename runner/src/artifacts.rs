@@ -11,6 +11,7 @@ use onward_runner_builds::{BuildError, Builds, Dockerfile, Exchange, ImageOrder,
 use onward_runner_detect::Language;
 use onward_runner_host::environment::prepend_path;
 use onward_runner_host::user::User;
+use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::{self, Env, EnvValue, Name, Site, Source};
 use onward_statemachine::deployments::builds::{Inputs, Plan, Recipe, Runtime};
 use std::collections::BTreeMap;
@@ -89,7 +90,7 @@ impl Artifacts {
             return Ok(Artifact::Image(id));
         }
         let _ = self.disk_space.reclaim().await;
-        if let Some(id) = self.fetch_image(code, &build).await {
+        if let Some(id) = self.copy(code, |node| self.fetch_image(node, &build)).await? {
             return Ok(Artifact::Image(id));
         }
         let mut env = self.build_env(inputs);
@@ -142,8 +143,11 @@ impl Artifacts {
             return Ok(self.builds.tree(inputs));
         }
         let _ = self.disk_space.reclaim().await;
-        if inputs.recipe != Recipe::Tree
-            && let Some(tree) = self.fetch_tree(code, inputs).await
+        // A node that has access to the source checks it out faster than it could copy it.
+        if (inputs.recipe != Recipe::Tree || self.never_builds())
+            && let Some(tree) = self
+                .copy(code, |node| self.fetch_tree(node, code.app, inputs))
+                .await?
         {
             return Ok(tree);
         }
@@ -252,49 +256,62 @@ impl Artifacts {
         Ok(folder)
     }
 
-    /// Takes the tree from the node that built it. Where that fails, it is built here.
-    async fn fetch_tree(&self, code: Code<'_>, inputs: &Inputs) -> Option<PathBuf> {
-        let app = code.app;
-        let node = code.built_on?;
+    pub(crate) fn never_builds(&self) -> bool {
+        self.sources.link.assignment().never_builds
+    }
+
+    /// Copies a build from the first node that has it. Returns `None` if this node has to build it.
+    async fn copy<T, F>(&self, code: Code<'_>, fetch: impl Fn(NodeId) -> F) -> Result<Option<T>, Failure>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        let mut first = None;
+        for &node in code.built_on {
+            match fetch(node).await {
+                Ok(copied) => return Ok(Some(copied)),
+                Err(Failure { reason, .. }) => {
+                    tracing::info!(app = %code.app, %node, reason, "cannot copy a build from another node");
+                    first.get_or_insert(format!("node {node}: {reason}"));
+                }
+            }
+        }
+        if !self.never_builds() {
+            return Ok(None);
+        }
+        Err(Failure::transient(format!(
+            "this agent is not a builder, and it cannot copy the build ({}). Builds that contain absolute paths, such as Python environments, require the same `data_dir` on both nodes; otherwise run `onward node set NODE --builder true`",
+            first.unwrap_or_else(|| "no other node has it".to_owned())
+        )))
+    }
+
+    async fn fetch_tree(&self, node: NodeId, app: &Name, inputs: &Inputs) -> Result<PathBuf, Failure> {
         let (name, archive) = (Builds::name(inputs), self.scratch.path());
         let fetched = async {
             let tree = self.builds.tree(inputs);
             let fetched = self.exchange.tree(node, &name, &tree, &archive).await;
-            fetched.map_err(BuildError::io(
-                "cannot fetch the build from the node that built it",
-            ))?;
+            fetched.map_err(BuildError::io("the download failed"))?;
             let (user, env) = (self.environment.user().await?, BTreeMap::new());
             let made = self
                 .builds
                 .make(app, Origin::Built(&archive), inputs, &env, &user);
-            Ok::<_, Failure>(made.await?)
+            Ok(made.await?)
         };
         let fetched = fetched.await;
         let _ = tokio::fs::remove_file(&archive).await;
-        let log = |failure: &Failure| {
-            tracing::info!(%app, %node, reason = failure.reason, "cannot fetch the build from another node; building locally");
-        };
-        fetched.inspect_err(log).ok()
+        fetched
     }
 
-    /// Takes the image from the node that built or fetched it; answers with its id.
-    async fn fetch_image(&self, code: Code<'_>, build: &str) -> Option<String> {
-        let app = code.app;
-        let node = code.built_on?;
+    /// Returns the ID of the image.
+    async fn fetch_image(&self, node: NodeId, build: &str) -> Result<String, Failure> {
         let archive = self.scratch.path();
         let fetched = async {
             let fetched = self.exchange.image(node, build, &archive).await;
-            fetched.map_err(BuildError::io(
-                "cannot fetch the build from the node that built it",
-            ))?;
+            fetched.map_err(BuildError::io("the download failed"))?;
             self.images.load(build, &archive).await
         };
         let fetched = fetched.await;
         let _ = tokio::fs::remove_file(&archive).await;
-        let log = |error: &BuildError| {
-            tracing::info!(%app, %node, %error, "cannot fetch the image from another node");
-        };
-        fetched.inspect_err(log).ok().flatten()
+        fetched?.ok_or_else(|| Failure::transient("the download did not contain the image"))
     }
 
     /// Takes the files of a site out of the image that a Dockerfile made; answers with a tree and the folder within.

@@ -23,6 +23,8 @@ pub struct Assignment {
     pub feature_level: u32,
     /// The offer that the node reported last.
     pub offer: Option<Offer>,
+    /// Whether the node must copy all builds from other nodes.
+    pub never_builds: bool,
     /// The apps that have work on this node.
     pub apps: BTreeMap<Name, AssignedApp>,
     /// The little that a node has to know about every app of the site.
@@ -74,8 +76,8 @@ pub struct AssignedApp {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssignedRelease {
     pub release: Release,
-    /// Another node from which the build can be fetched.
-    pub built_on: Option<NodeId>,
+    /// Other nodes from which the build can be fetched, the most likely first.
+    pub built_on: Vec<NodeId>,
 }
 
 /// The step of a rollout that this node is to perform.
@@ -84,8 +86,10 @@ pub struct AssignedStep {
     pub number: RolloutNumber,
     pub rollout: Rollout,
     pub build: Option<Build>,
-    /// Another node from which that build can be fetched.
-    pub built_on: Option<NodeId>,
+    /// Other nodes from which that build can be fetched.
+    pub built_on: Vec<NodeId>,
+    /// Whether this node only builds, and another one will run the result.
+    pub is_delegated: bool,
     pub serving_release: Option<releases::Number>,
     /// Whether a `web` replica serves, on any node.
     pub serves_web: bool,
@@ -109,7 +113,7 @@ pub enum DataTask {
 }
 
 impl Assignment {
-    pub(crate) fn instance(&self, id: &InstanceId) -> Option<(&AssignedApp, &Instance)> {
+    pub fn instance(&self, id: &InstanceId) -> Option<(&AssignedApp, &Instance)> {
         let app = self.apps.get(&id.app)?;
         Some((app, app.instances.get(id)?))
     }
@@ -152,7 +156,7 @@ impl AssignedStep {
 }
 
 impl AssignedApp {
-    pub(crate) fn release(&self, number: releases::Number) -> Option<&Release> {
+    pub fn release(&self, number: releases::Number) -> Option<&Release> {
         self.releases.get(&number).map(|assigned| &assigned.release)
     }
 
@@ -164,7 +168,7 @@ impl AssignedApp {
         }
     }
 
-    pub(crate) fn instance(&self, ordinal: Ordinal) -> Option<(&InstanceId, &Instance)> {
+    pub fn instance(&self, ordinal: Ordinal) -> Option<(&InstanceId, &Instance)> {
         self.instances.iter().find(|(id, _)| id.ordinal == ordinal)
     }
 }

@@ -13,6 +13,7 @@ use onward_node::{CallError, Live};
 use onward_runner_drivers::{InstanceId, Registry, Status, stop_kept};
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::instances::State;
+use onward_statemachine::mutant::{self, Mutant};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -123,7 +124,11 @@ impl Leases {
         }
         let term_ms = self.settings.get().lost_after.as_millis() as u64 / 2;
         let until = since_boot_ms() + term_ms;
-        let confirmed = self.link.confirmed_assignment().await?;
+        let confirmed = if mutant::on(Mutant::LeaseUnconfirmed) {
+            Arc::clone(&latest)
+        } else {
+            self.link.confirmed_assignment().await?
+        };
         let mut held = LeaseRecord {
             grace_ms: term_ms / 2,
             until: BTreeMap::new(),
@@ -186,6 +191,11 @@ fn claims(assignment: &Assignment, leased: &[InstanceId]) -> BTreeMap<InstanceId
         .chain(leased)
         .map(|id| (id.clone(), claim(assignment, id)))
         .collect()
+}
+
+/// Whether an instance may run only while its lease is renewed.
+pub(crate) fn is_leased(assignment: &Assignment, id: &InstanceId) -> bool {
+    claim(assignment, id) != Claim::Free
 }
 
 fn claim(assignment: &Assignment, id: &InstanceId) -> Claim {

@@ -58,6 +58,10 @@ pub enum Report {
         attempt: u32,
         failure: Option<String>,
     },
+    /// A delegated build is done.
+    BuildHandedBack {
+        step: StepId,
+    },
     /// The build is inspected and the release command has run. Acknowledged with [`Receipt::Release`].
     ReleasePrepared {
         app: Name,
@@ -72,6 +76,10 @@ pub enum Report {
     InstanceUnhealthy {
         id: InstanceId,
         reason: String,
+    },
+    /// An instance was restarted while the node was cut off, so its recorded process is outdated.
+    InstanceRestarted {
+        id: InstanceId,
     },
     /// A replaced instance has long-lived connections, for which its rollout should not wait.
     DrainLingers {

@@ -12,6 +12,7 @@ use crate::jobs::Jobs;
 use crate::lease::Leases;
 use crate::logs::LocalLogs;
 use crate::monitor::{Monitor, Usage};
+use crate::orders::{Offline, Orders};
 use crate::private_names::PrivateNames;
 use crate::programs::Programs;
 use crate::reconcile::Reconciler;
@@ -91,6 +92,8 @@ pub struct Dependencies {
     pub files: Arc<dyn Files>,
     /// Transfers builds between nodes.
     pub members: Arc<dyn Members>,
+    /// `None` on a server, which replaces crashed instances only through the log.
+    pub offline: Option<Offline>,
 }
 
 /// Runs the assignment of one node.
@@ -119,6 +122,7 @@ impl Runner {
             ingress,
             files,
             members,
+            offline,
         } = dependencies;
         let scope = format!("{}/{node}", config.cluster);
         let builds = Arc::new(Builds::new(directory.join("builds"), scope.clone()));
@@ -196,6 +200,14 @@ impl Runner {
             settings.clone(),
             config.guard,
         ));
+        let orders = Arc::new(Orders {
+            link: link.clone(),
+            drivers: drivers.clone(),
+            programs: programs.clone(),
+            environment,
+            offline,
+            kept: Default::default(),
+        });
         let steps = Steps {
             link: link.clone(),
             releaser: Releaser {
@@ -217,7 +229,7 @@ impl Runner {
                 data: data.clone(),
                 backups: backups.clone(),
                 programs,
-                environment,
+                orders: orders.clone(),
             },
             checker: Checker {
                 drivers: drivers.clone(),
@@ -248,6 +260,7 @@ impl Runner {
             steps,
             backups,
             data,
+            orders,
         });
         Runner {
             monitor: Monitor {

@@ -22,7 +22,7 @@ pub(crate) struct Code<'a> {
     /// Whether its build ignores all caches.
     pub(crate) no_cache: bool,
     /// Another node that has the build.
-    pub(crate) built_on: Option<NodeId>,
+    pub(crate) built_on: &'a [NodeId],
 }
 
 impl<'a> Code<'a> {
@@ -34,13 +34,13 @@ impl<'a> Code<'a> {
             source: spec.origin(),
             reference,
             no_cache: false,
-            built_on: None,
+            built_on: &[],
         }
     }
 
     pub(crate) fn of_release(app: &'a Name, assigned: &'a AssignedRelease) -> Self {
         Code {
-            built_on: assigned.built_on,
+            built_on: &assigned.built_on,
             ..Code::of(app, &assigned.release.spec, &assigned.release.reference)
         }
     }

@@ -97,7 +97,8 @@ pub(crate) fn step(step: Step) -> AssignedStep {
         number: RolloutNumber(7),
         rollout,
         build: None,
-        built_on: None,
+        built_on: Vec::new(),
+        is_delegated: false,
         serving_release: None,
         serves_web: false,
         next_release: releases::Number(2),
@@ -264,6 +265,7 @@ impl Fixture {
             ingress: host.clone(),
             files: host.clone(),
             members: Arc::new(Alone),
+            offline: None,
         };
         let config = Config {
             cluster,
@@ -310,7 +312,7 @@ impl Fixture {
                 releases::Number(1),
                 AssignedRelease {
                     release,
-                    built_on: None,
+                    built_on: Vec::new(),
                 },
             )]
             .into(),

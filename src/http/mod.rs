@@ -22,6 +22,7 @@ use nix::sys::socket::{setsockopt, sockopt};
 use onward_access::{ApiTls, Required};
 use onward_api::{Hosts, Peer};
 use onward_node::Task;
+use onward_servers_agents::Acceptor;
 pub use slots::Limits;
 use slots::{Slot, Slots};
 use std::error::Error;
@@ -31,7 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{LocalPoolHandle, TaskTracker};
 use tower::Layer;
@@ -69,6 +70,8 @@ pub struct ServerOptions {
 /// The TLS setup of a listener. Until access is required, it serves requests without TLS alike.
 pub struct Https {
     pub tls: ApiTls,
+    /// Takes the connections that agents open to the same port.
+    pub agents: Option<Arc<Acceptor>>,
     pub required: Required,
     /// The router for requests without TLS once access is required.
     pub open: Router,
@@ -128,7 +131,13 @@ async fn serve_connection(
 ) -> Ended {
     let stream = TcpStream::from_std(stream?)?;
     let (peer, plain) = (slot.peer().clone(), Routes::of(&served, false));
-    let Some(Https { tls, required, open }) = &served.https else {
+    let Some(Https {
+        tls,
+        agents,
+        required,
+        open,
+    }) = &served.https
+    else {
         return serve_requests(stream, slot, peer, plain, stop).await;
     };
     if !in_time(&slot, &stop, speaks_tls(&stream)).await? {
@@ -146,8 +155,15 @@ async fn serve_connection(
             () = cut_off, if !was_required => Ok(()),
         };
     }
-    let accepted = TlsAcceptor::from(tls.server.clone()).accept(stream);
-    let stream = in_time(&slot, &stop, accepted).await?;
+    let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream);
+    let begun = in_time(&slot, &stop, Box::pin(hello)).await?;
+    if let Some(agents) = agents
+        && let Some(config) = agents.tls_for(begun.client_hello().alpn().into_iter().flatten())
+    {
+        let stream = in_time(&slot, &stop, Box::pin(begun.into_stream(config))).await?;
+        return Ok(Box::pin(agents.accept(stream)).await?);
+    }
+    let stream = in_time(&slot, &stop, begun.into_stream(tls.server.clone())).await?;
     let encrypted = Routes::of(&served, true);
     let Some(chain) = stream.get_ref().1.peer_certificates() else {
         return serve_requests(stream, slot, peer, encrypted, stop).await;

@@ -14,7 +14,8 @@ use onward_servers_dns::Queries;
 
 /// All of these routes; those for machines answer the clients in `boot.networks` only.
 pub fn router(context: &NodeContext, api: &Dependencies, config: Live<Config>, queries: Queries) -> Router {
-    let documents = onward_api::guard_past_documents(api.clone(), boot::router(context.clone()));
+    let documents =
+        onward_api::guard_past_documents(api.clone(), boot::router(context.clone(), api.keys.clone()));
     let machines = documents.merge(onward_api::boot_files(api.clone()));
     open_to(config, machines).merge(doh::router(queries))
 }

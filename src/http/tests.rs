@@ -130,6 +130,7 @@ async fn who_asks_for_nothing_is_not_waited_for() {
     let keys = Keys::new().expect("are made");
     let ring = KeyRing::fixed(keys.clone()).expect("are whole");
     let https = Https {
+        agents: None,
         tls: ring
             .api_tls(vec!["localhost".to_owned()], None)
             .expect("is issued"),

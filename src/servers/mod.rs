@@ -26,11 +26,13 @@ use onward_appliers_certificates::Orders;
 use onward_appliers_deployments::{self as deployments, Deployments};
 use onward_appliers_dns::{Catalogs, Maintenance, Notifier, SecondaryZones};
 use onward_appliers_files as files;
+use onward_appliers_machines::agents::MachineAgents;
 use onward_appliers_machines::{power, reboots, unreachable};
 use onward_appliers_objects::{LostTransactions, Packs};
 use onward_appliers_services::Expiry;
 use onward_node::applier::{self, Applier};
 use onward_node::{Backups, FileStore, Listener, Live, Members, NodeContext};
+use onward_servers_agents::{Acceptor, Gateway};
 use onward_servers_boot as boot;
 use onward_servers_console as console;
 use onward_servers_dhcp as dhcp;
@@ -131,10 +133,24 @@ impl Bound {
             context().reader,
             files.clone(),
         )?);
+        let gateway = node
+            .keys
+            .as_ref()
+            .map(|keys| Gateway::new(keys, node.members.clone(), context()));
+        let gateway = gateway.transpose()?;
+        let network = match &gateway {
+            Some(gateway) => gateway.network(),
+            None => deployments::Network {
+                peers: node.members.clone(),
+                tunnels: node.members.clone(),
+                agents: None,
+            },
+        };
+        let agents = network.agents.clone();
         let apps = Arc::new(Deployments::new(
             &apps_config,
             context(),
-            node.members.clone(),
+            network,
             files.clone(),
             repositories.clone(),
         )?);
@@ -147,7 +163,8 @@ impl Bound {
 
         let (https, api_names) = (node.site_certificates(), Live::new(own.acme.api_names.clone()));
         https.ca_domains().set(own.acme.cluster_ca_domains.clone());
-        apps.ingress()
+        apps.host
+            .ingress
             .enable_tls(self.listeners.ingress_tls.listener.clone(), https.clone())?;
         let dns_config = https.before(&self.dns_tls, api_names.clone());
         if let Some(tls) = &mut self.https {
@@ -216,6 +233,23 @@ impl Bound {
         node.spawn(names);
         node.start_zones(&queries);
 
+        let acceptor = gateway.zip(node.keys.clone()).map(|(gateway, keys)| {
+            Acceptor::new(onward_servers_agents::Dependencies {
+                context: context(),
+                keys,
+                gateway,
+                deployments: apps.clone(),
+                files: files.clone(),
+                certificates: https.clone(),
+                api_names: tls::names(own),
+                stop: node.stop.clone(),
+            })
+        });
+        let acceptor = acceptor.transpose()?;
+        if let Some(acceptor) = acceptor.clone() {
+            node.spawn(acceptor.run());
+        }
+
         let api = Dependencies {
             proposer: context().proposer,
             reader: context().reader,
@@ -225,7 +259,8 @@ impl Bound {
             schedule: Some(schedule),
             logs: Some(apps.logs()),
             commands: Some(apps.commands()),
-            apps: Some(apps.apps()),
+            apps: Some(apps.host.apps()),
+            agents,
             repositories: Some(repositories),
             https: Some(https),
             controllers: Some(controllers),
@@ -249,6 +284,7 @@ impl Bound {
         let open = http::open::router(&node.context, &api, node.config.clone(), queries);
         let https = self.https.map(|tls| Https {
             tls,
+            agents: acceptor,
             required: node.required.clone(),
             open: open
                 .clone()
@@ -380,6 +416,7 @@ impl Node {
             (seconds > 0).then_some(Duration::from_secs(seconds))
         }
         self.drive(reboots::Reboots);
+        self.drive(MachineAgents);
         self.drive(power::Orders::new(controllers.clone()));
         self.follow(
             |config| Some(config.bmc.accounts_secret.clone()),

@@ -69,6 +69,8 @@ areas! {
     Pushes: deployments::pushes;
     /// The databases and other services of apps.
     Addons: deployments::addons;
+    /// Nodes that run apps without being members.
+    Agents: deployments::agents;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

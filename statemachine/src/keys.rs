@@ -195,6 +195,15 @@ pub const ADDONS: u8 = 0x6a;
 pub const ADDON_SERVICES: u8 = 0x6b;
 /// The last run of the post-deploy hook, by app.
 pub const POST_DEPLOY_HOOKS: u8 = 0x6c;
+/// The last build that a builder ran for another node, by app.
+pub const DELEGATED_BUILDS: u8 = 0x6d;
+
+/// Agents by node ID.
+pub const AGENTS: u8 = 0x6e;
+/// The last node ID that an agent was given, one row.
+pub const LAST_AGENT: u8 = 0x6f;
+/// Unused join tokens of agents, by hash.
+pub const JOIN_TOKENS: u8 = 0x64;
 
 /// Files by name.
 pub const FILES: u8 = 0x60;

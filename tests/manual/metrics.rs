@@ -22,6 +22,7 @@ Each histogram has the usual `_bucket`, `_sum` and `_count` series. Some metrics
 |---|---|
 | Metrics for an app, DHCP pool or storage | Once that object exists |
 | App memory and CPU | On servers that run the app |
+| `onward_agent_app_*` | On the server that the agent is connected to, updated every 10 seconds |
 | HTTP requests, app requests, DNS queries and ZODB client activity | After the first use on that server |
 | Quotas | If the quota is set |
 | Scheduled backups | If a backup schedule is configured |
@@ -29,9 +30,10 @@ Each histogram has the usual `_bucket`, `_sum` and `_count` series. Some metrics
 | Metrics with a `node` label | On the leader |";
 
 /// Each heading with the prefixes of its metrics, without `onward_`. The first match wins.
-const GROUPS: [(&str, &[&str]); 11] = [
+const GROUPS: [(&str, &[&str]); 12] = [
     ("Alarms and certificates", &["alarms", "certificate_"]),
     ("Apps", &["app_"]),
+    ("Agents", &["agent"]),
     ("Machines and DHCP", &["machines", "dhcp_"]),
     ("DNS and services", &["dns_", "services"]),
     ("Files and backups", &["files_", "backup", "raft_backups_"]),
@@ -103,6 +105,17 @@ fn scrape_all() -> BTreeMap<String, [String; 4]> {
             "no server reports {missing:?}; use their features in this test"
         );
         ask_through(&cluster, node, "web");
+        let through_agent = cluster.http.get(format!("http://{}", cluster.agents[0].ingress));
+        through_agent
+            .header("Host", "web.test")
+            .send()
+            .expect("the agent responds");
+        // This also refreshes the servers' copies of the agent's metrics.
+        cluster
+            .http
+            .get(format!("{}/v1/app-figures", node.http))
+            .send()
+            .expect("the metrics of apps");
         dig(dns_port, &["onward.internal", "SOA"]);
         std::thread::sleep(Duration::from_millis(200));
         for node in &cluster.nodes {
@@ -126,7 +139,7 @@ fn cluster_with_every_feature(dir: &Path) -> Cluster {
     assert!(succeeded, "{output}");
 
     // The first node gets no certificate, so that its ZEO port accepts plain TCP.
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::start_with_agents(3, 1);
     let plain = format!("\"{}\"", cluster.nodes[0].zeo);
     let tls = format!("[zeo]\ncertificate = {certificate:?}\nkey = {key:?}\n");
     let cluster = cluster.restart_with(|text| {
@@ -140,14 +153,14 @@ fn cluster_with_every_feature(dir: &Path) -> Cluster {
     let backups = format!("backup.directory={}", dir.display());
     cluster.ok(&["settings", "set", &backups, "backup.interval_s=3600"]);
     cluster.ok(&words(
-        "settings set dhcp.pools=10.9.0.5-10.9.0.9 files.quota_mib=9",
+        "settings set dhcp.pools=10.9.0.5-10.9.0.9 files.quota_mib=9 apps.run_on_servers=true",
     ));
     cluster.ok(&words("object storage set main --quota-mib 9"));
 
     let source = tempfile::tempdir().expect("a directory");
     write(source.path(), "app.py", include_str!("../running/app.py"));
     write(source.path(), "version", "one");
-    let app = "kind: app\nname: web\nspec: {archive: web.tar.gz, run: exec python3 app.py, routes: [{host: web.test}]}";
+    let app = "kind: app\nname: web\nspec: {archive: web.tar.gz, run: exec python3 app.py, replicas: 4, routes: [{host: web.test}]}";
     cluster.ok(&["apply", "-f", &cluster.file("web.yaml", app)]);
     cluster.ok(&["deploy", "web", "--from", path(source.path())]);
     cluster

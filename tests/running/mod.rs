@@ -20,17 +20,17 @@ use serde_json::Value;
 use std::process::Output;
 
 /// The source of `app.py`.
-struct Source(tempfile::TempDir);
+pub struct Source(tempfile::TempDir);
 
 impl Source {
-    fn new() -> Source {
+    pub fn new() -> Source {
         let source = Source(tempfile::tempdir().expect("a directory"));
         source.write("app.py", include_str!("app.py"));
         source.write("version", "one");
         source
     }
 
-    fn write(&self, name: &str, text: &str) {
+    pub fn write(&self, name: &str, text: &str) {
         std::fs::write(self.0.path().join(name), text).expect("writable");
     }
 
@@ -39,16 +39,16 @@ impl Source {
     }
 
     /// Deploys it, and returns all that the command said.
-    fn deploy(&self, cluster: &Cluster, app: &str) -> String {
+    pub fn deploy(&self, cluster: &Cluster, app: &str) -> String {
         told(cluster, &format!("deploy {app} --from {}", self.path()))
     }
 }
 
 /// The command that runs `app.py`, as a line of a declaration.
-const RUN: &str = "run: exec python3 app.py";
+pub const RUN: &str = "run: exec python3 app.py";
 
 /// Declares an app at `APP.test`, with these lines of YAML, and returns the manifest's path.
-fn declare(cluster: &Cluster, app: &str, lines: &[&str]) -> String {
+pub fn declare(cluster: &Cluster, app: &str, lines: &[&str]) -> String {
     let file = manifest(cluster, app, lines);
     cluster.ok(&["apply", "-f", &file]);
     file
@@ -88,11 +88,11 @@ pub fn ask_through(cluster: &Cluster, node: &Node, place: &str) -> String {
         .unwrap_or_else(|error| error.to_string())
 }
 
-fn ask(cluster: &Cluster, place: &str) -> String {
+pub fn ask(cluster: &Cluster, place: &str) -> String {
     ask_through(cluster, &cluster.nodes[0], place)
 }
 
-fn answers(cluster: &Cluster, place: &str, text: &str) {
+pub fn answers(cluster: &Cluster, place: &str, text: &str) {
     eventually(&format!("{place} answers {text}"), || ask(cluster, place) == text);
 }
 

@@ -1,5 +1,6 @@
 //! A cluster of real processes for a test: started by `onward dev`, stopped by process id, its directory removed.
 
+pub mod agents;
 pub mod alone;
 pub mod clock;
 pub mod command;
@@ -82,6 +83,8 @@ fn last_lines(dir: &Path, count: usize) -> Option<String> {
 #[derive(Deserialize)]
 struct Announcement {
     nodes: Vec<Node>,
+    #[serde(default)]
+    agents: Vec<agents::Agent>,
 }
 
 /// A running cluster.
@@ -89,6 +92,7 @@ pub struct Cluster {
     dev: Child,
     pub dir: tempfile::TempDir,
     pub nodes: Vec<Node>,
+    pub agents: Vec<agents::Agent>,
     pub http: reqwest::blocking::Client,
     /// Extra environment variables of its nodes.
     environment: Vec<(String, String)>,
@@ -144,6 +148,7 @@ impl Cluster {
             dev,
             dir,
             nodes: announcement.nodes,
+            agents: announcement.agents,
             http,
             environment,
         }

@@ -3,7 +3,7 @@
 use super::{ONWARD, Process, eventually};
 use onward_access::Keys;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 /// An address on the bridge that is none of the servers.
@@ -29,6 +29,11 @@ pub fn ip(line: &str) {
 
 impl Site {
     pub fn start() -> Site {
+        Site::start_with(Path::new(ONWARD))
+    }
+
+    /// Starts servers that run this executable.
+    pub fn start_with(binary: &Path) -> Site {
         let name = format!("onward-{}", std::process::id());
         let dir = tempfile::tempdir().expect("a directory");
         ip(&format!("netns add {name}-0"));
@@ -65,7 +70,7 @@ impl Site {
             ip(&format!("-n {name}-0 link set port{id} master bridge up"));
             fs::create_dir_all(site.folder(id).join("data")).expect("a folder");
             keys.save(&site.folder(id).join("data")).expect("has none");
-            site.serve(id, &members);
+            site.serve(binary, id, &members);
         }
         eventually("the servers are a cluster", || {
             let status = site.onward(1, &["cluster", "status", "-o", "json"]);
@@ -103,7 +108,7 @@ impl Site {
         self.dir.path().join(format!("server{id}"))
     }
 
-    fn serve(&mut self, id: u64, members: &str) {
+    fn serve(&mut self, binary: &Path, id: u64, members: &str) {
         let (folder, at) = (self.folder(id), format!("10.72.9.{}", 240 + id));
         let settings = format!(
             "node_id = {id}\ndata_dir = {:?}\n[http]\nlisten = \"{at}:7400\"\n[peer]\nlisten = \"{at}:7401\"\n\
@@ -113,14 +118,9 @@ impl Site {
         fs::write(folder.join("onward.toml"), settings).expect("writable");
         let log = fs::File::create(folder.join("log")).expect("writable");
         let child = Command::new("ip")
-            .args([
-                "netns",
-                "exec",
-                &format!("{}-{id}", self.name),
-                ONWARD,
-                "serve",
-                "--config",
-            ])
+            .args(["netns", "exec", &format!("{}-{id}", self.name)])
+            .arg(binary)
+            .args(["serve", "--config"])
             .arg(folder.join("onward.toml"))
             .stdout(Stdio::null())
             .stderr(log)

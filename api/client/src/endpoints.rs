@@ -121,6 +121,9 @@ declare! {
     NODE_DRAIN = PUT "/v1/nodes/{node}/drain";
     NODE_RESUME = DELETE "/v1/nodes/{node}/drain";
     NODE_LABEL = POST "/v1/nodes/{node}/labels";
+    NODE_INVITE = POST "/v1/nodes/invitations";
+    NODE_SET_ROLES = POST "/v1/nodes/{node}/roles";
+    NODE_REMOVE = DELETE "/v1/nodes/{node}";
 
     HOOK_GET = GET "/v1/apps/{app}/hook";
     HOOK_POST = POST "/v1/apps/{app}/hook";

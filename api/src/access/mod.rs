@@ -1,6 +1,6 @@
 //! Tokens, roles, and invitations of new servers.
 
-mod convert;
+pub(crate) mod convert;
 pub(crate) mod endings;
 pub(crate) mod exposure;
 mod join;

@@ -45,7 +45,7 @@ query! {
     Which {
         /// Only return metrics for this app.
         app: Option<String>,
-        /// Only return metrics collected by the node that handles the request.
+        /// Only return metrics of the server that handles the request, and of the agents connected to it.
         here: Option<bool>,
     }
 }
@@ -67,16 +67,28 @@ async fn list(app: App, Params(which): Params<Which>) -> Answer {
             .collect(),
         missing: Vec::new(),
     };
+    if let Some(agents) = &app.dependencies.agents {
+        for (node, figures) in agents.figures().await {
+            match figures {
+                Ok(figures) => figures.into_iter().for_each(|(name, it)| {
+                    add_figures(all.apps.entry(name.0).or_default(), node_figures(node, &it));
+                }),
+                Err(error) => all.missing.push(error.to_string()),
+            }
+        }
+    }
     let others = status
         .members
         .iter()
         .filter(|member| member.id != status.node && which.here != Some(true));
     for told in futures::future::join_all(others.map(|member| ask(&app, member.id, &which))).await {
         match told {
-            Ok(told) => told
-                .apps
-                .into_iter()
-                .for_each(|(name, it)| add_figures(all.apps.entry(name).or_default(), it)),
+            Ok(told) => {
+                all.missing.extend(told.missing);
+                for (name, it) in told.apps {
+                    add_figures(all.apps.entry(name).or_default(), it);
+                }
+            }
             Err(why) => all.missing.push(why),
         }
     }

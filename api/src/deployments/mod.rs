@@ -2,6 +2,7 @@
 
 pub(crate) mod addons;
 pub(crate) mod addresses;
+pub(crate) mod agents;
 pub(crate) mod apps;
 pub(crate) mod backups;
 pub(crate) mod builds;

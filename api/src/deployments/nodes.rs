@@ -11,7 +11,7 @@ use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::latest::apps::Event;
 use crate::wire::nodes::{Labels, Node, Nodes, Offer};
 use onward_statemachine::deployments::nodes::{self, Command, Drained};
-use onward_statemachine::deployments::{apps, instances};
+use onward_statemachine::deployments::{agents, apps, instances};
 use onward_statemachine::{Command as AnyCommand, Fault, NodeId, View};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,6 +72,9 @@ fn read(view: &dyn View) -> Result<Nodes, Fault> {
         let node = at(&mut found, id);
         (node.labels, node.offer) = (labels, offer.map(Offer::convert_from));
     }
+    for (id, agent) in agents::list(view)? {
+        at(&mut found, id).agent = Some(agent.convert());
+    }
     for (name, app) in apps::list(view, None, usize::MAX)?.items {
         let memory = u64::from(app.spec.container.memory_mib.unwrap_or(0));
         let live = instances::serving(view, &name)?.unwrap_or_default().live;
@@ -121,6 +124,7 @@ impl ConvertFrom<nodes::Event> for Event {
         match event {
             nodes::Event::Drained { node } => Event::NodeDrained { node: node.0 },
             nodes::Event::Resumed { node } => Event::NodeResumed { node: node.0 },
+            nodes::Event::Forgotten { node } => Event::NodeForgotten { node: node.0 },
             nodes::Event::Relabelled { node, labels } => Event::NodeRelabelled { node: node.0, labels },
             nodes::Event::OfferReported { node, offer } => Event::NodeOfferReported {
                 node: node.0,

@@ -18,8 +18,8 @@ use onward_access::{
     SiteCertificates,
 };
 use onward_node::{
-    Apps, Backups, Cluster, Commands, Controllers, FileStore, Logs, Names, Programs, Proposal, Proposer,
-    Reader, Schedule, Tasks,
+    Agents, Apps, Backups, Cluster, Commands, Controllers, FileStore, Logs, Names, Programs, Proposal,
+    Proposer, Reader, Schedule, Tasks,
 };
 use onward_servers_git::Repositories;
 use onward_statemachine::machines::netboot;
@@ -56,6 +56,8 @@ pub struct Dependencies {
     pub programs: Option<Arc<dyn Programs>>,
     /// Runs commands in the apps of this node, where it runs any.
     pub commands: Option<Arc<dyn Commands>>,
+    /// Reaches the agents, on a server that has keys.
+    pub agents: Option<Arc<dyn Agents>>,
     /// The traffic and the ports of apps on this node.
     pub apps: Option<Arc<dyn Apps>>,
     /// The objects of the repositories that the cluster keeps.
@@ -115,6 +117,7 @@ impl Dependencies {
             names: None,
             programs: None,
             commands: None,
+            agents: None,
             apps: None,
             repositories: None,
             https: None,

@@ -28,6 +28,9 @@ const DAY_MS: u64 = 24 * 3_600_000;
 /// Counts everything, as it is at `now`.
 pub(crate) fn census(view: &dyn View, now: Millis) -> Result<Summary, Fault> {
     let mut summary = Summary::default();
+    let (agents, alarms) = crate::deployments::agents::census(view)?;
+    summary.agents = agents;
+    summary.raise_few("agents", alarms, "onward node list");
     count_apps(view, &mut summary)?;
     let addresses = count_machines(view, now, &mut summary)?;
     count_pools(view, now, &addresses, &mut summary)?;

@@ -54,6 +54,9 @@ pub(crate) fn metrics(app: &App, mut summary: Summary) -> Vec<Metric> {
         )
         .labelled("topic", topic)
     }));
+    all.extend(summary.agents.iter().map(|(state, count)| {
+        gauge("onward_agents", "Number of agents, by state.", *count).labelled("state", state)
+    }));
     all.extend(summary.machines.iter().map(|(state, count)| {
         gauge("onward_machines", "Number of machines, by state.", *count).labelled("state", state)
     }));

@@ -9,7 +9,23 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 120] = [
+const RESERVED: [(&str, &str); 130] = [
+    (
+        "Agents.Invite",
+        "an administrator, on a route of its own; a server, for a booting machine",
+    ),
+    ("Agents.Join", "the server that an agent joins through"),
+    ("Agents.Register", "the server that an agent connects to"),
+    ("Agents.SetLost", "the leader"),
+    ("Agents.SetRoles", "an administrator, on a route of its own"),
+    ("Agents.Inherit", "the leader"),
+    (
+        "Agents.Remove",
+        "an operator, on a route of its own; the leader, for a retired machine",
+    ),
+    ("Nodes.Forget", "together with `Agents.Remove`"),
+    ("Instances.Delegate", "the scheduler"),
+    ("Instances.HandBack", "the builder"),
     ("Addons.Add", "a developer, on a route of its own"),
     (
         "Addons.Remove",

@@ -1,21 +1,15 @@
 //! The server side of app deployment.
 //!
-//! On the leader, `scheduler` places apps on nodes and `pushes` deploys new commits. On every server, `link`
-//! computes the node's assignment for its [`Runner`] and converts the runner's reports into commands. `addons` creates and
-//! removes the databases of apps.
-//! [`Deployments`] connects these components and the ingress.
-//!
-//! Sources, builds and instances are stored under `apps` in the node's data directory. App data belongs to the host
-//! rather than to the node.
+//! On the leader, `scheduler` places apps on nodes, `agents` records which agents are lost, and `pushes` deploys new commits. On
+//! every server, `link` computes the assignments of nodes and converts their runners' reports into commands. `addons` creates
+//! and removes the databases of apps. [`Deployments`] connects these components and the server's own [`AppHost`].
 
 mod addons;
+mod agents;
 mod archives;
-pub mod config;
 mod link;
-mod local_apps;
 mod post_deploy;
 mod pushes;
-mod request_logs;
 mod scheduler;
 mod schedules;
 mod state;
@@ -24,34 +18,29 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use config::{Config, FOLDER};
+pub use link::assignment::assigned_release;
+pub use onward_apphost::{AppHost, Config, FOLDER, close, config, stop_instances};
 pub use onward_runner::{GUARD, guard};
 
 use addons::{Addons, Operations};
+use agents::AgentLiveness;
 use archives::ArchiveCleanup;
-use config::DriverKind;
-use link::ReplicaLink;
-use local_apps::{LocalApps, LocalCommands};
+use link::{Assignments, ReplicaLink};
+use onward_apphost::{Credentials, Dependencies};
 use onward_node::applier::drive;
-use onward_node::{Apps, Commands, Files, Listener, Live, Logs, Members, NodeContext, Secrets};
-use onward_runner::{Dependencies, LocalIngress, Runner, Settings, instances_directory};
-use onward_runner_builds::Images;
-use onward_runner_drivers::container::{ContainerDriver, Engine};
-use onward_runner_drivers::process::ProcessDriver;
-use onward_runner_drivers::site::SiteDriver;
-use onward_runner_drivers::{DriverError, InstanceId, Registry};
-use onward_runner_git::{self as git, Git, GitError, HostedRepositories, Logins, Ssh};
-use onward_runner_host::data::Store;
-use onward_runner_host::permissions;
-use onward_runner_host::user::Users;
-use onward_servers_ingress::published::{Permitted, Published};
-use onward_servers_ingress::reach::Reach;
-use onward_servers_ingress::{Drain, HEADERS_MAX, Ingress};
-use onward_statemachine::{Revision, access};
+use onward_node::{
+    Agents, AppCommand, BoxFuture, CallError, Commands, Files, Listener, Live, Logs, Members, NodeContext,
+    Reader, RunningCommand, Secrets, Within,
+};
+use onward_runner::{Link, Runner};
+use onward_runner_git::{self as git, GitError, HostedRepositories, Logins, Ssh};
+use onward_servers_ingress::Drain;
+use onward_servers_ingress::routes::ReplicaRoutes;
+use onward_statemachine::{NodeId, access};
 use post_deploy::PostDeploy;
 use pushes::Pushes;
 use scheduler::{LostAfter, Scheduler};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -87,29 +76,26 @@ pub fn check(config: &Config) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Restricts the directories of the node and its apps to the users that need them.
-pub fn close(config: &Config) -> std::io::Result<()> {
-    permissions::close(
-        &config.data_dir,
-        &config::folder(&config.data_dir),
-        &config.apps_data_dir(),
-    )
+/// A server's connections to the other nodes, both servers and agents.
+pub struct Network {
+    /// Carries app traffic and builds.
+    pub peers: Arc<dyn Members>,
+    /// Carries the connections of `onward proxy`.
+    pub tunnels: Arc<dyn Members>,
+    /// `None` on a server without keys.
+    pub agents: Option<Arc<dyn Agents>>,
 }
 
-/// Deployments on this node.
+/// Deployments on this server.
 pub struct Deployments {
+    pub host: AppHost,
     context: NodeContext,
-    directory: PathBuf,
-    local: Arc<LocalApps>,
-    git: Arc<Git>,
-    containers: ContainerDriver,
-    registry_logins: Live<Option<Logins>>,
-    settings: Live<Settings>,
+    assignments: Arc<Assignments>,
+    agents: Option<Arc<dyn Agents>>,
     lost_after: LostAfter,
-    permitted: Live<Permitted>,
+    config: Live<Config>,
     apps_config: Live<config::Apps>,
     files: Arc<dyn Files>,
-    store: Store,
 }
 
 impl Deployments {
@@ -117,96 +103,46 @@ impl Deployments {
     pub fn new(
         config: &Config,
         context: NodeContext,
-        members: Arc<dyn Members>,
+        network: Network,
         files: Arc<dyn Files>,
         repositories: Arc<dyn HostedRepositories>,
     ) -> Result<Self, StartError> {
-        let directory = config::folder(&config.data_dir);
-        let directory = std::path::absolute(&directory).map_err(unusable(&directory))?;
-        std::fs::create_dir_all(&directory).map_err(unusable(&directory))?;
-        let data = config.apps_data_dir();
-        let store = Store::new(std::path::absolute(&data).map_err(unusable(&data))?);
         let status = context.cluster.status();
-
-        let kind = config.apps.driver.unwrap_or_default();
-        let engine = match kind {
-            DriverKind::Process => Engine::none(),
-            DriverKind::Auto | DriverKind::Docker => Engine::new(config.apps.docker_host.clone()),
-        };
-        let instances = instances_directory(&directory);
-        let scope = format!("{}/{}/", status.cluster_id, status.node);
-        let listen = config.instance_address();
-        let containers =
-            ContainerDriver::new(engine.clone(), instances.clone(), store.clone(), scope.clone());
-        let processes = ProcessDriver::new(instances.clone(), store.clone(), listen, scope)
-            .available(kind != DriverKind::Docker);
-        let sites = SiteDriver::new(instances.clone(), listen, HEADERS_MAX);
-        let drivers = Registry::new(
-            instances,
-            vec![Arc::new(processes), Arc::new(containers.clone()), Arc::new(sites)],
-        );
-
         let reader = Arc::clone(&context.reader);
-        let users = Users::new(config.apps.user.clone(), directory.clone(), move || {
-            reader.read(|view| access::is_required(view))
-        });
-        let git = Git::new(directory.join(git::DIRECTORY));
-        let git = Arc::new(git.read_by(users.clone()).with_hosted(repositories));
-        let images = Images::new(engine, status.cluster_id);
-        let registry_logins = images.logins.clone();
-        let reach = Reach::new(status.node, Arc::clone(&members), Arc::clone(&context.reader));
-        let ingress = Ingress::new(config.ingress_settings(), Arc::clone(&context.reader), reach);
-        let settings = Live::new(config.runner_settings());
-        let runner = Runner::new(
-            onward_runner::Config {
-                cluster: status.cluster_id,
-                node: status.node,
-                directory: directory.clone(),
-                zone: config.zone.clone(),
-                exposes_instances: config.ingress.instance_address.is_some(),
-                guard: config.guard.clone(),
-            },
-            Dependencies {
-                link: Arc::new(ReplicaLink::new(status.node, &context)),
-                settings: settings.clone(),
-                drivers: Arc::new(drivers),
-                git: Arc::clone(&git),
-                ingress: Arc::new(ServerIngress(ingress.clone())),
-                images,
-                users,
-                store: store.clone(),
-                files: Arc::clone(&files),
-                members,
-            },
-        );
+        let assignments = Arc::new(Assignments::new(Arc::clone(&reader)));
+        let dependencies = Dependencies {
+            cluster: status.cluster_id,
+            node: status.node,
+            link: Arc::new(ReplicaLink::new(status.node, &context, Arc::clone(&assignments))),
+            routes: Arc::new(ReplicaRoutes::new(status.node, Arc::clone(&reader))),
+            files: Arc::clone(&files),
+            repositories,
+            peers: network.peers,
+            tunnels: network.tunnels,
+            requires_access: Box::new(move || reader.read(|view| access::is_required(view))),
+            offline: None,
+        };
         let deployments = Deployments {
-            local: Arc::new(LocalApps {
-                runner: Arc::new(runner),
-                ingress,
-                ingress_address: Live::default(),
-                published: Live::default(),
-                port_errors: Live::default(),
-            }),
+            host: AppHost::new(config, dependencies).map_err(|error| StartError::Folder {
+                folder: config::folder(&config.data_dir),
+                error,
+            })?,
+            agents: network.agents,
             lost_after: LostAfter::new(config.lost_after()),
-            permitted: Live::new(config.published_ports()),
+            config: Live::new(config.clone()),
             apps_config: Live::new(config.apps.clone()),
+            assignments,
             files,
-            store,
             context,
-            directory,
-            git,
-            containers,
-            registry_logins,
-            settings,
         };
         deployments.configure(config)?;
         Ok(deployments)
     }
 
-    /// Puts the settings of the site in force; with an error, none of them. Folders, users and drivers stay as they are.
+    /// Applies the site's settings, or none of them if there is an error.
     pub fn configure(&self, config: &Config) -> Result<(), StartError> {
         let secrets = &self.context.secrets;
-        let (logins, ssh) = git_credentials(config.git.clone(), secrets.clone())?;
+        let (git, ssh) = git_credentials(config.git.clone(), secrets.clone())?;
         let registries = match config.apps.registries_secret.clone() {
             None => None,
             Some(name) => Some(Logins::Secret {
@@ -215,19 +151,30 @@ impl Deployments {
                 secrets: secrets.clone().ok_or(StartError::NoSecrets)?,
             }),
         };
-        self.git.log_in_with(logins, ssh);
-        self.registry_logins.set(registries);
+        self.host.configure(config, Credentials { git, ssh, registries });
         self.lost_after.set(config.lost_after());
-        self.settings.set(config.runner_settings());
-        self.local.ingress.configure(config.ingress_settings());
-        self.permitted.set(config.published_ports());
+        self.config.set(config.clone());
         self.apps_config.set(config.apps.clone());
         Ok(())
     }
 
+    /// The settings in force.
+    pub fn config(&self) -> Live<Config> {
+        self.config.clone()
+    }
+
+    /// The link for the runner of an agent. It does not check whether the agent may make a call.
+    pub fn link(&self, node: NodeId) -> Arc<dyn Link> {
+        Arc::new(ReplicaLink::new(
+            node,
+            &self.context,
+            Arc::clone(&self.assignments),
+        ))
+    }
+
     /// The output of the instances and builds of this node.
     pub fn logs(&self) -> Arc<dyn Logs> {
-        self.local.runner.logs()
+        self.host.runner.logs()
     }
 
     /// Runs commands in the apps of this node.
@@ -235,18 +182,8 @@ impl Deployments {
         Arc::new(LocalCommands {
             node: self.context.cluster.status().node,
             reader: Arc::clone(&self.context.reader),
-            runner: Arc::clone(&self.local.runner),
+            runner: Arc::clone(&self.host.runner),
         })
-    }
-
-    /// What this node knows of apps beyond the log.
-    pub fn apps(&self) -> Arc<dyn Apps> {
-        self.local.clone()
-    }
-
-    /// The ingress of this node.
-    pub fn ingress(&self) -> &Ingress {
-        &self.local.ingress
     }
 
     /// Starts the ingress and the loops, which end at `stop`; instances go on running. The ingress is to be drained before.
@@ -257,82 +194,71 @@ impl Deployments {
         stop: CancellationToken,
     ) -> [JoinHandle<()>; 2] {
         let context = self.context.clone();
-        let local = Arc::clone(&self.local);
-        let directory = self.directory.clone();
-        let published = Published {
-            permitted: self.permitted.clone(),
-            private: local.runner.private_address(),
-            gateways: self.containers.gateways(),
-            listening: local.published.clone(),
-            errors: local.port_errors.clone(),
-            cluster: context.cluster.status().cluster_id.to_string(),
-            reader: Arc::clone(&context.reader),
-            reach: local.ingress.reach(),
-        };
-        local.ingress_address.set(Some(ingress.address()));
-        let scheduler = Scheduler::new(Arc::clone(&context.reader), self.lost_after.clone());
+        let runner = Arc::clone(&self.host.runner);
+        let liveness = AgentLiveness::new(
+            self.agents.clone(),
+            self.lost_after.clone(),
+            self.apps_config.clone(),
+        );
+        let scheduler = Scheduler::new(
+            Arc::clone(&context.reader),
+            self.lost_after.clone(),
+            self.apps_config.clone(),
+            liveness.unresponsive(),
+        );
         let pushes = Pushes::new(
-            Arc::clone(&self.git),
+            Arc::clone(&self.host.git),
             Arc::clone(&context.reader),
             Arc::clone(&context.proposer),
         );
         let addons = Addons::new(
             Operations {
                 config: self.apps_config.clone(),
-                runner: Arc::clone(&local.runner),
+                runner: Arc::clone(&runner),
+                agents: self.agents.clone(),
                 files: Arc::clone(&self.files),
-                store: self.store.clone(),
+                store: self.host.store.clone(),
             },
             Arc::clone(&context.reader),
         );
         let post_deploy = PostDeploy::new(self.apps_config.clone());
-        let serves = context.tasks.add_server(
-            "ingress",
-            [ingress.address()]
-                .into_iter()
-                .chain(local.ingress.tls_listens())
-                .collect(),
-        );
-        let publishes = context.tasks.add("published ports", Vec::new());
         [
-            tokio::spawn(local.ingress.clone().serve(ingress, drain, serves, stop.clone())),
+            tokio::spawn(self.host.serve(ingress, drain, &context.tasks, stop.clone())),
             tokio::spawn(async move {
-                local
-                    .runner
-                    .adopt_build_logs(&context.reader.read(state::build_inputs));
+                runner.adopt_build_logs(&context.reader.read(state::build_inputs));
                 tokio::select! {
                     // The runner comes first: it removes unfinished git fetches before `pushes` starts new ones.
                     biased;
                     () = stop.cancelled() => {}
-                    () = local.runner.run(&context.tasks) => {}
+                    () = runner.run(&context.tasks) => {}
                     () = drive(scheduler, context.clone()) => {}
+                    () = Box::pin(drive(liveness, context.clone())) => {}
                     () = Box::pin(drive(pushes, context.clone())) => {}
                     () = drive(ArchiveCleanup::new(), context.clone()) => {}
                     () = Box::pin(drive(addons, context.clone())) => {}
                     () = Box::pin(drive(post_deploy, context.clone())) => {}
-                    () = request_logs::write(&*context.reader, &local.ingress, &directory) => {}
-                    () = published.run(publishes) => {}
                 }
             }),
         ]
     }
 }
 
-struct ServerIngress(Ingress);
-
-impl LocalIngress for ServerIngress {
-    fn domain(&self) -> Option<String> {
-        self.0.domain()
-    }
-
-    fn has_drained(&self, id: &InstanceId, revision: Revision) -> bool {
-        self.0.revision() >= revision && self.0.in_flight(&id.app, id.ordinal) == 0
-    }
+struct LocalCommands {
+    node: NodeId,
+    reader: Arc<dyn Reader>,
+    runner: Arc<Runner>,
 }
 
-fn unusable(folder: &Path) -> impl FnOnce(std::io::Error) -> StartError + use<> {
-    let folder = folder.to_owned();
-    move |error| StartError::Folder { folder, error }
+impl Commands for LocalCommands {
+    fn start(&self, command: AppCommand) -> BoxFuture<'_, Result<RunningCommand, CallError>> {
+        let release = match command.within {
+            Within::Release(number) => self
+                .reader
+                .read(|view| assigned_release(view, self.node, &command.app, number)),
+            Within::Instance { .. } => None,
+        };
+        Box::pin(async move { self.runner.exec(command, release.as_ref()).await })
+    }
 }
 
 /// Where git finds logins for https, and keys for ssh.
@@ -358,10 +284,4 @@ fn git_credentials(
         known_hosts: git.known_hosts,
     };
     Ok((logins, ssh))
-}
-
-/// Ends every instance that a node which has stopped left running on this machine: for clusters whose end is the end
-/// of all that they ran. `data_dir` is the node's directory.
-pub async fn stop_instances(data_dir: &Path, grace: Duration) -> Result<(), DriverError> {
-    onward_runner_drivers::stop_all(&instances_directory(&config::folder(data_dir)), grace).await
 }

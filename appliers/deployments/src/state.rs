@@ -2,6 +2,7 @@
 
 use crate::schedules::{self, Scheduled};
 use onward_runner_drivers::InstanceId;
+use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::apps::{self, Name, ProcessName};
 use onward_statemachine::deployments::builds::{self, Inputs};
 use onward_statemachine::deployments::data::{self, Backups, Data};
@@ -42,6 +43,8 @@ pub(crate) struct App {
     pub(crate) live: Vec<(InstanceId, Instance)>,
     /// Where the build of the rollout was made.
     pub(crate) built_on: Option<NodeId>,
+    /// Its last build for a node that may not build.
+    pub(crate) delegation: Option<instances::Delegation>,
     /// Where its data are, if it has any.
     pub(crate) data: Option<Data>,
     pub(crate) backups: Backups,
@@ -128,6 +131,7 @@ pub(crate) struct Desired {
     pub(crate) drained: BTreeSet<NodeId>,
     /// The profiles of the nodes.
     pub(crate) profiles: BTreeMap<NodeId, NodeProfile>,
+    pub(crate) agents: BTreeMap<NodeId, Agent>,
 }
 
 /// Reads everything that deployments desire.
@@ -136,6 +140,7 @@ pub(crate) fn desired(view: &dyn View) -> Result<Desired, Fault> {
     let mut desired = Desired {
         drained,
         profiles: nodes::places(view)?,
+        agents: agents::list(view)?,
         ..Desired::default()
     };
     let mut after = None;
@@ -161,6 +166,7 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App) -> Result<App, 
         backup: row.spec.backup.clone(),
         deleting: row.deleting,
         data: data::get(view, name)?,
+        delegation: instances::delegation(view, name)?,
         paused: row.spec.paused,
         selector: row.spec.placement.selector(),
         spread: row.spec.placement.spread.clone(),

@@ -284,7 +284,11 @@ impl Bed {
         Deployments::new(
             &self.config(),
             self.context(),
-            Arc::new(Alone),
+            crate::Network {
+                peers: Arc::new(Alone),
+                tunnels: Arc::new(Alone),
+                agents: None,
+            },
             self.files(),
             Arc::new(repositories),
         )

@@ -36,8 +36,15 @@ async fn what_is_done_is_served_at_once() {
     commit(&repository, "one");
     bed.declare("web", spec(&repository)).await;
     let node = bed.start().await;
-    let reach = Reach::new(NodeId(1), Arc::new(Alone), bed.reader());
-    let ingress = Ingress::new(Settings::default(), bed.reader(), reach);
+    let reach = Reach::new(
+        NodeId(1),
+        Arc::new(Alone),
+        Arc::new(onward_servers_ingress::routes::ReplicaRoutes::new(
+            NodeId(1),
+            bed.reader(),
+        )),
+    );
+    let ingress = Ingress::new(Settings::default(), reach);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let token = CancellationToken::new();
@@ -404,7 +411,7 @@ async fn passes_deploy_an_app_and_remove_its_source_once_it_is_deleted() {
     assert_eq!(bed.instances_running(), 1);
 
     let caches_after_cleanup = async || {
-        deployments.local.runner.remove_unneeded().await.unwrap();
+        deployments.host.runner.remove_unneeded().await.unwrap();
         let entries = std::fs::read_dir(bed.path("node/apps/git")).unwrap().flatten();
         entries
             .filter(|entry| entry.path().extension().is_some_and(|end| end == "git"))

@@ -1,6 +1,7 @@
 //! Background tasks for machines. [`power`] controls their power through BMCs, [`reboots`] runs rolling reboots,
-//! and [`mod@unreachable`] marks machines that have stopped reporting.
+//! [`agents`] keeps machines and their agents in step, and [`mod@unreachable`] marks machines that have stopped reporting.
 
+pub mod agents;
 pub mod power;
 pub mod reboots;
 #[cfg(test)]

@@ -1,11 +1,15 @@
 //! Takes rounds of reboots forward, while this node leads: has machines rebooted, a few at a time, and sees when they are up again.
+//! A machine with an agent is drained first.
 
+use crate::agents::{DRAIN_ALARM_MS, Workload, listed};
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_statemachine::deployments::{agents, nodes};
 use onward_statemachine::machines::power::{self, Action};
 use onward_statemachine::machines::progress::{self, Stage};
 use onward_statemachine::machines::reboots::{self, Command, Member, Plan, Round, State};
 use onward_statemachine::machines::registry::{self, Serial, State as Life};
-use onward_statemachine::{Command as AnyCommand, Fault, Millis, Revision, View};
+use onward_statemachine::{Actor, Command as AnyCommand, Fault, Millis, Revision, View};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Takes the running rounds forward.
@@ -19,6 +23,11 @@ impl Applier for Reboots {
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
         let (rounds, now) = (pass.read(reboots::running), pass.now());
+        let drains = pass.read(|view| plan_drains(view, &rounds, now));
+        pass.set_alarms("machines", drains.alarms.into_iter());
+        for command in drains.commands {
+            pass.propose(AnyCommand::Nodes(command)).await?;
+        }
         for (number, round) in &rounds {
             for command in pass.read(|view| plan(view, *number, round, now)) {
                 if let AnyCommand::Reboots(Command::End {
@@ -42,6 +51,57 @@ impl Applier for Reboots {
     }
 }
 
+#[derive(Default)]
+struct Drains {
+    commands: Vec<nodes::Command>,
+    alarms: Vec<String>,
+}
+
+/// Drains the agents of the machines that are next, and resumes those that this applier has drained once they are done.
+fn plan_drains(view: &dyn View, rounds: &[(u64, Round)], now: Millis) -> Result<Drains, Fault> {
+    let mut due = BTreeSet::new();
+    let mut rebooting = BTreeSet::new();
+    for (number, round) in rounds {
+        let members = reboots::members(view, *number)?;
+        due.extend(next(round, &members));
+        let under_way = members
+            .into_iter()
+            .filter(|(_, member)| matches!(member, Member::UnderWay { .. }));
+        rebooting.extend(under_way.map(|(serial, _)| serial));
+    }
+    let drained = nodes::drained(view)?;
+    let mut drains = Drains::default();
+    for (node, agent) in agents::list(view)? {
+        let Some(serial) = agent.machine else { continue };
+        match drained.get(&node) {
+            None if due.contains(&serial) => drains.commands.push(nodes::Command::Drain { node }),
+            Some(row) if due.contains(&serial) => {
+                if now.since(row.since) > DRAIN_ALARM_MS && !is_drained(view, &serial)? {
+                    drains.alarms.push(format!(
+                        "a rolling reboot is waiting for {} to leave machine `{serial}`; check that another node can run them",
+                        listed(&Workload::of(view, node)?.movable)
+                    ));
+                }
+            }
+            Some(row) if row.by == Actor::new(Reboots::ACTOR) && !rebooting.contains(&serial) => {
+                drains.commands.push(nodes::Command::Resume { node });
+            }
+            _ => {}
+        }
+    }
+    Ok(drains)
+}
+
+/// Whether a machine runs no app that could move. Apps with data cannot, and are down during the reboot.
+fn is_drained(view: &dyn View, serial: &Serial) -> Result<bool, Fault> {
+    Ok(match agents::of_machine(view, serial)? {
+        Some((node, agent)) if agent.is_ready() => {
+            nodes::drained(view)?.contains_key(&node) && Workload::of(view, node)?.movable.is_empty()
+        }
+        _ => true,
+    })
+}
+
 /// The commands that end the reboots which are over, and begin the next ones.
 fn plan(view: &dyn View, number: u64, round: &Round, now: Millis) -> Result<Vec<AnyCommand>, Fault> {
     let members = reboots::members(view, number)?;
@@ -58,6 +118,9 @@ fn plan(view: &dyn View, number: u64, round: &Round, now: Millis) -> Result<Vec<
         }
     }
     for serial in next(round, &members) {
+        if !is_drained(view, &serial)? {
+            continue;
+        }
         let order = power::Command::Order {
             serial: serial.clone(),
             action: Action::Cycle,

@@ -3,9 +3,11 @@
 
 use crate::set_state;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_statemachine::deployments::agents;
 use onward_statemachine::machines::progress;
 use onward_statemachine::machines::registry::{self, Machine, State};
 use onward_statemachine::{Fault, Millis, View};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const INTERVAL_MAX: Duration = Duration::from_secs(10);
@@ -35,7 +37,16 @@ impl Applier for SilentMachines {
 /// Machines in service whose last word was a report, before a time.
 fn plan(view: &dyn View, before: Millis) -> Result<Vec<Machine>, Fault> {
     let mut found = Vec::new();
+    // An agent's heartbeats take the place of its machine's reports.
+    let with_agents = BTreeSet::from_iter(
+        agents::list(view)?
+            .into_values()
+            .filter_map(|agent| agent.machine),
+    );
     for serial in progress::reported(view, before)? {
+        if with_agents.contains(&serial) {
+            continue;
+        }
         let machine = registry::get(view, &serial)?;
         let in_service =
             |machine: &Machine| matches!(machine.status.state, State::Healthy | State::Unhealthy);

@@ -116,6 +116,11 @@ fn lines(summary: &Summary, now: Time, wide: bool) -> Vec<Line> {
     {
         *shown = line("certificates", count(alarms as u64, "alarm"), "onward https list");
     }
+    if !summary.agents.is_empty() {
+        let states = summary.agents.iter().rev().filter(|(_, number)| **number > 0);
+        let states = Vec::from_iter(states.map(|(state, number)| format!("{number} {state}")));
+        lines.push(line("agents", states.join(", "), "onward node list"));
+    }
     lines.push(line("machines", machines(summary), "onward machine list"));
     if summary.dhcp_disabled {
         let state = format!("{OFF} (dhcp.port is 0 or unset)");

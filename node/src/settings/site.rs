@@ -121,9 +121,14 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// Name of the [secret](../guides/secrets.md) that contains credentials for
     /// [container registries](../guides/containers.md).
     "apps.registries_secret": Text;
-    /// How long a server can be unreachable before its apps move to other servers, in seconds (minimum 3). If you lower
+    /// How long a node can be unreachable before its apps move to other nodes, in seconds (minimum 3). If you lower
     /// the value, the change takes effect after the old timeout has elapsed, so that no app runs twice.
     "apps.lost_after_s": Number = "15";
+    /// If more than this percentage of the [agents](../guides/agents.md), and at least three, become unreachable
+    /// together, Onward raises an alarm instead of replacing their apps. 100 always replaces them.
+    "apps.lost_agents_max_percent": Number = "33";
+    /// Whether servers run apps. If false, apps move to [agents](../guides/agents.md), as soon as the site has any.
+    "apps.run_on_servers": Boolean = "true";
     /// Number of [builds](../guides/app-sources.md) (images or directories) that each server retains per app for fast
     /// rollbacks.
     "apps.builds_kept": Number = "5";

@@ -7,7 +7,7 @@ use crate::state::database::{Batch, StateDisk};
 use crate::types::{LeaderId, LogId, Membership, PeerNode, StoredMembership, Vote};
 use onward_statemachine::backup::{Header, Summary};
 use onward_statemachine::deployments::instances::{self, Ending};
-use onward_statemachine::deployments::{apps, releases};
+use onward_statemachine::deployments::{agents, apps, releases};
 use onward_statemachine::services::catalog;
 use onward_statemachine::{
     Actor, Changes, Command, CommandId, Envelope, Fault, Millis, NodeId, Outcome, Reply, Revision, Txn,
@@ -74,6 +74,7 @@ impl<'a> Settling<'a> {
         }
         let services_renewed = self.renew_services()?;
         let instances_ended = self.end_instances()?;
+        self.lose_agents()?;
         let apps_stopped = match self.options.stop_apps {
             true => self.stop_apps()?,
             false => 0,
@@ -192,6 +193,17 @@ impl<'a> Settling<'a> {
                 return self.land_all(&commands);
             }
         }
+    }
+
+    /// Agents must join the new cluster. Until then they would look like an outage, during which no app is replaced.
+    fn lose_agents(&mut self) -> Result<usize, RestoreError> {
+        let ready = self
+            .disk
+            .read(agents::list)?
+            .into_iter()
+            .filter(|(_, agent)| agent.is_ready());
+        let lose = |(node, _)| Command::Agents(agents::Command::SetLost { node, is_lost: true });
+        self.land_all(&Vec::from_iter(ready.map(lose)))
     }
 
     fn stop_apps(&mut self) -> Result<usize, RestoreError> {

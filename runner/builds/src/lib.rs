@@ -23,3 +23,4 @@ use std::time::Duration;
 
 /// How long a build command may run.
 pub const BUILD_TIME: Duration = Duration::from_secs(30 * 60);
+pub use images::registry_url;

@@ -5,8 +5,9 @@
 //! configuration or in an error.
 
 use super::error::GitError;
-use onward_node::{Secrets, Unsealed};
+use onward_node::{BoxFuture, CallError, Secrets, Unsealed};
 use percent_encoding::percent_decode_str;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,13 @@ pub enum Logins {
         name: String,
         secrets: Arc<dyn Secrets>,
     },
+    /// The node gets single logins on request, and cannot list them.
+    Issued(Arc<dyn LoginIssuer>),
+}
+
+pub trait LoginIssuer: Send + Sync {
+    /// As [`Logins::find`].
+    fn login<'a>(&'a self, url: &'a str) -> BoxFuture<'a, Result<Option<Login>, CallError>>;
 }
 
 impl fmt::Debug for Logins {
@@ -34,6 +42,7 @@ impl fmt::Debug for Logins {
         match self {
             Logins::File(path) => write!(f, "{}", path.display()),
             Logins::Secret { name, .. } => write!(f, "secret {name}"),
+            Logins::Issued(_) => f.write_str("issued by a server"),
         }
     }
 }
@@ -47,6 +56,10 @@ impl Logins {
         if !is_plain(&path) {
             return Ok(None);
         }
+        if let Logins::Issued(issuer) = self {
+            let issued = issuer.login(url).await;
+            return issued.map_err(|error| GitError::Credentials(error.to_string()));
+        }
         let covers = |login: &Login| {
             let below = path.strip_prefix(login.path.as_str());
             login.host == host
@@ -59,6 +72,7 @@ impl Logins {
 
     pub async fn load(&self) -> Result<Vec<Login>, GitError> {
         match self {
+            Logins::Issued(_) => Ok(Vec::new()),
             Logins::File(file) => {
                 let file = file.clone();
                 let logins = tokio::task::spawn_blocking(move || load(&file)).await;
@@ -80,6 +94,7 @@ impl Logins {
 }
 
 /// One line of the file.
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
 pub struct Login {
     pub host: String,
     path: String,

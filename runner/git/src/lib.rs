@@ -17,6 +17,7 @@ mod hosted;
 mod lfs;
 mod local;
 mod locks;
+mod mirror;
 mod resolve;
 mod size;
 mod ssh;
@@ -27,10 +28,11 @@ pub mod testing;
 mod tests;
 
 pub use command::{GitCli, ensure_file};
-pub use credentials::{Login, Logins, check as check_credentials};
+pub use credentials::{Login, LoginIssuer, Logins, check as check_credentials};
 pub use error::GitError;
 pub use hosted::HostedRepositories;
 pub use locks::Locks;
+pub use mirror::{MIRRORS, MirrorContents, mirror_error};
 pub use size::TreeSize;
 pub use ssh::Ssh;
 
@@ -116,6 +118,11 @@ impl Git {
             Some(logins) => logins.find(repository).await,
             None => Ok(None),
         }
+    }
+
+    /// The name of the secret with the SSH key for a repository.
+    pub fn ssh_secret(&self, repository: &str) -> Option<String> {
+        self.cli.ssh.get().secret_for(repository).map(str::to_owned)
     }
 
     /// Ends the git processes that an earlier process of this node left running, and removes the pushes that it was taking.

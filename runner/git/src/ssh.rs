@@ -40,7 +40,7 @@ impl fmt::Debug for Ssh {
 
 impl Ssh {
     /// The secret that has the key for a repository: that of the longest path which leads to it.
-    fn secret_for(&self, repository: &str) -> Option<&str> {
+    pub(super) fn secret_for(&self, repository: &str) -> Option<&str> {
         let place = place(repository)?;
         let leads_there = |prefix: &str| {
             let rest = place.strip_prefix(prefix);

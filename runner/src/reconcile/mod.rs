@@ -11,9 +11,10 @@ use crate::backups::Backups;
 use crate::data::AppData;
 use crate::failure::show_error;
 use crate::jobs::Jobs;
+use crate::orders::Orders;
 use crate::steps::Steps;
 use crate::stop::Stopper;
-use crate::{Assignment, InFlight, InstanceRecord, Link, Report};
+use crate::{Assignment, InFlight, InstanceRecord, Link, Receipt, Report};
 use futures::StreamExt;
 use onward_node::{CallError, Tasks};
 use onward_runner_drivers::{InstanceId, ProgramKind, Registry, Status};
@@ -45,6 +46,7 @@ pub(crate) struct Reconciler {
     pub(crate) jobs: Jobs,
     pub(crate) backups: Arc<Backups>,
     pub(crate) data: Arc<AppData>,
+    pub(crate) orders: Arc<Orders>,
 }
 
 impl Reconciler {
@@ -56,7 +58,10 @@ impl Reconciler {
         let mut check_data_at = Instant::now();
         loop {
             let mut observed = Observed::default();
+            let offline = self.orders.offline.as_ref();
+            observed.is_cut_off = offline.is_some_and(|offline| *offline.is_cut_off.get());
             if Instant::now() >= search_at
+                && !observed.is_cut_off
                 && let Some(found) = self.search().await
             {
                 search_at = Instant::now() + SEARCH_INTERVAL;
@@ -68,6 +73,11 @@ impl Reconciler {
                 observed.data_changes = self.data.changes(&assignment);
             }
             observed.statuses = self.statuses(&assignment).await;
+            if let Some(offline) = offline {
+                observed.restartable = Some(self.orders.retain_assigned());
+                observed.restarted = plan::restarted(&assignment, &observed.statuses);
+                offline.restarted.set(observed.restarted.clone());
+            }
             observed.offer = (assignment.feature_level >= deployments::FEATURE_LEVEL).then(|| self.offer());
             observed.now = self.link.now();
             let plan = plan::plan(&assignment, &observed);
@@ -152,6 +162,12 @@ impl Reconciler {
             Action::RestoreBackup { app, requested } => self.backups.restore(&app, requested).await,
             Action::Drain { id } => self.stopper.drain(&id).await,
             Action::Reap { id, reason } => self.stopper.reap(&id, &reason).await,
+            Action::PrepareRestart { id } => Box::pin(self.orders.recover(&id)).await,
+            Action::Restart { id } => self.orders.restart(&id).await,
+            Action::ReportRestart { id } => match self.link.report(Report::InstanceRestarted { id }).await? {
+                Receipt::Refused(reason) => Err(CallError::Transient(reason)),
+                _ => Ok(()),
+            },
             Action::Remove { id, forget } => self.stopper.remove_stray(&id, forget).await,
             Action::ReportOffer { offer } => self.link.report(Report::Offer(offer)).await.map(drop),
             Action::ReportData { app, change } => self.data.report(&app, change).await,

@@ -2,16 +2,17 @@
 //!
 //! An action stays planned until its effect has reached the assignment. An action that is no longer planned is cancelled.
 
+use crate::lease::is_leased;
 use crate::steps::exit_reason;
 use crate::{AssignedApp, Assignment, DataTask, InstanceRecord, StepId};
 use onward_runner_drivers::{InstanceId, Status};
 use onward_runner_host::data::DataReport;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::instances::State;
+use onward_statemachine::deployments::instances::{Process, State};
 use onward_statemachine::deployments::nodes::Offer;
 use onward_statemachine::deployments::{builds, jobs};
 use onward_statemachine::{Millis, Revision};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 #[derive(Debug, Default)]
@@ -24,6 +25,11 @@ pub(super) struct Observed {
     pub(super) data_changes: BTreeMap<Name, DataReport>,
     /// The instances on the machine, with their confirmed records.
     pub(super) found: Vec<(InstanceId, InstanceRecord, Status)>,
+    pub(super) is_cut_off: bool,
+    /// The instances that the node can restart without a server; `None` on a node that never does.
+    pub(super) restartable: Option<BTreeSet<InstanceId>>,
+    /// The result of [`restarted`].
+    pub(super) restarted: BTreeMap<InstanceId, Process>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -53,6 +59,16 @@ pub(super) enum Action {
         id: InstanceId,
         reason: String,
     },
+    /// Fetch what a restart without a server will need.
+    PrepareRestart {
+        id: InstanceId,
+    },
+    Restart {
+        id: InstanceId,
+    },
+    ReportRestart {
+        id: InstanceId,
+    },
     /// Stop a stray instance, and remove its files if nothing refers to them.
     Remove {
         id: InstanceId,
@@ -77,6 +93,9 @@ impl fmt::Display for Action {
             Action::RestoreBackup { app, .. } => write!(f, "restoring data for {app}"),
             Action::Drain { id } => write!(f, "draining {id}"),
             Action::Reap { id, .. } => write!(f, "reporting that {id} exited"),
+            Action::PrepareRestart { id } => write!(f, "reading the configuration of {id}"),
+            Action::Restart { id } => write!(f, "restarting {id}"),
+            Action::ReportRestart { id } => write!(f, "reporting that {id} was restarted"),
             Action::Remove { id, .. } => write!(f, "removing {id}"),
             Action::ReportOffer { .. } => write!(f, "reporting node capabilities"),
             Action::ReportData { app, .. } => write!(
@@ -98,6 +117,16 @@ pub(super) fn plan(assignment: &Assignment, observed: &Observed) -> Plan {
     let mut plan = Plan::default();
     for (name, app) in &assignment.apps {
         plan_app(&mut plan, observed, name, app);
+        for (id, instance) in &app.instances {
+            match instance.state {
+                State::Draining => plan.actions.push(Action::Drain { id: id.clone() }),
+                State::Active => plan
+                    .actions
+                    .extend(serving_action(assignment, observed, app, id.clone())),
+                // The rollout's steps handle instances that do not serve yet.
+                _ => {}
+            }
+        }
     }
     if let Some(offer) = observed.offer
         && assignment.offer != Some(offer)
@@ -148,16 +177,43 @@ fn plan_app(plan: &mut Plan, observed: &Observed, name: &Name, assigned: &Assign
         let app = name.clone();
         plan.actions.push(Action::EndBuild { app, build, attempt });
     }
-    for (id, instance) in &assigned.instances {
-        let id = id.clone();
-        match (
-            instance.state,
-            observed.statuses.get(&id).cloned().and_then(exit_reason),
-        ) {
-            (State::Draining, _) => plan.actions.push(Action::Drain { id }),
-            (State::Active, Some(reason)) => plan.actions.push(Action::Reap { id, reason }),
-            // The rollout's steps handle instances that do not serve yet.
-            _ => {}
+}
+
+fn serving_action(
+    assignment: &Assignment,
+    observed: &Observed,
+    app: &AssignedApp,
+    id: InstanceId,
+) -> Option<Action> {
+    let is_restartable = observed.restartable.as_ref().map(|all| all.contains(&id));
+    match observed.statuses.get(&id).cloned().and_then(exit_reason) {
+        Some(_) if observed.is_cut_off && is_restartable == Some(true) && !is_leased(assignment, &id) => {
+            Some(Action::Restart { id })
         }
+        Some(reason) => Some(Action::Reap { id, reason }),
+        None if observed.is_cut_off => None,
+        None if is_restartable == Some(false) => Some(Action::PrepareRestart { id }),
+        None if observed.restarted.contains_key(&id) && app.rollout.is_none() => {
+            Some(Action::ReportRestart { id })
+        }
+        None => None,
     }
+}
+
+/// The running instances whose process is not the recorded one.
+pub(super) fn restarted(
+    assignment: &Assignment,
+    statuses: &BTreeMap<InstanceId, Status>,
+) -> BTreeMap<InstanceId, Process> {
+    let differing = statuses.iter().filter_map(|(id, status)| {
+        let Status::Running(handle) = status else {
+            return None;
+        };
+        let (app, instance) = assignment.instance(id)?;
+        // A static site is served by the node's own process.
+        let is_site = app.release(id.release)?.spec.site.is_some();
+        let process = handle.to_stored();
+        (!is_site && instance.process.as_ref()? != &process).then(|| (id.clone(), process))
+    });
+    differing.collect()
 }

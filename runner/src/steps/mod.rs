@@ -17,12 +17,14 @@ use onward_node::CallError;
 use onward_runner_drivers::{InstanceId, Status};
 use onward_runner_host::logs::without_output;
 use onward_statemachine::deployments::instances::{Instance, Progress, Step};
-use onward_statemachine::deployments::releases::Release;
+use onward_statemachine::deployments::releases::{self, Release};
 use std::sync::Arc;
 
 /// The end of a step: it succeeded, failed, or is no longer wanted.
 enum StepEnd {
     Done(Progress),
+    /// A delegated build is done.
+    HandedBack,
     Failed(Failure),
     Overtaken,
 }
@@ -47,6 +49,15 @@ impl<'a> Attempt<'a> {
         let app = assignment.apps.get(&id.app)?;
         let step = app.step.as_ref()?;
         (step.id(&id.app) == *id).then_some(Attempt { id, app, step })
+    }
+
+    /// The end of a step after which this node has the build of a release.
+    fn built(self, release: releases::Number) -> StepEnd {
+        if self.step.is_delegated {
+            StepEnd::HandedBack
+        } else {
+            StepEnd::Done(Progress::Built { release })
+        }
     }
 
     /// The release that the rollout replaces.
@@ -89,6 +100,7 @@ impl Steps {
         };
         let report = match end {
             StepEnd::Overtaken => return Ok(()),
+            StepEnd::HandedBack => Report::BuildHandedBack { step: id.clone() },
             StepEnd::Done(progress) => {
                 tracing::info!(%app, %rollout, %step, "rollout step done");
                 Report::StepDone {

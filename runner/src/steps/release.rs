@@ -36,11 +36,16 @@ impl Releaser {
                 return Ok(StepEnd::Overtaken);
             };
             if self.artifacts.builds.has(&release.inputs()) {
-                return Ok(StepEnd::Done(Progress::Built { release: number }));
+                return Ok(attempt.built(number));
             }
             let code = Code::of(app, &release.spec, &release.reference);
             let commit = release.commit.clone();
-            return Ok(match self.sources.fetch(code, &commit).await {
+            let fetched = if self.artifacts.never_builds() {
+                Ok(())
+            } else {
+                self.sources.fetch(code, &commit).await
+            };
+            return Ok(match fetched {
                 Ok(()) => StepEnd::Done(Progress::Fetched {
                     commit,
                     build: release.build,
@@ -55,6 +60,12 @@ impl Releaser {
         else {
             return Ok(StepEnd::Overtaken);
         };
+        if self.artifacts.never_builds() {
+            return Ok(match (rollout.commit.clone(), rollout.build) {
+                (Some(commit), Some(build)) => StepEnd::Done(Progress::Fetched { commit, build }),
+                _ => Failure::transient("this agent is no longer a builder").into(),
+            });
+        }
         let code = Code::of(app, spec, reference);
         let fetched = async {
             let commit = match &rollout.commit {
@@ -147,7 +158,7 @@ impl Releaser {
                 return Ok(Failure::release_gone(release).into());
             };
             return Ok(match self.programs.of_release(app, assigned).await {
-                Ok(_) => StepEnd::Done(Progress::Built { release }),
+                Ok(_) => attempt.built(release),
                 Err(failure) => failure.into(),
             });
         }
@@ -166,13 +177,17 @@ impl Releaser {
         };
         let code = Code {
             no_cache: spec.lineage.rebuilt == Some(rollout.created),
-            built_on: attempt.step.built_on,
+            built_on: &attempt.step.built_on,
             ..Code::of(app, spec, reference)
         };
         if !matches!(row.state, builds::State::Succeeded { .. })
             && let Some(end) = self.first_build(code, build, &row.inputs).await?
         {
             return Ok(end);
+        }
+        if attempt.step.is_delegated {
+            let provided = self.provide(code, &row.inputs).await;
+            return Ok(provided.map_or_else(StepEnd::Failed, |()| StepEnd::HandedBack));
         }
         let report = match self.prepare(attempt, code, spec, &row.inputs).await {
             Ok(findings) => Report::ReleasePrepared {
@@ -186,6 +201,15 @@ impl Releaser {
             Receipt::Release(release) => StepEnd::Done(Progress::Built { release }),
             _ => StepEnd::Overtaken,
         })
+    }
+
+    /// Ensures that this node has everything that another node copies to prepare the release.
+    async fn provide(&self, code: Code<'_>, inputs: &Inputs) -> Result<(), Failure> {
+        let made = self.artifacts.make(code, inputs).await?;
+        if matches!(made, Artifact::Image(_)) && code.source.image().is_none() {
+            self.artifacts.make_tree(code, &source_inputs(inputs)).await?;
+        }
+        Ok(())
     }
 
     /// Does what comes between a build and its release, and returns what the build declares.

@@ -4,12 +4,12 @@ use super::{Attempt, StepEnd, early_exit, exit_reason};
 use crate::Link;
 use crate::backups::Backups;
 use crate::data::AppData;
-use crate::environment::Environment;
 use crate::failure::Failure;
 use crate::lease::Leases;
+use crate::orders::Orders;
 use crate::programs::Programs;
 use onward_node::CallError;
-use onward_runner_drivers::{Order, ProgramKind, Registry, Status};
+use onward_runner_drivers::{ProgramKind, Registry, Status};
 use onward_statemachine::deployments::instances::{Instance, Progress};
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub(crate) struct Starter {
     pub(crate) link: Arc<dyn Link>,
     pub(crate) drivers: Arc<Registry>,
     pub(crate) programs: Arc<Programs>,
-    pub(crate) environment: Arc<Environment>,
+    pub(crate) orders: Arc<Orders>,
     pub(crate) leases: Arc<Leases>,
     pub(crate) data: Arc<AppData>,
     pub(crate) backups: Arc<Backups>,
@@ -46,19 +46,7 @@ impl Starter {
         if Attempt::find(&self.link.assignment(), attempt.id).is_none() {
             return Ok(StepEnd::Overtaken);
         }
-        let reader = format!("app/{}/{}/{}", id.app, id.release, id.ordinal);
-
-        let (mut env, user) = self
-            .environment
-            .of_program(&id.app, spec, Some(process_name), &program, reader)
-            .await?;
-        env.insert("ONWARD_PROCESS".to_owned(), process_name.0.clone());
-        let order = Order {
-            id: id.clone(),
-            program: program.of_process(spec.process(process_name)),
-            env,
-            user,
-        };
+        let order = self.orders.prepare(id, process_name, spec, program).await?;
         match self.drivers.start(order).await.map_err(Failure::transient)? {
             Status::Running(handle) => Ok(StepEnd::Done(Progress::Started {
                 process: handle.to_stored(),

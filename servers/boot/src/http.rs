@@ -1,5 +1,6 @@
 //! The routes that firmware and first-boot agents ask.
 
+use crate::agent;
 use crate::allowance::{Allowance, Bucket};
 use crate::preview::{ONCE, template};
 use crate::progress::note;
@@ -15,7 +16,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, he
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use onward_access::{AuthorizedView, Denied, Session};
+use onward_access::{AuthorizedView, Denied, KeyRing, Session};
 use onward_node::{Freshness, NodeContext, Proposal, Unsealed};
 use onward_statemachine::machines::boots::Denial;
 use onward_statemachine::machines::netboot::{self, Kind};
@@ -29,7 +30,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 /// The deadline for logging that a document with secrets is handed out.
-const GIVE_DEADLINE_MS: u64 = 5_000;
+pub(crate) const GIVE_DEADLINE_MS: u64 = 5_000;
 
 /// The header that carries the revision of the state that an answer was made from.
 pub const REVISION_HEADER: HeaderName = HeaderName::from_static("onward-revision");
@@ -49,6 +50,7 @@ pub(crate) struct Node {
     /// Machines have no credentials, so the server reads in its own name.
     session: Session,
     pub(crate) allowance: Arc<Allowance>,
+    pub(crate) keys: Option<KeyRing>,
 }
 
 impl Deref for Node {
@@ -87,6 +89,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 /// |---|---|
 /// | `/boot/v1/ipxe` | an iPXE script that comes back with the machine's serial and hardware addresses |
 /// | `/boot/v1/ipxe?serial=S`, `?mac=M`, both, or `/boot/v1/ipxe/S` | the machine's iPXE script |
+/// | `/boot/v1/agent` | this server's executable, for machines that join as agents |
 /// | `/boot/v1/ignition/S` | its Ignition configuration |
 /// | `/boot/v1/cloud-init/S/user-data`, `meta-data`, `vendor-data`, `network-config` | its NoCloud documents: `ds=nocloud;s=URL/boot/v1/cloud-init/S/` |
 ///
@@ -104,7 +107,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 /// Refusals are plain text, which iPXE gets as a script that shows it and fails: 400 for an invalid parameter, 403 for
 /// a machine that leaves service, 404 for an unknown machine or template, 410 for a revision that is not kept, 422 for
 /// a template that fails for the machine, 429 and 503 where a retry may succeed.
-pub fn router(context: NodeContext) -> Router {
+pub fn router(context: NodeContext, keys: Option<KeyRing>) -> Router {
     Router::new()
         .route("/boot/v1/ipxe", get(ipxe))
         .route("/boot/v1/ipxe/{*serial}", get(ipxe_of))
@@ -112,11 +115,13 @@ pub fn router(context: NodeContext) -> Router {
         // A serial may have a `/`, which `urlencode` leaves as it is.
         .route("/boot/v1/ignition/{*serial}", get(ignition_of))
         .route("/boot/v1/cloud-init/{*path}", get(cloud_init_of))
+        .route("/boot/v1/agent", get(agent::binary))
         .route("/boot/v1/report/{*serial}", post(report))
         .layer(middleware::from_fn(uncached))
         .with_state(Node {
             session: Session::trusted(context.proposer.clone(), context.reader.clone()),
             context,
+            keys,
             allowance: Arc::default(),
         })
 }
@@ -367,20 +372,33 @@ async fn make(
         kind,
         body: &body,
     };
-    let render = |secrets| {
+    let render = |secrets, join_token| {
         let assets = material.assets.clone();
         let name = material.name.clone();
         let with = With {
             secrets,
             assets,
             name,
+            join_token,
         };
         render(source, &machine, &caller.base_url, with).map_err(Refusal::Template)
     };
-    let (mut made, secrets) = render(BTreeMap::new())?;
-    if !secrets.is_empty() && !request.is_preview && !caller.only_looks {
-        let values = give(node, &machine, kind, caller.address, secrets).await?;
-        made = render(values)?.0;
+    let (mut made, asked) = render(BTreeMap::new(), None)?;
+    let has_credentials = !asked.secrets.is_empty() || asked.join_token.is_some();
+    if has_credentials && !request.is_preview && !caller.only_looks {
+        let values = give(
+            node,
+            &machine,
+            kind,
+            caller.address,
+            Vec::from_iter(asked.secrets),
+        )
+        .await?;
+        let token = match asked.join_token {
+            Some(roles) => Some(agent::invite(node, &serial, kind, roles).await?),
+            None => None,
+        };
+        made = render(values, token)?.0;
     }
     let revision = material.revision.0;
     tracing::info!(%serial, %kind, template = name, revision, "boot document served");
@@ -446,8 +464,8 @@ async fn give(
         None => return Err(failed("too many requests from this machine".to_owned())),
     }
     // Read first: a machine that gets nothing may ask again.
-    let mut values = None;
-    if denial.is_none() {
+    let mut values = names.is_empty().then(BTreeMap::new);
+    if denial.is_none() && values.is_none() {
         values = Some(
             secrets
                 .read(names.clone(), reader.clone())

@@ -8,6 +8,7 @@
 //!
 //! Limits per document: [`FUEL`] template steps and [`OUTPUT_BYTES_MAX`] bytes.
 
+mod agent;
 pub mod allowance;
 mod http;
 mod preview;

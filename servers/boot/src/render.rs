@@ -2,8 +2,9 @@
 
 use minijinja::machinery::{Instruction, get_compiled_template};
 use minijinja::syntax::SyntaxConfig;
-use minijinja::value::Serde;
+use minijinja::value::{Kwargs, Serde};
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, Template, UndefinedBehavior};
+use onward_statemachine::deployments::agents::Roles;
 use onward_statemachine::machines::netboot::Kind;
 use onward_statemachine::machines::registry::Machine;
 use serde::Serialize;
@@ -22,7 +23,8 @@ pub const OUTPUT_BYTES_MAX: usize = 4 << 20;
 ///
 /// `serial`, `name` (the host name; `none` where there is none), `rack`, `index`, `role`, `state`; `labels` by name; `macs` as text; `addresses`, each with `ip`, `mask_bits`,
 /// `netmask` and `gateway`; `bmc` with `kind` and `address` (`none` where there is no BMC, or no address); and `base_url`,
-/// under which the machine reached this node, without a slash at the end. `secret(NAME)` is the value of a secret, and
+/// under which the machine reached this node, without a slash at the end. `secret(NAME)` is the value of a secret,
+/// `join_token(builder=BOOL, ingress=BOOL)` lets the machine join as an agent, and
 /// `asset(NAME)` the URL below which the files of an asset are, in the version that the machine gets.
 pub const VARIABLES: [&str; 11] = [
     "addresses",
@@ -175,18 +177,27 @@ pub(crate) struct With {
     pub(crate) assets: BTreeMap<String, String>,
     /// The machine's host name.
     pub(crate) name: Option<String>,
+    /// Without it, `join_token()` is rendered as a placeholder.
+    pub(crate) join_token: Option<String>,
 }
 
-/// The document that `source` makes for `machine`, which reached this node under `base_url`; and the names of the secrets that
-/// the template asked for.
+/// The credentials that a template has asked for.
+#[derive(Debug, Default)]
+pub(crate) struct Asked {
+    pub(crate) secrets: BTreeSet<String>,
+    /// The roles in its last call of `join_token()`.
+    pub(crate) join_token: Option<Roles>,
+}
+
+/// The document that `source` makes for `machine`, which reached this node under `base_url`, and what the template asked for.
 pub(crate) fn render(
     source: Source<'_>,
     machine: &Machine,
     base_url: &str,
     with: With,
-) -> Result<(String, Vec<String>), TemplateError> {
+) -> Result<(String, Asked), TemplateError> {
     let Source { name, kind, body } = source;
-    let asked = Arc::new(Mutex::new(BTreeSet::new()));
+    let asked = Arc::new(Mutex::new(Asked::default()));
     let host_name = with.name.clone();
     let environment = environment(with, base_url, asked.clone());
     let template = environment
@@ -199,11 +210,16 @@ pub(crate) fn render(
     let document = String::from_utf8_lossy(&output.0).into_owned();
     check_document(name, kind, &document)?;
     let asked = std::mem::take(&mut *asked.lock().unwrap_or_else(PoisonError::into_inner));
-    Ok((document, asked.into_iter().collect()))
+    Ok((document, asked))
 }
 
-fn environment(with: With, base_url: &str, asked: Arc<Mutex<BTreeSet<String>>>) -> Environment<'static> {
-    let With { secrets, assets, .. } = with;
+fn environment(with: With, base_url: &str, asked: Arc<Mutex<Asked>>) -> Environment<'static> {
+    let With {
+        secrets,
+        assets,
+        join_token,
+        ..
+    } = with;
     let mut syntax = SyntaxConfig::builder();
     syntax.keep_trailing_newline(true);
     let syntax = syntax.build().expect("the default delimiters are sound");
@@ -212,10 +228,28 @@ fn environment(with: With, base_url: &str, asked: Arc<Mutex<BTreeSet<String>>>) 
     environment.set_fuel(Some(FUEL));
     environment.set_syntax(syntax);
     environment.set_auto_escape_callback(|_| AutoEscape::None);
+    let token_asked = Arc::clone(&asked);
+    environment.add_function("join_token", move |arguments: Kwargs| {
+        let role = |name| arguments.get::<Option<bool>>(name).map(Option::unwrap_or_default);
+        let roles = Roles {
+            ingress: role("ingress")?,
+            builder: role("builder")?,
+        };
+        arguments.assert_all_used()?;
+        token_asked
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .join_token = Some(roles);
+        Ok::<_, Error>(join_token.clone().unwrap_or_else(|| "(join token)".to_owned()))
+    });
     environment.add_function("secret", move |name: String| {
         let value = secrets.get(&name).cloned();
         let value = value.unwrap_or_else(|| format!("(secret {name})"));
-        asked.lock().unwrap_or_else(PoisonError::into_inner).insert(name);
+        asked
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .secrets
+            .insert(name);
         value
     });
     let files = format!("{base_url}/boot/v1/files");

@@ -156,9 +156,13 @@ fn repeatable(request: &Request<Upload>) -> Option<Request<Upload>> {
 fn lost_race(error: &hyper::Error) -> bool {
     use std::error::Error;
     let reset = |cause: &(dyn Error + 'static)| {
-        cause
-            .downcast_ref::<std::io::Error>()
-            .is_some_and(|error| matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe))
+        cause.downcast_ref::<std::io::Error>().is_some_and(|error| {
+            // TLS to another node reports `UnexpectedEof` if that node was killed.
+            matches!(
+                error.kind(),
+                ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof
+            )
+        })
     };
     error.is_incomplete_message()
         || error.is_canceled()

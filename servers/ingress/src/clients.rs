@@ -276,7 +276,7 @@ impl Ingress {
 
 /// Has the kernel probe a silent connection. Event streams and WebSockets may be silent for hours, and a peer that lost its
 /// power closes nothing.
-pub(crate) fn notice_loss(stream: &TcpStream) -> std::io::Result<()> {
+pub fn notice_loss(stream: &TcpStream) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     setsockopt(stream, sockopt::KeepAlive, &true)?;
     setsockopt(stream, sockopt::TcpKeepIdle, &PROBE_AFTER_S)?;

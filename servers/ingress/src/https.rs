@@ -5,11 +5,13 @@ use crate::answer::Body;
 use http::uri::Authority;
 use http::{HeaderValue, Request, Response, StatusCode, header};
 use http_body_util::Full;
-use onward_access::{ACME_TLS, SiteCertificates, presenting};
-use onward_node::{Address, Listener};
+use onward_access::{ACME_TLS, SiteCertificates, challenge_certificate, presenting};
+use onward_node::{Address, BoxFuture, Listener};
+use onward_statemachine::certificates::Challenge;
 use rustls::ServerConfig;
 use rustls::crypto::ring;
 use rustls::server::{Acceptor, ResolvesServerCertUsingSni};
+use rustls::sign::CertifiedKey;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,9 +23,36 @@ use tokio_rustls::server::TlsStream;
 /// Where an authority asks for the answer to HTTP-01 (RFC 8555, section 8.3).
 pub(crate) const CHALLENGES: &str = "/.well-known/acme-challenge/";
 
+/// The certificates that an ingress presents.
+pub trait Certificates: Send + Sync + 'static {
+    /// `is_served` tells whether an app has the host.
+    fn for_host<'a>(
+        &'a self,
+        host: &'a str,
+        is_served: &'a (dyn Fn() -> bool + Sync),
+    ) -> BoxFuture<'a, Option<Arc<CertifiedKey>>>;
+
+    /// The pending ACME challenge for a host.
+    fn challenge<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Option<Challenge>>;
+}
+
+impl Certificates for SiteCertificates {
+    fn for_host<'a>(
+        &'a self,
+        host: &'a str,
+        is_served: &'a (dyn Fn() -> bool + Sync),
+    ) -> BoxFuture<'a, Option<Arc<CertifiedKey>>> {
+        Box::pin(SiteCertificates::for_host(self, host, is_served))
+    }
+
+    fn challenge<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Option<Challenge>> {
+        Box::pin(SiteCertificates::challenge(self, host))
+    }
+}
+
 pub(crate) struct Https {
     pub(crate) listener: Listener<TcpListener>,
-    certificates: Arc<SiteCertificates>,
+    certificates: Arc<dyn Certificates>,
     /// Without a certificate, which each handshake adds.
     config: ServerConfig,
 }
@@ -36,7 +65,7 @@ impl Ingress {
     pub fn enable_tls(
         &self,
         listener: Listener<TcpListener>,
-        certificates: Arc<SiteCertificates>,
+        certificates: Arc<dyn Certificates>,
     ) -> Result<(), rustls::Error> {
         let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()?
@@ -76,9 +105,11 @@ impl Ingress {
             .trim_end_matches('.')
             .to_owned();
         let is_challenge = hello.alpn().is_some_and(|offered| offered.eq([ACME_TLS]));
-        let certificate = match is_challenge {
-            true => https.certificates.for_challenge(&host).await,
-            false => https.certificates.for_host(&host, || self.serves(&host)).await,
+        let certificate = if is_challenge {
+            let challenge = https.certificates.challenge(&host).await;
+            challenge.and_then(|challenge| challenge_certificate(&host, &challenge))
+        } else {
+            https.certificates.for_host(&host, &|| self.serves(&host)).await
         };
         let mut config = presenting(&https.config, certificate.ok_or(io::ErrorKind::NotFound)?);
         if !is_challenge {

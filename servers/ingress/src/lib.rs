@@ -27,6 +27,7 @@ pub mod published;
 mod rates;
 pub mod reach;
 mod respond;
+pub mod routes;
 mod table;
 pub mod traffic;
 mod upload;
@@ -34,15 +35,17 @@ mod upstream;
 mod wire;
 
 use crate::reach::Reach;
-pub use clients::Drain;
-pub(crate) use clients::notice_loss;
+pub use clients::{Drain, notice_loss};
+pub use https::Certificates;
 use ipnet::Ipv4Net;
 use onward_access::Networks;
-use onward_node::{Live, Reader};
+use onward_node::Live;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Ordinal;
-use onward_statemachine::deployments::{self, instances};
+use onward_statemachine::deployments::instances::Routing;
+use routes::Routes;
+pub use routes::deployments_changed;
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -70,7 +73,7 @@ pub struct Ingress {
 }
 
 struct Shared {
-    reader: Arc<dyn Reader>,
+    routes: Arc<dyn Routes>,
     reach: Reach,
     table: watch::Sender<Arc<Table>>,
     /// Every instance that is in the table, or has requests under way.
@@ -115,10 +118,10 @@ pub fn loopback() -> Networks {
 }
 
 impl Ingress {
-    /// An ingress that routes by a replica, starting with an empty table.
-    pub fn new(settings: Settings, reader: Arc<dyn Reader>, reach: Reach) -> Self {
+    /// An ingress that starts with an empty table.
+    pub fn new(settings: Settings, reach: Reach) -> Self {
         let shared = Shared {
-            reader,
+            routes: reach.routes(),
             reach,
             table: watch::Sender::new(Arc::default()),
             known: Mutex::default(),
@@ -138,7 +141,7 @@ impl Ingress {
     pub fn configure(&self, settings: Settings) {
         let mut known = self.known();
         self.shared.settings.set(settings);
-        self.swap(&mut known, self.shared.reader.read(instances::routing));
+        self.swap(&mut known, self.shared.routes.routing());
     }
 
     /// The domain below which every app is reachable by its name.
@@ -174,25 +177,17 @@ impl Ingress {
         requests + self.shared.reach.under_way(app, ordinal)
     }
 
-    /// Rebuilds the table from the replica, if the table is older.
+    /// Rebuilds the table if the routes have changed.
     fn refresh(&self) {
         // Held until the swap, so that no older table replaces a newer one.
         let mut known = self.known();
-        let shown = self.revision();
-        let routing = self.shared.reader.read(|view| {
-            if deployments::changed(view)? > shown {
-                instances::routing(view).map(Some)
-            } else {
-                Ok(None)
-            }
-        });
-        if let Some(routing) = routing {
-            self.swap(&mut known, routing);
+        if self.shared.routes.revision() > self.revision() {
+            self.swap(&mut known, self.shared.routes.routing());
         }
     }
 
     /// Replaces the table with that of a routing.
-    fn swap(&self, known: &mut HashMap<Key, Arc<Upstream>>, routing: instances::Routing) {
+    fn swap(&self, known: &mut HashMap<Key, Arc<Upstream>>, routing: Routing) {
         let table = Arc::new(Table::new(routing, self.domain(), known));
         self.shared.table.send_replace(Arc::clone(&table));
         let mut kept: HashMap<Key, Arc<Upstream>> = table
@@ -214,30 +209,19 @@ impl Ingress {
         *known = kept;
     }
 
-    /// Keeps the table as the replica has it, until `token` is cancelled.
+    /// Keeps the table up to date until `token` is cancelled.
     pub async fn follow(self, token: CancellationToken) {
-        let reader = &self.shared.reader;
+        let routes = &self.shared.routes;
         loop {
             let next = Instant::now() + POLL_INTERVAL;
-            let stamp = reader.stamp().applied;
+            let seen = routes.revision();
             self.refresh();
             tokio::select! {
                 () = token.cancelled() => return,
-                _ = reader.changed(stamp) => {}
+                () = routes.changed(seen) => {}
             }
             tokio::time::sleep_until(next).await;
         }
-    }
-}
-
-/// Resolves when the deployments in the log change.
-pub async fn deployments_changed(reader: &dyn Reader, mut after: Revision, seen: Option<Revision>) {
-    loop {
-        after = reader.changed(after).await;
-        if Some(reader.read(deployments::changed)) != seen {
-            return;
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -3,14 +3,13 @@
 //! Published ports are beside the ingress, for everybody. Private ones are for other apps: at an address of loopback for plain
 //! processes, and at the gateway of each network of containers for those in it.
 
+use crate::notice_loss;
 use crate::reach::Reach;
-use crate::{deployments_changed, notice_loss};
+use crate::routes::Exposure;
 use ipnet::{IpNet, Ipv4Net};
 use nix::sys::socket::{setsockopt, sockopt};
-use onward_node::{Live, Reader, Task};
-use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::instances::{self, PrivatePorts};
-use onward_statemachine::{Fault, View, deployments};
+use onward_node::{Live, Task};
+use onward_statemachine::deployments::apps::Name;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -49,16 +48,8 @@ pub struct Published {
     pub errors: Live<BTreeMap<(Name, u16), String>>,
     /// The id of the cluster.
     pub cluster: String,
-    pub reader: Arc<dyn Reader>,
-    pub reach: Reach,
-}
 
-/// The ports of a running app, as the log has them.
-struct Declared {
-    app: Name,
-    published: BTreeMap<u16, Option<u16>>,
-    publish_at: Option<IpNet>,
-    private: Option<PrivatePorts>,
+    pub reach: Reach,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,12 +86,11 @@ impl Published {
     /// Listens on the ports of apps, for as long as it is polled.
     pub async fn run(self, task: Task) {
         let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let routes = self.reach.routes();
         let mut open: BTreeMap<SocketAddr, Open> = BTreeMap::new();
         loop {
-            let stamp = self.reader.stamp().applied;
-            let (seen, declared) = self
-                .reader
-                .read(|view| Ok((deployments::changed(view)?, declared(view)?)));
+            let seen = routes.revision();
+            let declared = routes.exposures();
             let (permitted, gateways) = (self.permitted.get(), self.gateways.get());
             let mut alarms = BTreeMap::new();
             let mut wanted = published(&declared, &permitted, &mut alarms);
@@ -135,7 +125,7 @@ impl Published {
                 count => format!("serving {count} ports"),
             });
             tokio::select! {
-                () = deployments_changed(&*self.reader, stamp, Some(seen)) => {}
+                () = routes.changed(seen) => {}
                 () = tokio::time::sleep(AGAIN), if !is_whole => {}
                 () = self.permitted.until(|now| *now != *permitted) => {}
                 () = self.gateways.until(|now| *now != *gateways) => {}
@@ -210,32 +200,21 @@ fn taken(address: SocketAddr, Target { app, clients, .. }: &Target, error: &io::
     }
 }
 
-fn declared(view: &dyn View) -> Result<Vec<Declared>, Fault> {
-    let private = instances::private_ports(view)?;
-    let apps = apps::list(view, None, usize::MAX)?.items.into_iter();
-    let running = apps.filter(|(_, row)| row.running && !row.deleting);
-    let declared = running.map(|(app, row)| Declared {
-        private: private.get(&app).copied(),
-        published: row.spec.ports,
-        publish_at: row.spec.publish_at,
-        app,
-    });
-    Ok(declared.collect())
-}
-
 /// The published ports that this node is to have; those that it may not have become alarms.
 fn published(
-    declared: &[Declared],
+    declared: &BTreeMap<Name, Exposure>,
     permitted: &Permitted,
     alarms: &mut BTreeMap<(Name, u16), String>,
 ) -> BTreeMap<SocketAddr, Target> {
     let mut wanted = BTreeMap::new();
-    for Declared {
+    for (
         app,
-        published,
-        publish_at,
-        ..
-    } in declared.iter().filter(|it| !it.published.is_empty())
+        Exposure {
+            published,
+            publish_at,
+            ..
+        },
+    ) in declared.iter().filter(|(_, it)| !it.published.is_empty())
     {
         let addresses = publish_at.map_or(vec![permitted.address], |network| {
             within(network, permitted.address)
@@ -266,8 +245,12 @@ fn published(
 }
 
 /// Adds the private ports, at the address of each network. They take precedence over the published ports of other apps.
-fn add_private(declared: &[Declared], networks: &[Ipv4Net], wanted: &mut BTreeMap<SocketAddr, Target>) {
-    for Declared { app, private, .. } in declared {
+fn add_private(
+    declared: &BTreeMap<Name, Exposure>,
+    networks: &[Ipv4Net],
+    wanted: &mut BTreeMap<SocketAddr, Target>,
+) {
+    for (app, Exposure { private, .. }) in declared {
         for port in private
             .iter()
             .flat_map(|ports| ports.own.into_iter().chain([ports.port]))
@@ -344,28 +327,24 @@ async fn accept(listener: TcpListener, target: Target, reach: Reach, places: Arc
 #[cfg(test)]
 mod tests {
     use super::*;
+    use onward_statemachine::deployments::instances::PrivatePorts;
 
     const PORT: u16 = 61_008;
 
     /// The listeners when `bob` publishes the private port of `alice` at this address.
     fn listeners(address: &str) -> BTreeMap<SocketAddr, Target> {
-        let declared = [
-            Declared {
-                app: Name("alice".to_owned()),
-                published: BTreeMap::new(),
-                publish_at: None,
-                private: Some(PrivatePorts {
-                    port: PORT,
-                    own: None,
-                }),
-            },
-            Declared {
-                app: Name("bob".to_owned()),
-                published: [(PORT, None)].into(),
-                publish_at: None,
-                private: None,
-            },
-        ];
+        let alice = Exposure {
+            private: Some(PrivatePorts {
+                port: PORT,
+                own: None,
+            }),
+            ..Exposure::default()
+        };
+        let bob = Exposure {
+            published: [(PORT, None)].into(),
+            ..Exposure::default()
+        };
+        let declared = [(Name("alice".to_owned()), alice), (Name("bob".to_owned()), bob)].into();
         let permitted = Permitted {
             address: address.parse().unwrap(),
             ports: vec![PORT..=PORT],

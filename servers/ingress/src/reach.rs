@@ -5,11 +5,12 @@
 //! container than the one that it serves on. The other one answers with one byte once the instance has taken the connection,
 //! and closes it where that fails.
 
-use onward_node::{Members, Reader, Stream};
+use crate::routes::{Endpoint, Routes};
+use onward_node::{Members, Stream};
+use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::instances::{self, Active, Ordinal};
-use onward_statemachine::deployments::{self, releases};
-use onward_statemachine::{NodeId, system};
+use onward_statemachine::deployments::instances::{Active, Ordinal};
+use onward_statemachine::deployments::releases;
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -35,7 +36,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct Reach {
     node: NodeId,
     members: Arc<dyn Members>,
-    reader: Arc<dyn Reader>,
+    routes: Arc<dyn Routes>,
     under_way: Arc<UnderWay>,
 }
 
@@ -78,16 +79,16 @@ impl Drop for ConnectionGuard {
 
 impl Reach {
     /// Also starts serving the other nodes' connections.
-    pub fn new(node: NodeId, members: Arc<dyn Members>, reader: Arc<dyn Reader>) -> Self {
-        let here = Arc::clone(&reader);
+    pub fn new(node: NodeId, members: Arc<dyn Members>, routes: Arc<dyn Routes>) -> Self {
+        let here = Arc::clone(&routes);
         let under_way = Arc::<UnderWay>::default();
         let counts = Arc::clone(&under_way);
         members.serve(
             SERVICE,
             Arc::new(move |stream| {
-                let (reader, counts) = (Arc::clone(&here), Arc::clone(&counts));
+                let (routes, counts) = (Arc::clone(&here), Arc::clone(&counts));
                 Box::pin(async move {
-                    if let Err(error) = pass(stream, node, &*reader, &counts).await {
+                    if let Err(error) = pass(stream, &*routes, &counts).await {
                         tracing::debug!(%error, "connection from another node to a replica closed with an error");
                     }
                 })
@@ -96,9 +97,21 @@ impl Reach {
         Reach {
             node,
             members,
-            reader,
+            routes,
             under_way,
         }
+    }
+
+    /// The same, with other connections to the nodes.
+    pub fn through(&self, members: Arc<dyn Members>) -> Self {
+        Reach {
+            members,
+            ..self.clone()
+        }
+    }
+
+    pub fn routes(&self) -> Arc<dyn Routes> {
+        Arc::clone(&self.routes)
     }
 
     /// The connections to published ports of an instance that this node has a part in.
@@ -113,15 +126,11 @@ impl Reach {
         static TURN: AtomicUsize = AtomicUsize::new(0);
         let give_up = Instant::now() + RETRY;
         loop {
-            let serving = self
-                .reader
-                .read(|view| instances::serving(view, app))
-                .unwrap_or_default();
-            let mut copies: Vec<&Active> = serving.web().collect();
+            let mut copies = self.routes.replicas(app);
             let first = TURN.fetch_add(1, Ordering::Relaxed) % copies.len().max(1);
             copies.rotate_left(first);
             let mut failure = io::Error::other("no replica is available");
-            for active in copies {
+            for active in &copies {
                 match self.connect_to(app, active, port).await {
                     Ok(instance) => return Ok((instance, self.under_way.count(app, active.ordinal))),
                     Err(error) => failure = error,
@@ -140,18 +149,13 @@ impl Reach {
 
     /// Connects to an instance, at this port of its container or else at its serving port.
     async fn connect_to(&self, app: &Name, active: &Active, port: Option<u16>) -> io::Result<Stream> {
-        let is_contained = |_: &u16| {
-            let release = self.reader.read(|view| releases::get(view, app, active.release));
-            release.is_some_and(|release| release.spec.is_contained())
-        };
-        let port = port.filter(is_contained);
-        // Nodes of earlier releases serve no such connections, and their instances listen where others reach them.
-        let through_node = active.node != self.node
-            && self.reader.read(system::gate).feature_level >= deployments::FEATURE_LEVEL;
-        if !through_node {
-            return Ok(Box::new(
-                dial(&active.address, port.unwrap_or(active.port)).await?,
-            ));
+        if active.node == self.node
+            && let Some(endpoint) = self.routes.local_instance(app, active.release, active.ordinal)
+        {
+            return Ok(Box::new(dial_instance(&endpoint, port).await?));
+        }
+        if active.node == self.node || !self.routes.connects_through_nodes() {
+            return Ok(Box::new(dial(&active.address, active.port).await?));
         }
         let connecting = async {
             let mut stream = self.members.connect(active.node, SERVICE).await?;
@@ -176,6 +180,15 @@ async fn within<T>(time: Duration, connecting: impl Future<Output = io::Result<T
     connected.map_err(|_| io::Error::from(ErrorKind::TimedOut))?
 }
 
+/// Connects to another port than the serving one only in a container, because those of a plain process are the machine's.
+async fn dial_instance(endpoint: &Endpoint, port: Option<u16>) -> io::Result<TcpStream> {
+    let port = match port {
+        Some(port) if endpoint.is_contained => port,
+        _ => endpoint.port,
+    };
+    dial(&endpoint.address, port).await
+}
+
 async fn dial(host: &str, port: u16) -> io::Result<TcpStream> {
     let stream = within(CONNECT, TcpStream::connect((host, port))).await?;
     crate::notice_loss(&stream)?;
@@ -183,41 +196,22 @@ async fn dial(host: &str, port: u16) -> io::Result<TcpStream> {
 }
 
 /// Serves a connection of another node to an instance of this one.
-async fn pass(
-    stream: Stream,
-    node: NodeId,
-    reader: &dyn Reader,
-    under_way: &Arc<UnderWay>,
-) -> io::Result<()> {
+async fn pass(stream: Stream, routes: &dyn Routes, under_way: &Arc<UnderWay>) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut line = String::new();
     let naming = async { (&mut stream).take(LINE_BYTES_MAX).read_line(&mut line).await };
     within(CONNECT, naming).await?;
     let found = named(line.trim_end()).and_then(|(app, release, ordinal, port)| {
-        let (row, made) = reader.read(|view| {
-            let row = instances::instance(view, &app, release, ordinal)?;
-            Ok((
-                row,
-                port.map(|_| releases::get(view, &app, release))
-                    .transpose()?
-                    .flatten(),
-            ))
-        });
-        let here = row.filter(|row| row.node == node && !row.state.is_end());
-        let process = here.and_then(|row| row.process)?;
-        // The other ports at the address of a plain process are the machine's.
-        let port = port
-            .filter(|_| made.is_some_and(|made| made.spec.is_contained()))
-            .unwrap_or(process.port);
-        Some((process.address, port, under_way.count(&app, ordinal)))
+        let endpoint = routes.local_instance(&app, release, ordinal)?;
+        Some((endpoint, port, under_way.count(&app, ordinal)))
     });
-    let (address, port, _counted) = found.ok_or_else(|| {
+    let (endpoint, port, _counted) = found.ok_or_else(|| {
         io::Error::other(format!(
             "instance `{}` is not running on this node",
             line.trim_end()
         ))
     })?;
-    let mut instance = dial(&address, port).await?;
+    let mut instance = dial_instance(&endpoint, port).await?;
     stream.write_all(&[CONNECTED]).await?;
     stream.flush().await?;
     tokio::io::copy_bidirectional(&mut stream, &mut instance).await?;

@@ -8,6 +8,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use onward_node::Reader;
 use onward_node::Tasks;
 use onward_node::testing::{Alone, SingleNode};
 use onward_statemachine::NodeId;
@@ -34,8 +35,12 @@ impl Bed {
 
     async fn with(settings: Settings) -> Self {
         let reader: Arc<dyn Reader> = Arc::new(SingleNode::new());
-        let reach = Reach::new(NodeId(1), Arc::new(Alone), Arc::clone(&reader));
-        let ingress = Ingress::new(settings, reader, reach);
+        let reach = Reach::new(
+            NodeId(1),
+            Arc::new(Alone),
+            Arc::new(crate::routes::ReplicaRoutes::new(NodeId(1), reader)),
+        );
+        let ingress = Ingress::new(settings, reach);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let token = CancellationToken::new();

@@ -47,10 +47,16 @@ pub enum Mutant {
     OddAnswers,
     /// A node whose directory was put back to an earlier copy takes part as if it were the newest.
     OldCopyServes,
+    /// A node renews the leases of its single-instance apps although no server has confirmed them.
+    LeaseUnconfirmed,
+    /// A server admits an agent without catching up first, and the agent accepts an assignment that is older than its own.
+    AgentGoesBack,
+    /// The leader never records that a lost agent has returned.
+    AgentStaysLost,
 }
 
 impl Mutant {
-    pub const ALL: [Mutant; 18] = [
+    pub const ALL: [Mutant; 21] = [
         Mutant::AckBeforeSync,
         Mutant::StaleRead,
         Mutant::ApplyTwice,
@@ -69,6 +75,9 @@ impl Mutant {
         Mutant::PromiseForgotten,
         Mutant::OddAnswers,
         Mutant::OldCopyServes,
+        Mutant::LeaseUnconfirmed,
+        Mutant::AgentGoesBack,
+        Mutant::AgentStaysLost,
     ];
 
     /// Its name on command lines and in tables.
@@ -92,6 +101,9 @@ impl Mutant {
             Mutant::PromiseForgotten => "promise-forgotten",
             Mutant::OddAnswers => "odd-answers",
             Mutant::OldCopyServes => "old-copy-serves",
+            Mutant::LeaseUnconfirmed => "lease-unconfirmed",
+            Mutant::AgentGoesBack => "agent-goes-back",
+            Mutant::AgentStaysLost => "agent-stays-lost",
         }
     }
 

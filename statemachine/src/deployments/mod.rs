@@ -8,6 +8,7 @@
 //! node tell cheaply whether there is anything to look at.
 
 pub mod addons;
+pub mod agents;
 pub mod apps;
 pub mod builds;
 pub mod data;

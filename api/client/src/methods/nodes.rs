@@ -1,14 +1,31 @@
 //! Nodes, for clients.
 
-use crate::endpoints::{NODE_DRAIN, NODE_LABEL, NODE_LIST, NODE_RESUME};
+use crate::endpoints::{
+    NODE_DRAIN, NODE_INVITE, NODE_LABEL, NODE_LIST, NODE_REMOVE, NODE_RESUME, NODE_SET_ROLES,
+};
 use crate::transport::{Answer, Client, Done};
-use crate::wire::nodes::{Labels, Nodes};
+use crate::wire::nodes::{Invite, Invited, Labels, Nodes, Roles};
 
 /// Nodes as places for apps.
 impl Client {
     /// Lists nodes with their apps, labels and drain state.
     pub async fn node_list(&self) -> Answer<Nodes> {
         self.read(NODE_LIST.call()).await
+    }
+
+    /// Creates a one-time join token for an agent.
+    pub async fn node_invite(&self, invite: &Invite) -> Answer<Invited> {
+        self.call(NODE_INVITE.call().json(invite)).await
+    }
+
+    /// Changes the roles of an agent.
+    pub async fn node_set_roles(&self, node: u64, roles: &Roles) -> Done {
+        self.call(NODE_SET_ROLES.with(&[&node])?.json(roles)).await
+    }
+
+    /// Removes an agent and revokes its key.
+    pub async fn node_remove(&self, node: u64) -> Done {
+        self.call(NODE_REMOVE.with(&[&node])?).await
     }
 
     /// Drains a node: its apps move to other nodes.

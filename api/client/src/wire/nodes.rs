@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 /// The nodes with their apps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Nodes {
-    /// Every node that runs apps, or is drained.
+    /// Every agent, and every server that can run apps or is drained.
     pub nodes: Vec<Node>,
 }
 
@@ -34,6 +34,9 @@ pub struct Node {
     /// The actor who drained the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drained_by: Option<String>,
+    /// Details of an agent. Omitted for a server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent: Option<Agent>,
 }
 
 /// A node's capabilities for running apps.
@@ -59,4 +62,80 @@ pub struct Labels {
     /// Names of labels to remove, if present.
     #[serde(default)]
     pub remove: BTreeSet<String>,
+}
+
+/// A node that runs apps without being a member of the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Agent {
+    /// The name of the agent's machine, the name given in the invitation, or the host name.
+    pub name: String,
+    /// `joined` (the agent has not connected yet), `ready` or `lost`. Later versions may add states.
+    pub state: String,
+    /// Whether the agent serves all routes and published ports.
+    pub ingress: bool,
+    /// Whether the agent builds apps.
+    pub builder: bool,
+    /// The serial number of the agent's machine, if Onward booted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<String>,
+    /// The address at which other nodes reach the agent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+    /// The version of Onward that the agent last reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// When the agent joined.
+    pub joined_at: Time,
+    /// When the agent was lost, if it has not returned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_since: Option<Time>,
+}
+
+/// A request for an agent's join token.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = NodeInvite)]
+pub struct Invite {
+    /// The SHA-256 hash of a random secret that begins with `onward_`, in hexadecimal.
+    pub hash: String,
+    /// How long the token is valid, in milliseconds (maximum 7 days).
+    pub valid_ms: u64,
+    /// The agent's name. Defaults to its host name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// Labels that the agent has from the start.
+    #[serde(default)]
+    pub labels: BTreeMap<String, String>,
+    /// Whether the agent serves all routes and published ports.
+    #[serde(default)]
+    pub ingress: bool,
+    /// Whether the agent builds apps.
+    #[serde(default)]
+    pub builder: bool,
+    /// The agent whose node ID, labels and app data the new one takes over. The old key is revoked when the token is used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<u64>,
+}
+
+/// What an agent needs to join, besides the secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = NodeInvited)]
+pub struct Invited {
+    /// The URLs of the servers.
+    pub servers: Vec<String>,
+    /// The fingerprint by which the agent recognizes the servers. The join token is `SECRET.FINGERPRINT`.
+    pub fingerprint: String,
+}
+
+/// Changes to an agent's roles. An omitted role is not changed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = NodeRoles)]
+pub struct Roles {
+    /// Whether the agent serves all routes and published ports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ingress: Option<bool>,
+    /// Whether the agent builds apps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub builder: Option<bool>,
 }

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// The topics of alarms, the gravest first.
-pub const TOPICS: [&str; 12] = [
+pub const TOPICS: [&str; 13] = [
     "members",
+    "agents",
     "apps",
     "dhcp",
     "zones",
@@ -36,6 +37,9 @@ pub struct Summary {
     pub first_steps: Vec<Step>,
     /// The live status of the servers; null when reading an earlier revision.
     pub servers: Option<Servers>,
+    /// The number of agents in each state: `joined`, `ready` or `lost`. Empty if the site has no agents.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub agents: BTreeMap<String, u64>,
     /// The number of machines in each state.
     pub machines: BTreeMap<String, u64>,
     /// Whether DHCP is disabled or listens only on loopback on every server, because `dhcp.port` is 0 or unset.
@@ -60,7 +64,7 @@ pub struct Summary {
 /// A problem that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Alarm {
-    /// The alarm's topic: `members`, `apps`, `dhcp`, `zones`, `certificates`, `backups`, `storages`, `files`,
+    /// The alarm's topic: `members`, `agents`, `apps`, `dhcp`, `zones`, `certificates`, `backups`, `storages`, `files`,
     /// `settings`, `services`, `machines` or `access`. Later versions may add topics.
     pub topic: String,
     /// A human-readable description of the problem and the command to run next.

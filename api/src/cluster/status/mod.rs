@@ -186,6 +186,7 @@ async fn metrics(app: App) -> Response {
     );
     all.extend(condition::metrics(&app));
     all.extend(crate::deployments::figures::metrics(&app));
+    all.extend(app.dependencies.agents.iter().flat_map(|agents| agents.metrics()));
     all.extend(metrics::metrics(&app, census(&app).await));
     all.extend(certificates::metrics(&app));
     all.push(app.receiving.metric());

@@ -4,7 +4,7 @@ mod convert;
 mod relay;
 mod serve;
 
-use crate::deployments::missing;
+use crate::deployments::{agents, missing};
 use crate::server::access::SUBPROTOCOL;
 use crate::server::answer::Answer;
 use crate::server::app::App;
@@ -114,12 +114,15 @@ async fn exec(app: App, Path(name): Path<String>, Params(which): Params<Where>, 
     }
     let found = found.ok_or_else(|| NOT_FOUND.because(nothing(&name, &which)).at(seen.revision))?;
     let here = app.dependencies.cluster.status().node;
-    if let Some(node) = found.node.filter(|node| *node != here) {
+    let agent = found
+        .node
+        .filter(|node| agents::connection(&app, *node).is_some());
+    if let Some(node) = found.node.filter(|node| *node != here && agent.is_none()) {
         return relay::to(&app, node, &name, &found.within, request).await;
     }
     let (upgrade, permit) = (upgrade(&app, request).await?, app.stream_permit()?);
     Ok(upgrade.on_upgrade(async move |socket| {
-        serve::serve(&app, name, found.within, socket).await;
+        serve::serve(&app, name, found.within, agent, socket).await;
         drop(permit);
     }))
 }

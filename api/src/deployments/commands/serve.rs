@@ -1,4 +1,4 @@
-//! A command and its WebSocket, on the node that runs the command.
+//! A command and its WebSocket, on the server that runs the command or passes it to an agent.
 
 use crate::convert::Convert;
 use crate::server::app::App;
@@ -7,6 +7,7 @@ use axum::extract::ws::{Message, WebSocket};
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
 use onward_node::{AppCommand, CommandEvent, CommandInput, CommandOutput, Input, RunningCommand, Within};
+use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
 use std::time::Duration;
 
@@ -18,12 +19,12 @@ const START: Duration = Duration::from_secs(30);
 /// revocation takes effect.
 pub(super) const ALIVE: Duration = Duration::from_secs(15);
 
-/// Runs one command for the client of the socket.
-pub(super) async fn serve(app: &App, name: Name, within: Within, socket: WebSocket) {
+/// Runs one command for the client of the socket, on this server or on an agent.
+pub(super) async fn serve(app: &App, name: Name, within: Within, agent: Option<NodeId>, socket: WebSocket) {
     let (mut sends, mut receives) = socket.split();
     let begun = async {
         let command = asked(app, name, within, &mut receives).await?;
-        start(app, command, &mut sends).await
+        start(app, command, agent, &mut sends).await
     };
     let begun = begun.await;
     carry(app, begun, sends, receives).await;
@@ -120,11 +121,14 @@ async fn asked(
 async fn start(
     app: &App,
     command: AppCommand,
+    agent: Option<NodeId>,
     sends: &mut SplitSink<WebSocket, Message>,
 ) -> Result<RunningCommand, FromCommand> {
-    let commands = app.dependencies.commands.as_ref();
-    let commands = commands.ok_or_else(|| failed("this node does not run apps".to_owned()))?;
-    let mut starting = commands.start(command);
+    let mut starting = match (agent, &app.dependencies.agents, &app.dependencies.commands) {
+        (Some(node), Some(agents), _) => agents.exec(node, command),
+        (None, _, Some(commands)) => commands.start(command),
+        _ => return Err(failed("this node does not run apps".to_owned())),
+    };
     loop {
         match tokio::time::timeout(ALIVE, &mut starting).await {
             Ok(started) => return started.map_err(|error| failed(error.to_string())),

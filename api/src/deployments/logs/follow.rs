@@ -294,7 +294,7 @@ impl Following {
         }
     }
 
-    /// Reads an output locally, or from the member that has it.
+    /// Reads an output locally, or from the node that has it.
     async fn read(&self, source: &Source, from: Start) -> Result<Option<Piece>, String> {
         let services = &self.app.dependencies;
         if source.node == services.cluster.status().node {
@@ -302,6 +302,10 @@ impl Following {
                 Some(logs) => logs.read(source.output.clone(), from).await,
                 None => None,
             });
+        }
+        if let Some(agents) = crate::deployments::agents::connection(&self.app, source.node) {
+            let read = agents.read_log(source.node, source.output.clone(), from).await;
+            return read.map_err(|error| error.to_string());
         }
         let which = match source.speaker {
             Speaker::Instance(_, ordinal) => ("instance", ordinal.to_string()),

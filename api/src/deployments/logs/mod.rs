@@ -22,6 +22,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, header};
 use onward_access::AuthorizedView;
 use onward_node::{LogPosition, Start};
 use onward_statemachine::Millis;
+use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{builds, jobs};
 use select::LogSelector;
@@ -102,10 +103,13 @@ async fn logs(
         let sources = match &declared {
             Some(row) if wanted.requests => {
                 let members = app.dependencies.cluster.status().members.into_iter();
-                let logging = members.filter(|_| row.spec.log_requests);
-                logging
-                    .map(|member| select::of_ingress(&name, member.id))
-                    .collect()
+                let agents = app.dependencies.reader.read(agents::list).into_iter();
+                let agents = agents.filter(|(_, agent)| agent.roles.ingress && agent.is_ready());
+                let nodes = members
+                    .map(|member| member.id)
+                    .chain(agents.map(|(node, _)| node));
+                let logging = nodes.filter(|_| row.spec.log_requests);
+                logging.map(|node| select::of_ingress(&name, node)).collect()
             }
             _ => select::select(view, &name, wanted)?,
         };

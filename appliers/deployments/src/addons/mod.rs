@@ -1,7 +1,7 @@
 //! Creates, repairs and removes add-ons.
 //!
 //! The leader chooses servers, manages service apps and runs the hooks for external servers. The node that runs a managed
-//! server runs its `ensure`, and deletes its data in the end.
+//! server runs its `ensure`, and deletes its data in the end. If that node is an agent, the leader does so remotely.
 
 mod hook;
 mod operations;

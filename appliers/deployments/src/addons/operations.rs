@@ -6,7 +6,7 @@ use super::service::{declaration, new_service, random_hex, source};
 use super::variables::Credentials;
 use crate::config::Apps;
 use onward_node::applier::Pass;
-use onward_node::{AppCommand, CallError, CommandEvent, Files, Live, Secrets, Within};
+use onward_node::{Agents, AppCommand, CallError, CommandEvent, Files, Live, Secrets, Within};
 use onward_runner::Runner;
 use onward_runner_host::data::Store;
 use onward_runner_host::hooks::{OUTPUT_BYTES_MAX, TIMEOUT};
@@ -15,7 +15,7 @@ use onward_runner_host::processes::exit;
 use onward_statemachine::deployments::addons::{self, Addon, Report, Service};
 use onward_statemachine::deployments::{apps, data, instances, nodes};
 use onward_statemachine::files::Digest;
-use onward_statemachine::{Command, Outcome, Revision, files, secrets};
+use onward_statemachine::{Command, NodeId, Outcome, Revision, files, secrets};
 use sha2::{Digest as _, Sha256};
 use std::io::Write;
 use std::sync::Arc;
@@ -29,6 +29,7 @@ const BACKOFF_MS_MAX: u64 = 60_000;
 pub(crate) struct Operations {
     pub(crate) config: Live<Apps>,
     pub(crate) runner: Arc<Runner>,
+    pub(crate) agents: Option<Arc<dyn Agents>>,
     pub(crate) files: Arc<dyn Files>,
     pub(crate) store: Store,
 }
@@ -126,10 +127,8 @@ impl Operation<'_> {
                 expect: None,
             })],
             (Action::DeleteData, Some(service)) => {
-                let (store, app) = (self.node.store.clone(), service.app.clone());
-                let removed = tokio::task::spawn_blocking(move || store.remove(&app)).await;
-                let removed = removed.unwrap_or_else(|error| Err(std::io::Error::other(error)));
-                removed.map_err(|error| format!("cannot delete the data directory: {error}"))?;
+                let deleted = self.delete_data(service.app.clone()).await;
+                deleted.map_err(|error| format!("cannot delete the data directory: {error}"))?;
                 vec![give_up(&service.app)]
             }
             (action, _) => {
@@ -146,6 +145,27 @@ impl Operation<'_> {
             requested: self.task.requested,
             report,
         })
+    }
+
+    /// The connection to `node`, unless that is this server.
+    fn remote(&self, node: NodeId) -> Option<&dyn Agents> {
+        self.node
+            .agents
+            .as_deref()
+            .filter(|_| node != self.pass.status.node)
+    }
+
+    async fn delete_data(&self, app: apps::Name) -> Result<(), CallError> {
+        if let Some(data) = self.pass.read(|view| data::get(view, &app))
+            && let Some(agents) = self.remote(data.node)
+        {
+            return agents.delete_data(data.node, app).await;
+        }
+        let store = self.node.store.clone();
+        let removed = tokio::task::spawn_blocking(move || store.remove(&app)).await;
+        removed
+            .map_err(CallError::transient)?
+            .map_err(CallError::transient)
     }
 
     fn hook(&self) -> Result<AddonHook, String> {
@@ -333,30 +353,30 @@ impl Operation<'_> {
 
     async fn ensure_in_instance(&self, service: &Service) -> Result<String, String> {
         let app = service.app.clone();
-        let within = self.pass.read(|view| {
+        let found = self.pass.read(|view| {
             let Some(active) = instances::serving(view, &app)?.and_then(|mut serving| serving.active.pop())
             else {
                 return Ok(None);
             };
             let row = instances::instance(view, &app, active.release, active.ordinal)?;
-            Ok(row.map(|row| Within::Instance {
+            Ok(row.map(|row| (active, row.created)))
+        });
+        let (active, created) = found.ok_or("the server is not running")?;
+        let command = AppCommand {
+            within: Within::Instance {
                 release: active.release,
                 ordinal: active.ordinal,
-                created: row.created,
-            }))
-        });
-        let command = AppCommand {
-            within: within.ok_or("the server is not running")?,
+                created,
+            },
             app,
             words: vec!["./hook".to_owned(), "ensure".to_owned()],
             terminal: None,
         };
-        let mut running = self
-            .node
-            .runner
-            .exec(command, None)
-            .await
-            .map_err(|error| error.to_string())?;
+        let started = match self.remote(active.node) {
+            Some(agents) => agents.exec(active.node, command).await,
+            None => self.node.runner.exec(command, None).await,
+        };
+        let mut running = started.map_err(|error| error.to_string())?;
         drop(running.input);
         let mut output = Vec::new();
         let mut errors = Vec::new();

@@ -1,10 +1,12 @@
 //! A pure function from the state of add-ons to the next task for each.
 
 use onward_statemachine::deployments::addons::{self, Addon, Id, State};
+use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{self, Data};
 use onward_statemachine::deployments::instances::{self, Active};
 use onward_statemachine::{Fault, Millis, NodeId, Revision, View, secrets};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// How long an add-on that nothing requires may fail before it has a server. It has no data, and is probably a typo.
@@ -17,6 +19,8 @@ pub(super) struct Snapshot {
     entries: Vec<Entry>,
     /// The add-ons that a rollout requires, and that do not exist or have failed before it began.
     wanted: Vec<Id>,
+    /// The agents, for which the leader does what a server does for its own add-ons.
+    agents: BTreeSet<NodeId>,
 }
 
 #[derive(Debug)]
@@ -55,6 +59,7 @@ impl Snapshot {
         Ok(Snapshot {
             entries: entries.collect::<Result<_, _>>()?,
             wanted: if leads { wanted(view)? } else { Vec::new() },
+            agents: agents::list(view)?.into_keys().collect(),
         })
     }
 }
@@ -196,9 +201,10 @@ pub(super) fn plan(snapshot: &Snapshot, node: NodeId, leads: bool, now: Millis) 
         action: Action::Request,
     };
     let mut tasks = Vec::from_iter(snapshot.wanted.iter().map(request));
+    let acts_for = |other: NodeId| other == node || leads && snapshot.agents.contains(&other);
     for entry in &snapshot.entries {
         let of_leader = if leads { leader_action(entry, now) } else { None };
-        for action in of_leader.into_iter().chain(local_action(entry, node)) {
+        for action in of_leader.into_iter().chain(local_action(entry, acts_for)) {
             tasks.push(Task {
                 id: entry.id.clone(),
                 requested: entry.row.requested,
@@ -209,10 +215,10 @@ pub(super) fn plan(snapshot: &Snapshot, node: NodeId, leads: bool, now: Millis) 
     tasks
 }
 
-fn local_action(entry: &Entry, node: NodeId) -> Option<Action> {
+fn local_action(entry: &Entry, acts_for: impl Fn(NodeId) -> bool) -> Option<Action> {
     let service = entry.row.service.as_ref()?;
     if entry.row.is_removing() {
-        let has_data = entry.data.as_ref()?.node == node;
+        let has_data = acts_for(entry.data.as_ref()?.node);
         return (has_data && entry.service_app.is_none()).then_some(Action::DeleteData);
     }
     let active = entry.service_app.as_ref()?.active.as_ref()?;
@@ -220,7 +226,7 @@ fn local_action(entry: &Entry, node: NodeId) -> Option<Action> {
         == State::Ready {
             instance: active.since,
         };
-    let is_due = active.node == node && !service.is_external() && entry.has_password && !is_ensured;
+    let is_due = acts_for(active.node) && !service.is_external() && entry.has_password && !is_ensured;
     is_due.then_some(Action::Ensure(Some(active.since)))
 }
 

@@ -1,16 +1,24 @@
 //! Derives the assignment of a node from the state.
 
 use crate::state::{self, App};
+use onward_node::Reader;
 use onward_runner::{
     AssignedApp, AssignedRelease, AssignedStep, Assignment, CatalogEntry, DataLocation, DataTask,
 };
 use onward_runner_drivers::InstanceId;
+use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::apps::{self, Name, Spec};
 use onward_statemachine::deployments::builds::{self, Inputs};
+use onward_statemachine::deployments::data::Data;
 use onward_statemachine::deployments::instances::{self, Instance, Kind, Rollout, RolloutNumber, Step};
-use onward_statemachine::deployments::{addons, jobs, nodes, releases};
-use onward_statemachine::{Fault, NodeId, View, system};
+use onward_statemachine::deployments::nodes::{self, NodeProfile};
+use onward_statemachine::deployments::{self, addons, jobs, releases};
+use onward_statemachine::{Fault, NodeId, Revision, View, system};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// How many nodes a runner asks for a build before it gives up or builds it itself.
+const BUILD_SOURCES_MAX: usize = 4;
 
 /// One node's share of an app.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -93,33 +101,119 @@ fn data_task(app: &App, node: NodeId) -> Option<DataTask> {
     })
 }
 
-pub(super) fn read(view: &dyn View, node: NodeId) -> Result<Assignment, Fault> {
-    let mut assignment = Assignment {
-        revision: system::clock(view)?.revision,
-        feature_level: system::gate(view)?.feature_level,
-        offer: nodes::places(view)?.get(&node).and_then(|profile| profile.offer),
-        ..Assignment::default()
-    };
-    let ports = instances::private_ports(view)?;
-    for (name, row) in apps::list(view, None, usize::MAX)?.items {
-        let app = state::app(view, &name, &row)?;
-        if let Some(assigned) = assigned_app(view, node, &name, &app, row.spec)? {
-            assignment.apps.insert(name.clone(), assigned);
-        }
-        let entry = CatalogEntry {
-            private_port: ports.get(&name).map(|ports| ports.port),
-            is_restoring: app.backups.holds_app(),
-            serves_addon: addons::served_by(view, &name)?.is_some(),
-            data: match app.data {
-                None => DataLocation::Nowhere,
-                Some(data) if data.node == node => DataLocation::Here(data),
-                Some(data) if data.waiting_since.is_some() => DataLocation::Lost(data),
-                Some(_) => DataLocation::OtherNode,
-            },
+/// The assignments of all nodes at one revision.
+pub(crate) struct Snapshot {
+    /// The last change to deployments. Unlike the revision of a replica, it is the same on every server that has this state.
+    pub(super) revision: Revision,
+    pub(super) feature_level: u32,
+    profiles: BTreeMap<NodeId, NodeProfile>,
+    agents: BTreeMap<NodeId, Agent>,
+    apps: BTreeMap<NodeId, BTreeMap<Name, AssignedApp>>,
+    /// Without `data`, which depends on the node.
+    catalog: BTreeMap<Name, (CatalogEntry, Option<Data>)>,
+}
+
+impl Snapshot {
+    fn read(view: &dyn View) -> Result<Self, Fault> {
+        let mut snapshot = Snapshot {
+            revision: deployments::changed(view)?,
+            feature_level: system::gate(view)?.feature_level,
+            profiles: nodes::places(view)?,
+            agents: agents::list(view)?,
+            apps: BTreeMap::new(),
+            catalog: BTreeMap::new(),
         };
-        assignment.catalog.insert(name, entry);
+        let ports = instances::private_ports(view)?;
+        for (name, row) in apps::list(view, None, usize::MAX)?.items {
+            let app = state::app(view, &name, &row)?;
+            for node in involved_nodes(&app) {
+                if let Some(assigned) = assigned_app(view, node, &name, &app, row.spec.clone())? {
+                    snapshot
+                        .apps
+                        .entry(node)
+                        .or_default()
+                        .insert(name.clone(), assigned);
+                }
+            }
+            let entry = CatalogEntry {
+                private_port: ports.get(&name).map(|ports| ports.port),
+                is_restoring: app.backups.holds_app(),
+                serves_addon: addons::served_by(view, &name)?.is_some(),
+                data: DataLocation::Nowhere,
+            };
+            snapshot.catalog.insert(name, (entry, app.data));
+        }
+        Ok(snapshot)
     }
-    Ok(assignment)
+
+    pub(super) fn of(&self, node: NodeId) -> Assignment {
+        let catalog = self.catalog.iter().map(|(name, (entry, data))| {
+            let data = match data {
+                None => DataLocation::Nowhere,
+                Some(data) if data.node == node => DataLocation::Here(data.clone()),
+                Some(data) if data.waiting_since.is_some() => DataLocation::Lost(data.clone()),
+                Some(_) => DataLocation::OtherNode,
+            };
+            (
+                name.clone(),
+                CatalogEntry {
+                    data,
+                    ..entry.clone()
+                },
+            )
+        });
+        Assignment {
+            revision: self.revision,
+            feature_level: self.feature_level,
+            offer: self.profiles.get(&node).and_then(|profile| profile.offer),
+            never_builds: self.agents.get(&node).is_some_and(|agent| !agent.roles.builder),
+            apps: self.apps.get(&node).cloned().unwrap_or_default(),
+            catalog: catalog.collect(),
+        }
+    }
+}
+
+/// Reads the state once per change for all the runners that a server serves.
+pub(crate) struct Assignments {
+    reader: Arc<dyn Reader>,
+    latest: Mutex<Arc<Snapshot>>,
+}
+
+impl Assignments {
+    pub(crate) fn new(reader: Arc<dyn Reader>) -> Self {
+        let latest = Mutex::new(Arc::new(reader.read(Snapshot::read)));
+        Assignments { reader, latest }
+    }
+
+    /// The assignments, and the revision of the replica at which they are still current.
+    pub(super) fn current(&self) -> (Arc<Snapshot>, Revision) {
+        // Locked before the view is opened, so that an older snapshot never replaces a newer one.
+        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        self.reader.read(|view| {
+            if deployments::changed(view)? > latest.revision
+                || system::gate(view)?.feature_level != latest.feature_level
+            {
+                *latest = Arc::new(Snapshot::read(view)?);
+            }
+            Ok((Arc::clone(&latest), system::clock(view)?.revision))
+        })
+    }
+}
+
+/// The nodes that may have a share of an app.
+fn involved_nodes(app: &App) -> BTreeSet<NodeId> {
+    let mut nodes = BTreeSet::from_iter(app.live.iter().map(|(_, row)| row.node));
+    nodes.extend(app.runs.iter().map(|(_, node)| *node));
+    nodes.extend(app.rollout.as_ref().and_then(|(_, rollout)| rollout.node));
+    nodes.extend(app.building.map(|(_, _, node)| node));
+    nodes.extend(app.data.as_ref().map(|data| data.node));
+    nodes.extend(
+        app.backups
+            .restoring
+            .as_ref()
+            .and_then(|restoring| restoring.node),
+    );
+    nodes
 }
 
 fn assigned_app(
@@ -159,12 +253,13 @@ fn assigned_app(
         };
         let built_on = match (&rollout.kind, &build) {
             (Kind::Deploy { spec: Some(spec), .. }, Some(build)) => {
-                other_builder(view, node, name, spec, &build.inputs)?
+                build_sources(view, node, name, spec, &build.inputs, None)?
             }
-            _ => None,
+            _ => Vec::new(),
         };
         let newest = releases::newest(view, name)?.map(|(number, _)| number);
         assigned.step = Some(AssignedStep {
+            is_delegated: app.delegation.is_some_and(|it| it.is_running(number, &rollout)),
             addons: crate::addons::readiness(view, name, &assigned.declared, rollout.created)?,
             number,
             rollout,
@@ -183,7 +278,8 @@ fn assigned_app(
     Ok(Some(assigned))
 }
 
-pub(crate) fn assigned_release(
+/// A release as a node needs it to start an instance or a command.
+pub fn assigned_release(
     view: &dyn View,
     node: NodeId,
     app: &Name,
@@ -192,25 +288,31 @@ pub(crate) fn assigned_release(
     let Some(release) = releases::get(view, app, number)? else {
         return Ok(None);
     };
-    let built_on = other_builder(view, node, app, &release.spec, &release.inputs())?;
+    let built_on = build_sources(view, node, app, &release.spec, &release.inputs(), Some(number))?;
     Ok(Some(AssignedRelease { release, built_on }))
 }
 
-/// A node other than `node` that has built these inputs, for this app or for the app that its code was promoted from.
-fn other_builder(
+/// Other nodes that probably have the build of these inputs: the app's last delegated builder, the node that first built them
+/// for this app or for the app that its code was promoted from, and the nodes that run the release.
+fn build_sources(
     view: &dyn View,
     node: NodeId,
     app: &Name,
     spec: &Spec,
     inputs: &Inputs,
-) -> Result<Option<NodeId>, Fault> {
+    release: Option<releases::Number>,
+) -> Result<Vec<NodeId>, Fault> {
+    let delegation = instances::delegation(view, app)?.filter(|it| it.done_after_failures.is_some());
+    let mut candidates = Vec::from_iter(delegation.map(|it| it.builder));
     let origin = spec.lineage.taken.as_ref().map(|taken| &taken.app);
     for app in std::iter::once(app).chain(origin) {
-        if let Some(builder) = state::built_on(view, app, inputs)?
-            && builder != node
-        {
-            return Ok(Some(builder));
-        }
+        candidates.extend(state::built_on(view, app, inputs)?);
     }
-    Ok(None)
+    let active = instances::serving(view, app)?.unwrap_or_default().active;
+    let running = active.iter().filter(|active| Some(active.release) == release);
+    candidates.extend(running.map(|active| active.node));
+    let mut seen = BTreeSet::from([node]);
+    candidates.retain(|candidate| seen.insert(*candidate));
+    candidates.truncate(BUILD_SOURCES_MAX);
+    Ok(candidates)
 }

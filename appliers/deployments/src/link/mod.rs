@@ -6,6 +6,8 @@ mod reports;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use assignment::Assignments;
+
 use crate::addons::Sources;
 use crate::{ACTOR, PROPOSE_DEADLINE};
 use onward_node::{
@@ -15,7 +17,7 @@ use onward_runner::{Assignment, BackupQuota, Call, InstanceRecord, Link, Receipt
 use onward_runner_drivers::InstanceId;
 use onward_servers_ingress::POLL_INTERVAL;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::{self, builds, releases};
+use onward_statemachine::deployments::{builds, releases};
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Actor, Command, Fault, Millis, NodeId, Outcome, Reply, Revision, View, system};
 use std::collections::BTreeMap;
@@ -27,32 +29,31 @@ pub(crate) struct ReplicaLink {
     reader: Arc<dyn Reader>,
     proposer: Arc<dyn Proposer>,
     secrets: Option<Arc<dyn Secrets>>,
+    assignments: Arc<Assignments>,
     latest: Mutex<Arc<Assignment>>,
 }
 
 impl ReplicaLink {
-    pub(crate) fn new(node: NodeId, context: &NodeContext) -> Self {
+    pub(crate) fn new(node: NodeId, context: &NodeContext, assignments: Arc<Assignments>) -> Self {
         ReplicaLink {
             node,
             reader: Arc::clone(&context.reader),
             proposer: Arc::clone(&context.proposer),
             secrets: context.secrets.clone(),
-            latest: Mutex::new(Arc::new(context.reader.read(|view| assignment::read(view, node)))),
+            latest: Mutex::new(Arc::new(assignments.current().0.of(node))),
+            assignments,
         }
     }
 
     /// The assignment, and the revision of the replica at which it is still current.
     fn refresh(&self) -> (Arc<Assignment>, Revision) {
-        // Locked before the view is opened, so that an older assignment never replaces a newer one.
+        // Locked first, so that an older assignment never replaces a newer one.
         let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
-        self.reader.read(|view| {
-            if deployments::changed(view)? > latest.revision
-                || system::gate(view)?.feature_level != latest.feature_level
-            {
-                *latest = Arc::new(assignment::read(view, self.node)?);
-            }
-            Ok((Arc::clone(&latest), system::clock(view)?.revision))
-        })
+        let (all, applied) = self.assignments.current();
+        if (all.revision, all.feature_level) != (latest.revision, latest.feature_level) {
+            *latest = Arc::new(all.of(self.node));
+        }
+        (Arc::clone(&latest), applied)
     }
 
     async fn read_confirmed<T>(

@@ -88,6 +88,17 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
             ordinal: id.ordinal,
             reason,
         }),
+        Report::InstanceRestarted { id } => Command::Instances(instances::Command::Fill {
+            reason: format!(
+                "instance {} was restarted while node {node} could not reach any server",
+                id.ordinal
+            ),
+            replaces: Some(id.ordinal),
+            app: id.app,
+        }),
+        Report::BuildHandedBack { step } => {
+            Command::Instances(instances::Command::HandBack { fence: fence(step) })
+        }
         Report::DrainLingers { app, rollout } => {
             Command::Instances(instances::Command::Finish { app, rollout })
         }

@@ -8,7 +8,8 @@ use onward_statemachine::deployments::instances::{self, Step};
 #[tokio::test]
 async fn a_step_is_assigned_to_one_node_which_can_report_it_once() {
     let bed = Bed::new();
-    let [own, other] = [1, 2].map(|node| ReplicaLink::new(NodeId(node), &bed.context()));
+    let assignments = Arc::new(Assignments::new(bed.reader()));
+    let [own, other] = [1, 2].map(|node| ReplicaLink::new(NodeId(node), &bed.context(), assignments.clone()));
     let app = Name("web".into());
     bed.declare("web", spec(&bed.repository())).await;
     let rollout = bed.deploy("web").await;

@@ -23,7 +23,7 @@ impl LostAfter {
     }
 
     /// A shorter span takes effect with a delay, because a partitioned node has not learned of it.
-    pub(super) fn get(&self) -> Duration {
+    pub(crate) fn get(&self) -> Duration {
         let Timeout { span, longer } = *self.0.get();
         longer
             .filter(|(_, until)| Instant::now() < *until)

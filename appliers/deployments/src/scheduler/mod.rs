@@ -1,6 +1,7 @@
 //! The scheduler: the leader decides what runs where. It never touches a machine.
 
 mod backups;
+mod builders;
 mod liveness;
 mod placement;
 mod plan;
@@ -10,16 +11,17 @@ mod tests;
 
 pub(crate) use liveness::LostAfter;
 
+use crate::config::Apps;
 use crate::state::{self, Desired};
-use onward_node::Reader;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::{Live, Reader};
 use onward_runner::InFlight;
 use onward_runner_drivers::InstanceId;
 use onward_servers_ingress::deployments_changed;
 use onward_statemachine::deployments::{self, instances::State};
-use onward_statemachine::{Revision, codec};
+use onward_statemachine::{NodeId, Revision, codec};
 use plan::Observed;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -27,6 +29,9 @@ use tokio::time::Instant;
 pub(crate) struct Scheduler {
     reader: Arc<dyn Reader>,
     lost_after: LostAfter,
+    config: Live<Apps>,
+    /// The agents that have missed heartbeats.
+    unresponsive: Live<BTreeSet<NodeId>>,
     desired: Desired,
     /// The last change to deployments that `desired` includes; `None` on a follower.
     seen: Option<Revision>,
@@ -39,10 +44,17 @@ pub(crate) struct Scheduler {
 }
 
 impl Scheduler {
-    pub(crate) fn new(reader: Arc<dyn Reader>, lost_after: LostAfter) -> Self {
+    pub(crate) fn new(
+        reader: Arc<dyn Reader>,
+        lost_after: LostAfter,
+        config: Live<Apps>,
+        unresponsive: Live<BTreeSet<NodeId>>,
+    ) -> Self {
         Scheduler {
             reader,
             lost_after,
+            config,
+            unresponsive,
             desired: Desired::default(),
             seen: None,
             applied: Revision(0),
@@ -67,10 +79,18 @@ impl Scheduler {
             .filter(|(_, instance)| instance.state == State::Draining)
             .map(|(id, _)| (id.clone(), *self.draining.get(id).unwrap_or(&now)))
             .collect();
+        let mut contacts =
+            liveness::contacts(&pass.status, pass.led_for.unwrap_or_default().as_millis() as u64);
+        // The log says which agents are lost, so a new leader neither gives up nor revives any.
+        let ready = self.desired.agents.iter().filter(|(_, agent)| agent.is_ready());
+        contacts.extend(ready.map(|(node, _)| (*node, 0)));
         Observed {
             node: pass.status.node,
+            unresponsive: BTreeSet::clone(&self.unresponsive.get()),
+            spares_servers: self.config.get().run_on_servers == Some(false)
+                && !self.desired.agents.is_empty(),
             now: pass.now(),
-            contacts: liveness::contacts(&pass.status, pass.led_for.unwrap_or_default().as_millis() as u64),
+            contacts,
             lost_after_ms: self.lost_after.get().as_millis() as u64,
             draining_ms: self
                 .draining
@@ -94,6 +114,7 @@ impl Applier for Scheduler {
         }
         let observed = self.observe(pass);
         let plan = plan::plan(&self.desired, &observed);
+        pass.set_alarms("apps", plan.alarms.into_iter());
         let mut planned = HashSet::new();
         for (app, command) in plan.commands {
             let key = codec::encode(&command);
@@ -111,7 +132,12 @@ impl Applier for Scheduler {
     }
 
     fn step_down(&mut self) {
-        *self = Scheduler::new(Arc::clone(&self.reader), self.lost_after.clone());
+        *self = Scheduler::new(
+            Arc::clone(&self.reader),
+            self.lost_after.clone(),
+            self.config.clone(),
+            self.unresponsive.clone(),
+        );
     }
 
     async fn woken(&mut self) {

@@ -18,7 +18,20 @@ impl Desired {
         runs && app.selector.matches_labels(&self.labels(node))
     }
 
-    fn offer(&self, node: NodeId) -> Option<Offer> {
+    /// Whether a node may be given new work. An agent must first have reported what it can run.
+    pub(super) fn takes_work(&self, observed: &Observed, node: NodeId) -> bool {
+        observed.in_contact(node)
+            && !observed.unresponsive.contains(&node)
+            && !self.drained.contains(&node)
+            && (self.offer(node).is_some() || !self.agents.contains_key(&node))
+    }
+
+    /// Whether a node is a server that is to run no apps.
+    pub(super) fn is_spared(&self, observed: &Observed, node: NodeId) -> bool {
+        observed.spares_servers && !self.agents.contains_key(&node)
+    }
+
+    pub(super) fn offer(&self, node: NodeId) -> Option<Offer> {
         self.profiles.get(&node).and_then(|place| place.offer)
     }
 
@@ -50,7 +63,9 @@ pub(super) fn candidates<'a>(
 ) -> impl Iterator<Item = NodeId> + 'a {
     let nodes = observed.contacts.keys().copied();
     nodes.filter(move |node| {
-        observed.in_contact(*node) && !desired.drained.contains(node) && desired.suits(app, *node)
+        desired.takes_work(observed, *node)
+            && !desired.is_spared(observed, *node)
+            && desired.suits(app, *node)
     })
 }
 
@@ -77,7 +92,11 @@ pub(super) fn best(desired: &Desired, observed: &Observed, app: &App) -> Option<
     }
     if process.replicas <= 1 && !process.every_node {
         let active = app.serving.copies_of(&process.name).chain(&app.serving.active);
-        let mut near = active.map(|active| active.node).chain(app.built_on);
+        // A delegated build says nothing about where the app is to run.
+        let built_on = app
+            .built_on
+            .filter(|node| app.delegation.is_none_or(|it| it.builder != *node));
+        let mut near = active.map(|active| active.node).chain(built_on);
         if let Some(node) = near.find(|node| candidates.contains(node)) {
             return Some(node);
         }

@@ -3,14 +3,16 @@
 //! The plan ignores proposals in flight: a command stays planned until its effect has reached the state.
 
 use super::placement::choose;
-use super::{backups, replicas};
+use super::{backups, builders, replicas};
 use crate::state::{App, Desired};
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::instances::{self, Ending, Instance, Kind, State, Step};
+use onward_statemachine::deployments::instances::{
+    self, Ending, Instance, Kind, Rollout, RolloutNumber, State, Step,
+};
 use onward_statemachine::deployments::{builds, data, jobs, releases};
 use onward_statemachine::{Command, Millis, NodeId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What the leader knows beyond the state.
 #[derive(Debug, Clone)]
@@ -18,8 +20,12 @@ pub(super) struct Observed {
     /// The leader.
     pub(super) node: NodeId,
     pub(super) now: Millis,
-    /// The members, and how long they have been out of contact with the leader, in ms.
+    /// The members and the agents that are not lost, and how long they have been out of contact with the leader, in ms.
     pub(super) contacts: BTreeMap<NodeId, u64>,
+    /// Agents that have missed heartbeats. They get no new work, although their apps are not replaced yet.
+    pub(super) unresponsive: BTreeSet<NodeId>,
+    /// Whether apps are to run only on agents.
+    pub(super) spares_servers: bool,
     /// A node that was out of contact for longer than this, in ms, is given up.
     pub(super) lost_after_ms: u64,
     /// How long each draining instance has been draining, as far as this node saw it, in ms.
@@ -38,6 +44,8 @@ impl Observed {
 pub(super) struct Plan {
     /// Each with the app that it concerns.
     pub(super) commands: Vec<(Name, Command)>,
+    /// Why apps cannot be placed.
+    pub(super) alarms: Vec<String>,
     /// When to plan again even if nothing changes.
     pub(super) wake_at: Option<Millis>,
 }
@@ -120,7 +128,10 @@ fn plan_instances(plan: &mut Plan, desired: &Desired, observed: &Observed, name:
         }
     }
     if let Some((number, rollout)) = &app.rollout {
-        let unassigned = rollout.node.is_none_or(lost);
+        let is_stuck = |node| {
+            builders::is_stuck(desired, app, node) && builders::choose(desired, observed, node).is_some()
+        };
+        let unassigned = rollout.node.is_none_or(|node| lost(node) || is_stuck(node));
         let switched =
             |(_, row): &(InstanceId, Instance)| row.rollout == *number && row.state == State::Active;
         let waits =
@@ -129,13 +140,7 @@ fn plan_instances(plan: &mut Plan, desired: &Desired, observed: &Observed, name:
             if rollout.node.is_none() && observed.now < rollout.next_attempt_at {
                 plan.wake(rollout.next_attempt_at);
             } else if let Some(node) = choose(desired, observed, app) {
-                let assign = instances::Command::Assign {
-                    app: name.clone(),
-                    rollout: *number,
-                    node,
-                    instead_of: rollout.node,
-                };
-                plan.push(name, Command::Instances(assign));
+                assign(plan, desired, observed, (name, app), (*number, rollout), node);
             }
         }
         return;
@@ -145,6 +150,40 @@ fn plan_instances(plan: &mut Plan, desired: &Desired, observed: &Observed, name:
     {
         plan.push(name, Command::Instances(command));
     }
+}
+
+/// Assigns a rollout to the node that is to run it, or first to a builder.
+fn assign(
+    plan: &mut Plan,
+    desired: &Desired,
+    observed: &Observed,
+    (name, app): (&Name, &App),
+    (number, rollout): (RolloutNumber, &Rollout),
+    node: NodeId,
+) {
+    let is_needed = builders::is_needed(desired, app, node);
+    let command = match builders::choose(desired, observed, node) {
+        Some(builder) if is_needed => instances::Command::Delegate {
+            app: name.clone(),
+            rollout: number,
+            builder,
+            instead_of: rollout.node,
+        },
+        None if is_needed && rollout.release.is_none() => {
+            plan.alarms.push(format!(
+                "app `{name}` is waiting for a builder, because all of them are unreachable or drained; see `onward node list`, or add one with `onward node set NODE --builder true`"
+            ));
+            return;
+        }
+        // Without a builder, the node may still be able to copy an existing release from another node.
+        _ => instances::Command::Assign {
+            app: name.clone(),
+            rollout: number,
+            node,
+            instead_of: rollout.node,
+        },
+    };
+    plan.push(name, Command::Instances(command));
 }
 
 fn plan_jobs(plan: &mut Plan, observed: &Observed, name: &Name, app: &App) {

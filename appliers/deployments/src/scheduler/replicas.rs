@@ -25,7 +25,7 @@ pub(super) fn next(desired: &Desired, observed: &Observed, name: &Name, app: &Ap
     let leaving = leaving.or_else(|| {
         active
             .iter()
-            .find_map(|copy| Some((copy, misplaced(desired, app, copy.node)?)))
+            .find_map(|copy| Some((copy, misplaced(desired, observed, app, copy.node)?)))
     });
     let Some((copy, reason)) = leaving else {
         return app
@@ -64,10 +64,13 @@ pub(super) fn next(desired: &Desired, observed: &Observed, name: &Name, app: &Ap
 }
 
 /// Why a copy is to leave its node, if it is. An engine that is away for a while is no reason.
-fn misplaced(desired: &Desired, app: &App, node: NodeId) -> Option<String> {
+fn misplaced(desired: &Desired, observed: &Observed, app: &App, node: NodeId) -> Option<String> {
     match &app.data {
         Some(data) => (data.node != node).then(|| format!("the app's data is on node {}", data.node)),
         None if desired.drained.contains(&node) => Some(format!("node {node} is drained")),
+        None if desired.is_spared(observed, node) => Some(format!(
+            "node {node} is a server, and `apps.run_on_servers` is false"
+        )),
         None if app.selector.matches_labels(&desired.labels(node)) => None,
         None => Some(format!("node {node} does not match the app's node selector")),
     }

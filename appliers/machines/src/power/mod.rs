@@ -20,6 +20,7 @@ use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_statemachine::Revision;
 use onward_statemachine::machines::power::{self, Action, Command, Order, State};
 use onward_statemachine::machines::registry::{self, Serial};
+use onward_statemachine::{Fault, View};
 pub use retiring::Retirement;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -56,6 +57,16 @@ impl Orders {
     }
 }
 
+/// The pending orders, except those that wait for a retiring machine to be drained.
+fn due(view: &dyn View) -> Result<Vec<(Serial, Order)>, Fault> {
+    let mut pending = power::pending(view)?;
+    if !pending.is_empty() {
+        let held = crate::agents::not_yet_drained(view)?;
+        pending.retain(|(serial, _)| !held.contains(serial));
+    }
+    Ok(pending)
+}
+
 impl Applier for Orders {
     const NAME: &'static str = "power";
     const ACTOR: &'static str = "applier:power";
@@ -68,7 +79,7 @@ impl Applier for Orders {
         self.attempts.retain(|_, attempt| !attempt.is_finished());
         let applied = pass.context.reader.stamp().applied;
         if self.pending.0 != applied {
-            self.pending = (applied, pass.read(power::pending));
+            self.pending = (applied, pass.read(due));
         }
         // The attempts that are left in here belong to orders that were replaced, and are aborted.
         let mut earlier = std::mem::take(&mut self.attempts);

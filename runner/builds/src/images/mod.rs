@@ -48,6 +48,11 @@ pub struct Images {
     pub logins: Live<Option<Logins>>,
 }
 
+/// The URL by which the login for an image is looked up.
+pub fn registry_url(image: &str) -> String {
+    format!("https://{}", full_name(image))
+}
+
 impl Images {
     pub fn new(engine: Engine, cluster: uuid::Uuid) -> Self {
         Images {
@@ -62,8 +67,7 @@ impl Images {
         let Some(logins) = Option::clone(&self.logins.get()) else {
             return Ok(None);
         };
-        let image = full_name(image);
-        let login = logins.find(&format!("https://{image}")).await?;
+        let login = logins.find(&registry_url(image)).await?;
         Ok(login.map(credentials))
     }
 

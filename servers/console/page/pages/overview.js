@@ -7,7 +7,7 @@ import { mayRead } from "../core/session.js";
 import { count, duration, number, size, sum } from "../core/words.js";
 import { AREAS, entries, readBack } from "../parts/events.js";
 import { TONES } from "../parts/racks.js";
-import { code, columns, facts, heading, link, notice, prose, quiet, section, state, table } from "../parts/widgets.js";
+import { code, columns, facts, heading, link, name, notice, paged, prose, quiet, section, state, table } from "../parts/widgets.js";
 import { isDeploying } from "./apps.js";
 
 /** From when on the alarms call a member silent. */
@@ -29,14 +29,16 @@ export const overview = {
     // The steps that nodes take by themselves would hide what people asked for, and whether it failed.
     const isFinalFailure = (event) => event.area === "rollouts" && event.event === "failed" && !event.next_attempt_at;
     const asked = lately.items.filter(({ actor, events }) => !/^(applier|node|raft):/.test(actor) || events.some(isFinalFailure));
+    const hasAgents = Boolean(summary?.agents) && mayRead("app");
     return {
       summary,
+      agents: hasAgents ? (await read("nodes")).nodes.filter((node) => node.agent) : [],
       rollouts: (rollouts?.items ?? []).filter(isDeploying),
       lately: (asked.length ? asked : lately.items).slice(0, 12),
     };
   },
 
-  view({ summary, rollouts, lately }) {
+  view({ summary, agents, rollouts, lately }) {
     const history = section("Recent activity", entries(lately), h("a", { href: to("timeline") }, "View timeline"));
     if (!summary) return [heading("Overview", quiet("Your token has access to only part of the site.")), history];
     const { alarms, first_steps, servers } = summary;
@@ -58,6 +60,7 @@ export const overview = {
             table(rollouts.slice(0, 8), { App: (one) => link("app", one.app), Step: (one) => state(one.step, "fair") }),
           ),
         servers && nodes(servers),
+        agents.length > 0 && agentList(agents),
         summary.pools.length > 0 && pools(summary.pools),
         summary.notes.length + summary.left_out.length > 0 &&
           section(
@@ -125,6 +128,25 @@ function nodes({ members, leader, healthy, backups }) {
     list,
     facts({ "Last backup": backups ? (age == null ? "none yet" : `${duration(age)} ago`) : "not scheduled" }),
   ]);
+}
+
+/** The agents that need attention come first. */
+function agentList(all) {
+  const condition = ({ agent, drained_since }) => {
+    if (drained_since) return state(agent.state === "lost" ? "drained, lost" : "drained", "fair");
+    return state(agent.state, { ready: "well", lost: "bad" }[agent.state] ?? "fair");
+  };
+  const isWell = (node) => node.agent.state === "ready" && !node.drained_since;
+  const draw = (nodes) =>
+    table(nodes, {
+      Node: (node) => node.node,
+      Name: ({ agent }) => (agent.machine ? link("machine", agent.machine, agent.name) : name(agent.name)),
+      State: condition,
+      Roles: ({ agent }) => ["builder", "ingress"].filter((role) => agent[role]).join(", "),
+      "Apps#": (node) => number(node.apps.length),
+    });
+  const sorted = [...all].sort((one, other) => isWell(one) - isWell(other));
+  return section("Agents", paged("agents", sorted, draw, 10));
 }
 
 function pools(all) {

@@ -9,18 +9,18 @@ pub(crate) use types::{Contents, IncomingPush, Pack, Received};
 use crate::ByteStream;
 use flate2::read::GzDecoder;
 use onward_node::{BoxFuture, Files, Reader};
-use onward_runner_git::{GitCli, GitError, HostedRepositories, LOCAL_TIMEOUT, Locks, ensure_file};
+use onward_runner_git::{
+    GitCli, GitError, HostedRepositories, Locks, MIRRORS, MirrorContents, mirror_error as failed,
+};
 use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::pushes::{self, BRANCHES};
+use onward_statemachine::deployments::pushes;
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::io::AsyncWriteExt;
 
-/// The directory of the mirrors, within the node's directory for apps.
-const DIRECTORY: &str = "pushed";
 /// The largest request for objects, after decompression.
 const REQUEST_BYTES_MAX: u64 = 16 << 20;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -41,19 +41,12 @@ impl std::fmt::Debug for Repositories {
     }
 }
 
-fn failed(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> GitError {
-    GitError::Io(
-        "cannot access this node's copy of the repository".to_owned(),
-        io::Error::other(error),
-    )
-}
-
 impl Repositories {
     /// Stores mirrors below the node's directory for apps. Nothing is created until a mirror is needed.
     pub fn new(apps_directory: &Path, reader: Arc<dyn Reader>, files: Arc<dyn Files>) -> io::Result<Self> {
         let apps_directory = std::path::absolute(apps_directory)?;
         Ok(Repositories {
-            directory: apps_directory.join(DIRECTORY),
+            directory: apps_directory.join(MIRRORS),
             // With the git client's home directory, its cleanup after a crash also stops the processes started here.
             git: GitCli::new(apps_directory.join(onward_runner_git::DIRECTORY)),
             reader,
@@ -71,59 +64,9 @@ impl Repositories {
     /// Brings a mirror up to date with this node's replica, and returns its path.
     async fn update_mirror(&self, app: &Name) -> Result<PathBuf, GitError> {
         let _guard = self.locks.get(&app.0).lock_owned().await;
-        let (repository, declared) = self
-            .reader
-            .read(|view| Ok((pushes::repository(view, app)?, apps::get(view, app)?)));
+        let contents = self.reader.read(|view| MirrorContents::read(view, app));
         let mirror = self.directory.join(&app.0);
-        let packs = mirror.join("objects/pack");
-        self.git.prepare().await?;
-        [&packs, &mirror.join("refs")]
-            .into_iter()
-            .try_for_each(fs::create_dir_all)
-            .map_err(failed)?;
-        let branch = declared
-            .as_ref()
-            .map_or("main", |row| row.spec.source.reference());
-        ensure_file(
-            &mirror,
-            "HEAD",
-            &format!("ref: {BRANCHES}{}\n", branch.trim_start_matches(BRANCHES)),
-            0o600,
-        )
-        .await?;
-        let names = Vec::from_iter(repository.packs.iter().map(|digest| format!("pack-{digest}")));
-        for (digest, name) in repository.packs.iter().zip(&names) {
-            let [pack, index, new] = ["pack", "idx", "new"].map(|kind| packs.join(format!("{name}.{kind}")));
-            if index.exists() {
-                continue;
-            }
-            let content = self.files.path(*digest).await.map_err(failed)?;
-            // A node that was killed may have left them.
-            let _ = [&pack, &new].map(fs::remove_file);
-            if fs::hard_link(&content, &pack).is_err() {
-                tokio::fs::copy(&content, &pack).await.map_err(failed)?;
-            }
-            let mut command = self.git.git_in(&mirror);
-            command
-                .args(["-c", "pack.writeReverseIndex=false", "index-pack", "-o"])
-                .args([&new, &pack]);
-            self.git.run("index-pack", LOCAL_TIMEOUT, None, command).await?;
-            File::open(&new)
-                .and_then(|file| file.sync_all())
-                .and_then(|()| fs::rename(&new, &index))
-                .map_err(failed)?;
-        }
-        for path in fs::read_dir(&packs)
-            .map_err(failed)?
-            .flatten()
-            .map(|entry| entry.path())
-        {
-            if !names.iter().any(|name| path.file_stem() == Some(name.as_ref())) {
-                fs::remove_file(path).map_err(failed)?;
-            }
-        }
-        let refs = repository.refs.iter().map(|(name, id)| format!("{id} {name}\n"));
-        ensure_file(&mirror, "packed-refs", &String::from_iter(refs), 0o600).await?;
+        contents.write(&mirror, &self.git, &*self.files).await?;
         Ok(mirror)
     }
 

@@ -1,5 +1,5 @@
 use super::types::*;
-use super::{Code, Event, hooks, report, request, switch};
+use super::{Code, Event, delegation, hooks, report, request, switch};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Context, Decision, DiskEffect, NodeId, Properties, Stop, View};
 use crate::deployments::apps::{self, Detection, Name, ProcessName, SourceId};
@@ -106,6 +106,16 @@ pub enum Command {
         rollout: RolloutNumber,
         failure: Option<String>,
     },
+    /// Assign a rollout to a node that only fetches and builds. From feature level 11 on, as the next.
+    Delegate {
+        app: Name,
+        rollout: RolloutNumber,
+        builder: NodeId,
+        /// The node that has it now.
+        instead_of: Option<NodeId>,
+    },
+    /// A delegated build is done, and the rollout waits for the node that will run it.
+    HandBack { fence: Fence },
 }
 
 impl Properties for Command {
@@ -117,6 +127,8 @@ impl Properties for Command {
             | Command::Assign { .. }
             | Command::Add { .. }
             | Command::Detect { .. }
+            | Command::Delegate { .. }
+            | Command::HandBack { .. }
             | Command::ReportHook { .. }
             | Command::ReportUnwell { .. } => DiskEffect::Keeps,
             // Deleting an app waits until its instances have ended and are forgotten.
@@ -137,6 +149,7 @@ impl Properties for Command {
             Command::Fill { .. } | Command::Trim { .. } => deployments::FEATURE_LEVEL,
             Command::Cancel { .. } => FEATURE_LEVEL,
             Command::Detect { .. } | Command::ReportHook { .. } => deployments::DETECTION_FEATURE_LEVEL,
+            Command::Delegate { .. } | Command::HandBack { .. } => deployments::agents::FEATURE_LEVEL,
             Command::Release { .. }
             | Command::Add { .. }
             | Command::Retire { .. }
@@ -183,6 +196,8 @@ impl Needs for Command {
             | Command::Trim { .. }
             | Command::Detect { .. }
             | Command::ReportHook { .. }
+            | Command::Delegate { .. }
+            | Command::HandBack { .. }
             | Command::Forget { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
         }
     }
@@ -358,6 +373,13 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             node,
             instead_of,
         } => report::assign(view, app, *rollout, *node, *instead_of),
+        Command::Delegate {
+            app,
+            rollout,
+            builder,
+            instead_of,
+        } => delegation::delegate(view, app, *rollout, *builder, *instead_of),
+        Command::HandBack { fence } => delegation::hand_back(view, fence),
         Command::Detect { fence, detection } => report::detected(view, fence, detection),
         Command::ReportHook {
             app,

@@ -118,6 +118,14 @@ pub enum Event {
         rollout: RolloutNumber,
         failure: Option<String>,
     },
+    /// The node that the rollout was just assigned to only builds.
+    Delegated {
+        app: Name,
+        rollout: RolloutNumber,
+        builder: NodeId,
+    },
+    /// The builder is done, and the rollout has no node.
+    HandedBack { app: Name, rollout: RolloutNumber },
 }
 
 impl Event {
@@ -132,6 +140,8 @@ impl Event {
             | Event::Unwell { app, .. }
             | Event::Detected { app, .. }
             | Event::HookRan { app, .. }
+            | Event::Delegated { app, .. }
+            | Event::HandedBack { app, .. }
             | Event::Started { app, .. }
             | Event::Checked { app, .. }
             | Event::Switched { app, .. }

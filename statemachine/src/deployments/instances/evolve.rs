@@ -1,5 +1,6 @@
 //! Applies the events of rollouts and instances to the state.
 
+use super::delegation::{DELEGATIONS, Delegation};
 use super::hooks::{HOOK_RUNS, HookRun};
 use super::types::*;
 use super::{Event, private};
@@ -113,7 +114,33 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             if HOOK_RUNS.contains(txn, app)? {
                 HOOK_RUNS.delete(txn, app);
             }
+            if DELEGATIONS.contains(txn, app)? {
+                DELEGATIONS.delete(txn, app);
+            }
             forgotten(txn, app)
+        }
+        Event::Delegated {
+            app,
+            rollout,
+            builder,
+        } => {
+            let delegation = Delegation {
+                rollout: *rollout,
+                builder: *builder,
+                done_after_failures: None,
+            };
+            DELEGATIONS.put(txn, app, &delegation);
+            Ok(())
+        }
+        Event::HandedBack { app, rollout } => {
+            let mut delegation = DELEGATIONS.expect(txn, app)?;
+            change(txn, ctx, app, *rollout, |row| {
+                delegation.done_after_failures = Some(row.failures);
+                row.node = None;
+                enter(row, ctx, Step::Queued);
+            })?;
+            DELEGATIONS.put(txn, app, &delegation);
+            Ok(())
         }
         Event::Detected {
             app,

@@ -25,7 +25,8 @@
 //! For a process that never runs twice, the serving instance must stop before the next starts, and an instance on a lost
 //! node counts as gone only when it has ended there for certain.
 //!
-//! Owns the `rollouts`, `instances`, `failures`, `serving`, `private ports` and `post-deploy hooks` tables.
+//! Owns the `rollouts`, `instances`, `failures`, `serving`, `private ports`, `post-deploy hooks` and
+//! `delegated builds` tables.
 //!
 //! Limits: [`ATTEMPTS_MAX`], [`FAILURES_KEPT_MAX`], [`ROLLOUTS_KEPT_MAX`], [`ENDED_KEPT_MAX`], [`TRAIL_MAX`],
 //! [`REASON_BYTES_MAX`].
@@ -34,6 +35,7 @@ mod check;
 mod code;
 mod command;
 mod condition;
+mod delegation;
 mod event;
 mod evolve;
 mod hooks;
@@ -49,6 +51,7 @@ pub(crate) use check::check;
 pub use code::{Code, rolled_back};
 pub use command::{Command, Fence, Progress, Refusal, decide};
 pub use condition::{Condition, Trouble, conditions, needs_deploy, trouble};
+pub use delegation::{Delegation, delegation};
 pub use event::Event;
 pub(crate) use evolve::evolve;
 pub use hooks::{HookRun, last_hook_run};

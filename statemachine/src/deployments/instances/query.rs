@@ -89,7 +89,7 @@ pub struct Routing {
 }
 
 /// The target of a route.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Target {
     pub app: Name,
     /// Whether the app's active release has the route; one that was declared since waits for a deploy.

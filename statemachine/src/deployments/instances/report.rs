@@ -14,7 +14,7 @@ use crate::deployments::{builds, knows_processes, releases};
 const SHARED_CRASHES_MAX: u32 = 7;
 
 /// The rollout of a report, if it is where the report says.
-fn fenced(view: &dyn View, fence: &Fence) -> Result<Rollout, Stop<Refusal>> {
+pub(super) fn fenced(view: &dyn View, fence: &Fence) -> Result<Rollout, Stop<Refusal>> {
     let rollout = existing(view, &fence.app, fence.rollout)?;
     if rollout.step == fence.step
         && rollout.attempt == fence.attempt

@@ -389,6 +389,7 @@ pub(crate) const TABLES: Tables = &[
     &SERVING,
     &super::private::PORTS,
     &super::hooks::HOOK_RUNS,
+    &super::delegation::DELEGATIONS,
 ];
 
 #[cfg(test)]

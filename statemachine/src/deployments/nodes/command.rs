@@ -23,6 +23,8 @@ pub enum Command {
     },
     /// A node reports its offer.
     ReportOffer { node: NodeId, offer: Offer },
+    /// Delete the labels, the offer and the drain of a node that was removed. From feature level 11 on.
+    Forget { node: NodeId },
 }
 
 impl Properties for Command {
@@ -31,7 +33,10 @@ impl Properties for Command {
     }
 
     fn feature_level(&self) -> u32 {
-        deployments::FEATURE_LEVEL
+        match self {
+            Command::Forget { .. } => deployments::agents::FEATURE_LEVEL,
+            _ => deployments::FEATURE_LEVEL,
+        }
     }
 }
 
@@ -58,7 +63,8 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
     let (Command::Drain { node }
     | Command::Resume { node }
     | Command::SetLabels { node, .. }
-    | Command::ReportOffer { node, .. }) = command;
+    | Command::ReportOffer { node, .. }
+    | Command::Forget { node }) = command;
     if node.0 == 0 {
         return Err(Stop::Refuse(Refusal::NoNode));
     }
@@ -67,7 +73,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
         Command::Drain { node } if !is_drained => Accepted::event(Event::Drained { node: *node }),
         Command::Resume { node } if is_drained => Accepted::event(Event::Resumed { node: *node }),
         Command::SetLabels { node, set, remove } => {
-            let before = places(view)?.remove(node).unwrap_or_default().labels;
+            let before = PLACES.get(view, &node.0)?.unwrap_or_default().labels;
             let mut labels = before.clone();
             labels.retain(|name, _| !remove.contains(name));
             labels.extend(set.clone());
@@ -85,7 +91,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             }
         }
         Command::ReportOffer { node, offer } => {
-            let known = places(view)?.remove(node).and_then(|place| place.offer);
+            let known = PLACES.get(view, &node.0)?.and_then(|place| place.offer);
             match known == Some(*offer) {
                 true => Accepted::unchanged(),
                 false => Accepted::event(Event::OfferReported {
@@ -94,6 +100,9 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
                 }),
             }
         }
-        Command::Drain { .. } | Command::Resume { .. } => Accepted::unchanged(),
+        Command::Forget { node } if is_drained || PLACES.contains(view, &node.0)? => {
+            Accepted::event(Event::Forgotten { node: *node })
+        }
+        Command::Drain { .. } | Command::Resume { .. } | Command::Forget { .. } => Accepted::unchanged(),
     })
 }

@@ -17,6 +17,8 @@ pub enum Event {
     },
     /// A node offers this.
     OfferReported { node: NodeId, offer: Offer },
+    /// The rows of a removed node were deleted.
+    Forgotten { node: NodeId },
 }
 
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
@@ -31,6 +33,10 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             DRAINED.put(txn, &node.0, &drained);
         }
         Event::Resumed { node } => DRAINED.delete(txn, &node.0),
+        Event::Forgotten { node } => {
+            DRAINED.delete(txn, &node.0);
+            PLACES.delete(txn, &node.0);
+        }
         Event::Relabelled { node, labels } => {
             let known = PLACES.get(txn, &node.0)?.unwrap_or_default();
             let place = NodeProfile {

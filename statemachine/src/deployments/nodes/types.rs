@@ -1,4 +1,5 @@
 use crate::core::{Actor, Fault, Millis, NodeId, Range, Revision, Table, Tables, View};
+use crate::deployments::agents;
 use crate::keys;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -36,10 +37,17 @@ pub struct Offer {
     pub memory_mib: u32,
 }
 
-/// The profiles of all nodes.
+/// The profiles of all nodes. Those of agents include the labels that they have from their machines or tokens.
 pub fn places(view: &dyn View) -> Result<BTreeMap<NodeId, NodeProfile>, Fault> {
     let rows = PLACES.list(view, &Range::all(), usize::MAX)?;
-    Ok(rows.into_iter().map(|(node, row)| (NodeId(node), row)).collect())
+    let mut places = BTreeMap::from_iter(rows.into_iter().map(|(node, row)| (NodeId(node), row)));
+    for (node, agent) in agents::list(view)? {
+        let labels = &mut places.entry(node).or_default().labels;
+        for (name, value) in agent.labels {
+            labels.entry(name).or_insert(value);
+        }
+    }
+    Ok(places)
 }
 
 /// The nodes that are drained.

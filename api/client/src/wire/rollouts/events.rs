@@ -128,6 +128,22 @@ pub enum RolloutEvent {
         /// When the rollout will be retried; null if no retry is scheduled.
         next_attempt_at: Option<Time>,
     },
+    /// The rollout's node only builds, because the node that will run the app is not a builder.
+    BuildDelegated {
+        /// The app's name.
+        app: String,
+        /// The rollout number, unique within the app.
+        rollout: u64,
+        /// The ID of the builder.
+        node: u64,
+    },
+    /// A delegated build finished, and the rollout waits for the node that will run the app.
+    BuildHandedBack {
+        /// The app's name.
+        app: String,
+        /// The rollout number, unique within the app.
+        rollout: u64,
+    },
     /// A later request superseded the rollout.
     Superseded {
         /// The app's name.

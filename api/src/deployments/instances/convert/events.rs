@@ -117,6 +117,15 @@ impl ConvertFrom<instances::Event> for RolloutEvent {
                 rollout: rollout.0,
                 reason: failure,
             },
+            Logged::Delegated { rollout, builder, .. } => RolloutEvent::BuildDelegated {
+                app,
+                rollout: rollout.0,
+                node: builder.0,
+            },
+            Logged::HandedBack { rollout, .. } => RolloutEvent::BuildHandedBack {
+                app,
+                rollout: rollout.0,
+            },
             Logged::Draining { release, ordinal, .. } => RolloutEvent::Draining {
                 app,
                 release: release.0,

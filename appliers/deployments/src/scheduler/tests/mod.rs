@@ -104,6 +104,8 @@ fn observed() -> Observed {
         contacts: [(NodeId(1), 0), (NodeId(2), 500), (NodeId(3), 5_001)].into(),
         lost_after_ms: 5_000,
         draining_ms: BTreeMap::new(),
+        unresponsive: [].into(),
+        spares_servers: false,
     }
 }
 

@@ -199,6 +199,31 @@ pub enum Event {
         /// The node's capabilities.
         offer: Offer,
     },
+    /// The labels, capabilities and drain state of a removed node were deleted.
+    NodeForgotten {
+        /// The ID of the node.
+        node: u64,
+    },
+    /// A join token for an agent was created.
+    AgentInvited {
+        /// When the token expires.
+        expires_at: Time,
+        /// The serial number of the machine that the token was issued to, if any.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        machine: Option<String>,
+    },
+    /// A join token was used, expired, or was superseded by a newer token for the same machine.
+    AgentTokenEnded {},
+    /// An agent changed.
+    Agent {
+        /// The ID of the node.
+        node: u64,
+        /// What happened: `joined`, `registered`, `lost`, `returned`, `roles_changed`, `inherited` or `removed`.
+        step: String,
+        /// A human-readable description of the new name, address or roles, if they changed.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        detail: Option<String>,
+    },
     /// A job started on a node.
     JobStarted {
         /// The app's name.

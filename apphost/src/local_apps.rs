@@ -1,14 +1,12 @@
 //! Serves the API's requests about the apps on this node, from the runner and the ingress.
 
-use crate::link::assignment::assigned_release;
 use onward_node::{
-    Address, AppCommand, AppFigures, Apps, BoxFuture, CallError, CommandEvent, Commands, Input, Live, Reader,
-    RunningCommand, Stream, Within,
+    Address, AppFigures, Apps, BoxFuture, CallError, CommandEvent, Input, Live, RunningCommand, Stream,
 };
 use onward_runner::Runner;
 use onward_runner_host::pipe::{Ends, pipe};
 use onward_servers_ingress::Ingress;
-use onward_statemachine::NodeId;
+use onward_servers_ingress::reach::Reach;
 use onward_statemachine::deployments::apps::Name;
 use std::collections::BTreeMap;
 use std::io;
@@ -18,27 +16,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const PIECE_BYTES: usize = 64 << 10;
 
-pub(crate) struct LocalCommands {
-    pub(crate) node: NodeId,
-    pub(crate) reader: Arc<dyn Reader>,
-    pub(crate) runner: Arc<Runner>,
-}
-
-impl Commands for LocalCommands {
-    fn start(&self, command: AppCommand) -> BoxFuture<'_, Result<RunningCommand, CallError>> {
-        let release = match command.within {
-            Within::Release(number) => self
-                .reader
-                .read(|view| assigned_release(view, self.node, &command.app, number)),
-            Within::Instance { .. } => None,
-        };
-        Box::pin(async move { self.runner.exec(command, release.as_ref()).await })
-    }
-}
-
 pub(crate) struct LocalApps {
     pub(crate) runner: Arc<Runner>,
     pub(crate) ingress: Ingress,
+    /// The connections of `onward proxy`.
+    pub(crate) proxy: Reach,
     pub(crate) ingress_address: Live<Option<Address>>,
     pub(crate) published: Live<BTreeMap<Name, Vec<SocketAddr>>>,
     pub(crate) port_errors: Live<BTreeMap<(Name, u16), String>>,
@@ -90,7 +72,7 @@ impl Apps for LocalApps {
 
     fn connect(&self, app: Name, port: Option<u16>) -> BoxFuture<'_, Result<RunningCommand, CallError>> {
         Box::pin(async move {
-            let connected = self.ingress.reach().connect_any(&app, port).await;
+            let connected = self.proxy.connect_any(&app, port).await;
             let (stream, counted) = connected
                 .map_err(|error| CallError::Transient(format!("cannot connect to app `{app}`: {error}")))?;
             let (command, ends) = pipe();

@@ -1,23 +1,20 @@
 //! Writes the request logs of the ingress.
 
-use onward_node::Reader;
 use onward_runner::request_log;
 use onward_runner_host::logs::{MARK_INTERVAL, append, mark};
-use onward_servers_ingress::{Ingress, deployments_changed};
-use onward_statemachine::deployments::{self, apps};
+use onward_servers_ingress::Ingress;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Appends and timestamps the lines for as long as it is polled.
-pub(crate) async fn write(reader: &dyn Reader, ingress: &Ingress, directory: &Path) {
+pub(crate) async fn write(ingress: &Ingress, directory: &Path) {
+    let routes = ingress.reach().routes();
     let mut lengths: BTreeMap<PathBuf, u64> = BTreeMap::new();
     loop {
-        let stamp = reader.stamp().applied;
-        let (seen, declared) = reader.read(|view| {
-            let declared = apps::list(view, None, usize::MAX)?.items.into_iter();
-            let declared: BTreeMap<_, _> = declared.map(|(app, row)| (app, row.spec.log_requests)).collect();
-            Ok((deployments::changed(view)?, declared))
-        });
+        let seen = routes.revision();
+        let exposures = routes.exposures().into_iter();
+        let declared = BTreeMap::from_iter(exposures.map(|(app, it)| (app, it.log_requests)));
         ingress.traffic().keep(&declared);
         let logged = declared.iter().filter(|(_, is_logged)| **is_logged);
         let logs = logged.map(|(app, _)| request_log(directory, app));
@@ -25,7 +22,7 @@ pub(crate) async fn write(reader: &dyn Reader, ingress: &Ingress, directory: &Pa
         lengths = logs
             .map(|log| (log.clone(), lengths.get(&log).copied().unwrap_or(0)))
             .collect();
-        let mut changed = std::pin::pin!(deployments_changed(reader, stamp, Some(seen)));
+        let mut changed = routes.changed(seen);
         let mut is_over = false;
         while !is_over {
             is_over = tokio::select! {

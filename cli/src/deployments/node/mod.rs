@@ -1,7 +1,9 @@
 //! `onward node`: nodes as hosts of apps.
 
+mod agent;
+
 use crate::shell::{
-    Cell, Failure, LabelChange, Result, Session, Table, changes_of, commands, exact, examples, joined,
+    Cell, Failure, LabelChange, Result, Session, Table, Tone, changes_of, commands, exact, examples, joined,
     label_change,
 };
 use clap::Args;
@@ -18,6 +20,15 @@ commands! {
         /// List nodes and the apps running on them
         #[command(visible_alias = "ls", after_help = examples!["node list"])]
         List(()) => list,
+        /// Create a one-time token with which a machine joins as an agent
+        #[command(after_help = examples!["node invite --builder", "node invite --name edge-1 --ingress --label zone=dmz", "node invite --replaces worker-3"])]
+        Invite(agent::Invite) => agent::invite,
+        /// Change whether an agent builds apps and serves the ingress
+        #[command(after_help = examples!["node set worker-3 --builder true", "node set 1004 --ingress false"])]
+        Set(agent::Set) => agent::set,
+        /// Remove an agent and revoke its key immediately; drain it first to move its apps without downtime
+        #[command(visible_alias = "rm", after_help = examples!["node remove worker-3", "node remove 1004 --yes"])]
+        Remove(agent::Remove) => agent::remove,
         /// Drain a node for maintenance: move its apps to other nodes and place none on it until `node resume`
         #[command(after_help = examples!["node drain 3", "node drain 3 --wait 0"])]
         Drain(Drain) => drain,
@@ -33,8 +44,8 @@ commands! {
 /// Arguments of `node drain`.
 #[derive(Debug, Args)]
 pub struct Drain {
-    /// The node ID
-    node: u64,
+    /// The node ID, or the name of an agent
+    node: String,
     /// How long to wait for all apps to leave the node, in seconds; the command fails if any remain. With 0, it
     /// fails only if an app has persistent data on the node
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
@@ -44,22 +55,43 @@ pub struct Drain {
 /// Arguments of `node resume`.
 #[derive(Debug, Args)]
 pub struct Resume {
-    /// The node ID
-    node: u64,
+    /// The node ID, or the name of an agent
+    node: String,
 }
 
 /// Arguments of `node label`.
 #[derive(Debug, Args)]
 pub struct Label {
-    /// The node ID
-    node: u64,
+    /// The node ID, or the name of an agent
+    node: String,
     /// KEY=VALUE to set a label, KEY- to remove it
     #[arg(required = true, value_name = "CHANGE", value_parser = label_change)]
     changes: Vec<LabelChange>,
 }
 
+/// The ID of a node. A number needs no lookup, so it also works for a node that has not joined yet.
+async fn resolve(session: &Session<'_>, node: &str) -> Result<u64> {
+    if let Ok(id) = node.parse() {
+        return Ok(id);
+    }
+    let nodes = session.client.node_list().await?.value.nodes;
+    let named = nodes
+        .iter()
+        .filter(|it| it.agent.as_ref().is_some_and(|agent| agent.name == node));
+    match Vec::from_iter(named.map(|it| it.node))[..] {
+        [id] => Ok(id),
+        [] => Err(Failure::Refused(format!(
+            "no agent is named `{node}`; see `onward node list`"
+        ))),
+        ref ids => Err(Failure::Refused(format!(
+            "several agents are named `{node}`; use one of the IDs {ids:?}"
+        ))),
+    }
+}
+
 async fn label(session: &mut Session<'_>, Label { node, changes }: Label) -> Result {
     let (set, remove) = changes_of(changes)?;
+    let node = resolve(session, &node).await?;
     let done = session.client.node_label(node, &Labels { set, remove }).await?;
     session.output.done(&done, |done| {
         format!("node {node} labeled at revision {}", done.revision)
@@ -83,10 +115,22 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
 }
 
 fn table(nodes: &Nodes) -> Table {
-    let mut table = Table::new(&["NODE", "APPS", "LABELS", "RUNS", "MEMORY", "DRAINED"], &["BY"]);
+    let mut table = Table::new(
+        &[
+            "NODE", "NAME", "KIND", "STATE", "APPS", "LABELS", "RUNS", "MEMORY", "DRAINED",
+        ],
+        &["BY", "ADDRESS", "VERSION"],
+    );
     for node in &nodes.nodes {
+        let agent = node.agent.as_ref();
         table.push(vec![
             Cell::from(node.node),
+            Cell::maybe(agent.map(|agent| &agent.name)),
+            Cell::from(agent.map_or("server".to_owned(), agent::kind)),
+            match agent {
+                Some(agent) if agent.lost_since.is_some() => Cell::toned(&agent.state, Tone::Bad),
+                agent => Cell::maybe(agent.map(|agent| &agent.state)),
+            },
             Cell::from(node.apps.join(", ")),
             Cell::from(joined(&node.labels)),
             Cell::maybe(node.offer.map(|offer| match (offer.processes, offer.containers) {
@@ -101,12 +145,15 @@ fn table(nodes: &Nodes) -> Table {
             ),
             Cell::maybe(node.drained_since.map(exact)),
             Cell::maybe(node.drained_by.as_ref()),
+            Cell::maybe(agent.and_then(|agent| agent.address.as_ref())),
+            Cell::maybe(agent.and_then(|agent| agent.version.as_ref())),
         ]);
     }
     table
 }
 
 async fn drain(session: &mut Session<'_>, Drain { node, wait }: Drain) -> Result {
+    let node = resolve(session, &node).await?;
     let done = session.client.node_drain(node).await?;
     let give_up = Instant::now() + Duration::from_secs(wait);
     let (moving, pinned) = loop {
@@ -121,9 +168,10 @@ async fn drain(session: &mut Session<'_>, Drain { node, wait }: Drain) -> Result
     if is_empty
         && let Ok(cluster) = session.client.cluster().await
         && cluster.value.members.iter().all(|member| member.id != node)
+        && agent::find(session, node).await.is_err()
     {
         session.output.message(&format!(
-            "warning: node {node} is not a member of the cluster; check the ID with `onward node list`"
+            "warning: node {node} is neither a server nor an agent; check the ID with `onward node list`"
         ));
     }
     session.output.done(&done, |done| {
@@ -176,6 +224,7 @@ async fn apps_on(session: &Session<'_>, node: u64) -> Result<(Vec<String>, Vec<S
 }
 
 async fn resume(session: &mut Session<'_>, Resume { node }: Resume) -> Result {
+    let node = resolve(session, &node).await?;
     let done = session.client.node_resume(node).await?;
     session.output.done(&done, |done| {
         format!("node {node}: resumed at revision {}", done.revision)

@@ -25,7 +25,9 @@ const PIDS_MAX: u32 = 4096;
 const LANGUAGES: [&str; 7] = ["python", "node", "go", "rust", "ruby", "php", "composer"];
 /// The default of [`Apps::lost_after_s`].
 const LOST_AFTER_S: u64 = 15;
-/// The allowed range of that setting: below it, a machine that is busy for a moment would count as lost.
+/// The default of [`Apps::lost_agents_max_percent`].
+const LOST_AGENTS_MAX_PERCENT: u32 = 33;
+/// The allowed range of [`Apps::lost_after_s`]: below it, a machine that is busy for a moment would count as lost.
 const LOST_AFTER_S_RANGE: RangeInclusive<u64> = 3..=86_400;
 
 /// The ingress, and the processes that it leads to.
@@ -92,6 +94,12 @@ pub struct Apps {
     /// The time that a node may be out of contact before other nodes run its apps, in seconds; the same on each node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost_after_s: Option<u64>,
+    /// The share of the agents that may become unreachable together and still have their apps replaced.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost_agents_max_percent: Option<u32>,
+    /// Whether servers run apps on a site that has agents.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run_on_servers: Option<bool>,
     /// How many builds of each app a node keeps, beside those that run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub builds_kept: Option<u32>,
@@ -167,8 +175,38 @@ pub struct Config {
     pub address: IpAddr,
     /// The DNS zone of the cluster.
     pub zone: String,
-    /// The program that guards apps which never run twice, with [`GUARD`](crate::GUARD) as its first argument.
+    /// The program that guards apps which never run twice, with [`GUARD`](onward_runner::GUARD) as its first argument.
     pub guard: Option<PathBuf>,
+}
+
+/// The settings that a server passes on to its agents. Those that concern only the server's machine are unset.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedSettings {
+    pub ingress: Ingress,
+    pub git: Git,
+    pub apps: Apps,
+    pub zone: String,
+}
+
+impl Config {
+    pub fn shared(&self) -> SharedSettings {
+        let mut shared = SharedSettings {
+            ingress: self.ingress.clone(),
+            git: self.git.clone(),
+            apps: self.apps.clone(),
+            zone: self.zone.clone(),
+        };
+        shared.ingress.listen = Ingress::default().listen;
+        shared.ingress.listen_tls = Ingress::default().listen_tls;
+        shared.ingress.instance_address = None;
+        shared.git.credentials_file = None;
+        shared.apps.data_dir = None;
+        shared.apps.user = None;
+        shared.apps.driver = None;
+        shared.apps.docker_host = None;
+        shared.apps.hooks_dir = None;
+        shared
+    }
 }
 
 impl Flags {
@@ -205,8 +243,12 @@ impl Apps {
         *self == Apps::default()
     }
 
+    pub fn lost_agents_max_percent(&self) -> u32 {
+        self.lost_agents_max_percent.unwrap_or(LOST_AGENTS_MAX_PERCENT)
+    }
+
     /// The path of a hook.
-    pub(crate) fn hook(&self, name: &str) -> PathBuf {
+    pub fn hook(&self, name: &str) -> PathBuf {
         self.hooks_dir
             .as_deref()
             .unwrap_or(Path::new(HOOKS_DIR))
@@ -214,6 +256,9 @@ impl Apps {
     }
 
     fn check(&self) -> Result<(), String> {
+        if self.lost_agents_max_percent() > 100 {
+            return Err("apps.lost_agents_max_percent: must be between 0 and 100".to_owned());
+        }
         if self
             .hooks_dir
             .as_ref()
@@ -347,7 +392,7 @@ impl Config {
     }
 
     /// How long a node may be silent until it is given up.
-    pub(crate) fn lost_after(&self) -> Duration {
+    pub fn lost_after(&self) -> Duration {
         Duration::from_secs(self.apps.lost_after_s.unwrap_or(LOST_AFTER_S))
     }
 
@@ -357,14 +402,14 @@ impl Config {
     }
 
     /// The domain below which every app is reachable.
-    pub(crate) fn domain(&self) -> String {
+    pub fn domain(&self) -> String {
         let domain = self.ingress.domain.clone();
         domain.unwrap_or_else(|| format!("apps.{}", self.zone))
     }
 
     /// The directory of the apps' persistent folders. It lies outside of the node's own directory, which has to be
     /// emptied when the machine joins anew.
-    pub(crate) fn apps_data_dir(&self) -> PathBuf {
+    pub fn apps_data_dir(&self) -> PathBuf {
         let beside = || {
             let dir = std::path::absolute(&self.data_dir).unwrap_or_else(|_| self.data_dir.clone());
             let mut name = dir.file_name().unwrap_or_default().to_owned();
@@ -398,7 +443,7 @@ fn port_ranges(text: &str) -> Option<Vec<RangeInclusive<u16>>> {
 /// The folder with all that deployments keep, in the directory of a node.
 pub const FOLDER: &str = "apps";
 
-pub(crate) fn folder(data_dir: &Path) -> PathBuf {
+pub fn folder(data_dir: &Path) -> PathBuf {
     data_dir.join(FOLDER)
 }
 

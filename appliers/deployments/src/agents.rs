@@ -1,0 +1,244 @@
+//! Records which agents are lost. Heartbeats stay in the leader's memory, and only changes of status are logged.
+
+use crate::config::Apps;
+use crate::scheduler::LostAfter;
+use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::{Agents, Live};
+use onward_statemachine::deployments::agents::{self, Agent};
+use onward_statemachine::deployments::{self, nodes};
+use onward_statemachine::mutant::{self, Mutant};
+use onward_statemachine::{Command, NodeId, Revision};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Fewer unreachable agents than this are always replaced, so that a small site still fails over.
+const OUTAGE_MIN: usize = 3;
+/// The maximum number of changes in one log entry.
+const BATCH_MAX: usize = 100;
+
+pub(crate) struct AgentLiveness {
+    /// `None` on a server without keys, which has no agents.
+    connections: Option<Arc<dyn Agents>>,
+    lost_after: LostAfter,
+    config: Live<Apps>,
+    unresponsive: Live<BTreeSet<NodeId>>,
+    rows: Option<Rows>,
+    /// The last heartbeat of each agent. A new leader starts the timers of the agents that are not lost.
+    heard: BTreeMap<NodeId, Instant>,
+    /// When an outage was last observed.
+    outage_at: Option<Instant>,
+}
+
+struct Rows {
+    revision: Revision,
+    agents: BTreeMap<NodeId, Agent>,
+    drained: BTreeSet<NodeId>,
+}
+
+/// One agent that has connected at least once.
+#[derive(Debug, Clone, Copy)]
+struct Contact {
+    node: NodeId,
+    is_lost: bool,
+    is_drained: bool,
+    silence: Duration,
+}
+
+/// The number of agents that have become unreachable together, and of all that were in service, if they are too many.
+///
+/// They are counted at half the timeout, because their last heartbeats differ and the first must not be lost before the last is
+/// noticed. Drained agents do not count, since they are expected to go down.
+fn outage(contacts: &[Contact], lost_after: Duration, max_percent: u32) -> Option<(usize, usize)> {
+    let in_service = contacts.iter().filter(|it| !it.is_lost && !it.is_drained);
+    let total = in_service.clone().count();
+    let silent = in_service.filter(|it| it.silence > lost_after / 2).count();
+    (silent >= OUTAGE_MIN && silent * 100 / total > max_percent as usize).then_some((silent, total))
+}
+
+fn changes(contacts: &[Contact], lost_after: Duration, is_held: bool) -> Vec<agents::Command> {
+    let is_due = |it: &&Contact| {
+        if it.is_lost {
+            it.silence < lost_after / 3 && !mutant::on(Mutant::AgentStaysLost)
+        } else {
+            it.silence > lost_after && !is_held
+        }
+    };
+    let command = |it: &Contact| agents::Command::SetLost {
+        node: it.node,
+        is_lost: !it.is_lost,
+    };
+    contacts.iter().filter(is_due).map(command).collect()
+}
+
+impl AgentLiveness {
+    pub(crate) fn new(
+        connections: Option<Arc<dyn Agents>>,
+        lost_after: LostAfter,
+        config: Live<Apps>,
+    ) -> Self {
+        AgentLiveness {
+            connections,
+            lost_after,
+            config,
+            unresponsive: Live::default(),
+            rows: None,
+            heard: BTreeMap::new(),
+            outage_at: None,
+        }
+    }
+
+    /// The agents that have missed several heartbeats, while this server is the leader.
+    pub(crate) fn unresponsive(&self) -> Live<BTreeSet<NodeId>> {
+        self.unresponsive.clone()
+    }
+
+    async fn observe(&mut self, pass: &Pass) -> Vec<Contact> {
+        let rows = pass.read(|view| {
+            let revision = deployments::changed(view)?;
+            Ok(match self.rows.take() {
+                Some(rows) if rows.revision == revision => rows,
+                _ => Rows {
+                    revision,
+                    agents: agents::list(view)?,
+                    drained: nodes::drained(view)?.into_keys().collect(),
+                },
+            })
+        });
+        let rows = self.rows.insert(rows);
+        self.heard.retain(|node, _| rows.agents.contains_key(node));
+        let Some(connections) = self.connections.as_ref().filter(|_| !rows.agents.is_empty()) else {
+            return Vec::new();
+        };
+        // Taken before the poll, so that a pause of this server does not count against the agents.
+        let now = Instant::now();
+        for (node, silence) in connections.poll_heartbeats().await {
+            let at = now.checked_sub(silence).unwrap_or(now);
+            let heard = self.heard.entry(node).or_insert(at);
+            *heard = at.max(*heard);
+        }
+        let registered = rows
+            .agents
+            .iter()
+            .filter(|(_, agent)| agent.registration.is_some());
+        let contacts = registered.map(|(&node, agent)| {
+            let is_lost = agent.lost_since.is_some();
+            let silence = if is_lost {
+                self.heard.get(&node).map_or(Duration::MAX, |at| now - *at)
+            } else {
+                (now - *self.heard.entry(node).or_insert(now)).min(pass.led_for.unwrap_or_default())
+            };
+            Contact {
+                node,
+                is_lost,
+                is_drained: rows.drained.contains(&node),
+                silence,
+            }
+        });
+        contacts.collect()
+    }
+}
+
+impl Applier for AgentLiveness {
+    const NAME: &'static str = "agent heartbeats";
+    const ACTOR: &'static str = "applier:agents@{node}";
+    const SCOPE: Scope = Scope::Leader;
+    const INTERVAL: Duration = Duration::from_millis(500);
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        let contacts = self.observe(pass).await;
+        let lost_after = self.lost_after.get();
+        let max_percent = self.config.get().lost_agents_max_percent();
+        let unresponsive = contacts
+            .iter()
+            .filter(|it| !it.is_lost && it.silence > lost_after / 3);
+        self.unresponsive.set(unresponsive.map(|it| it.node).collect());
+
+        let outage = outage(&contacts, lost_after, max_percent);
+        if outage.is_some() {
+            self.outage_at = Some(Instant::now());
+        }
+        let alarm = outage.map(|(silent, total)| {
+            format!(
+                "{silent} of {total} agents became unreachable together, so their apps are not being replaced. Check the network and the power supply. If the machines are gone, run `onward node remove` for each, or raise `apps.lost_agents_max_percent` (now {max_percent})"
+            )
+        });
+        pass.set_alarms("agents", alarm.into_iter());
+
+        // Agents reconnect one after another when an outage ends, so the last ones get the full timeout.
+        let is_held = self.outage_at.is_some_and(|at| at.elapsed() < lost_after);
+        for batch in changes(&contacts, lost_after, is_held).chunks(BATCH_MAX) {
+            tracing::info!(changes = ?batch, "agents were lost or have returned");
+            pass.propose(Command::Batch(
+                batch.iter().cloned().map(Command::Agents).collect(),
+            ))
+            .await?;
+        }
+        Ok(Next::new(match contacts.len() {
+            0 => "waiting for agents".to_owned(),
+            count => format!("monitoring {count} agents"),
+        }))
+    }
+
+    fn step_down(&mut self) {
+        self.heard.clear();
+        self.outage_at = None;
+        self.unresponsive.set(BTreeSet::new());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LOST_AFTER: Duration = Duration::from_secs(15);
+
+    /// One agent for each letter: responsive, silent for 8 s, silent for 16 s, the same but drained, lost, and back after a loss.
+    fn contacts(letters: &str) -> Vec<Contact> {
+        let contact = |(letter, id)| Contact {
+            node: NodeId(id),
+            is_lost: matches!(letter, 'l' | 'b'),
+            is_drained: letter == 'd',
+            silence: Duration::from_secs(match letter {
+                '.' | 'b' => 1,
+                's' => 8,
+                _ => 16,
+            }),
+        };
+        letters.chars().zip(1..).map(contact).collect()
+    }
+
+    #[test]
+    fn an_outage_is_more_than_a_third_and_at_least_three() {
+        for (letters, max_percent, expected) in [
+            ("xx", 33, None),
+            ("xxx", 33, Some((3, 3))),
+            ("xxx......", 33, None),
+            ("xss.....", 33, Some((3, 8))),
+            ("xxx", 100, None),
+            ("lllx.", 33, None),
+            ("dddx.", 33, None),
+            ("", 0, None),
+        ] {
+            assert_eq!(
+                outage(&contacts(letters), LOST_AFTER, max_percent),
+                expected,
+                "{letters}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_changes_are_logged_and_an_outage_loses_nobody() {
+        let set = |node, is_lost| agents::Command::SetLost {
+            node: NodeId(node),
+            is_lost,
+        };
+        assert_eq!(
+            changes(&contacts(".sxlb"), LOST_AFTER, false),
+            [set(3, true), set(5, false)]
+        );
+        assert_eq!(changes(&contacts(".sxlb"), LOST_AFTER, true), [set(5, false)]);
+    }
+}

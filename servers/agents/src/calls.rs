@@ -1,0 +1,349 @@
+//! Serves the requests of one agent.
+
+use crate::accept::Acceptor;
+use crate::permissions::{Permissions, restrict};
+use crate::session::Session;
+use bytes::BytesMut;
+use onward_access::Leaf;
+use onward_agent_protocol::frame::{self, AGENT_BYTES_MAX};
+use onward_agent_protocol::tls::Fingerprint;
+use onward_agent_protocol::{LoginKind, Request, State, Update};
+use onward_node::{CallError, Stream, Unsealed, UploadHeader};
+use onward_runner::{Link, Receipt, Report};
+use onward_runner_builds::registry_url;
+use onward_runner_git::{Login, MirrorContents};
+use onward_statemachine::Revision;
+use onward_statemachine::deployments::apps::{Name, Source, pushed_to};
+use onward_statemachine::files::Digest;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+const CHUNK_BYTES: usize = 256 << 10;
+/// How much of an agent's description of a reader of secrets is recorded.
+const READER_CHARS_MAX: usize = 100;
+
+pub(crate) struct Calls {
+    pub(crate) acceptor: Arc<Acceptor>,
+    pub(crate) session: Arc<Session>,
+    pub(crate) link: Arc<dyn Link>,
+    pub(crate) key: Fingerprint,
+    pub(crate) store: Option<Uuid>,
+}
+
+async fn respond<T: Serialize + Sync>(stream: &mut Stream, result: Result<T, CallError>) -> io::Result<()> {
+    frame::send(stream, &result).await
+}
+
+impl Calls {
+    /// The agent's state; `None` once its key is revoked.
+    pub(crate) fn state(&self) -> Option<State> {
+        // The assignment is read first, so that the rest is at least as new.
+        let assignment = restrict(&self.link.assignment(), self.store);
+        let directory = self.acceptor.directory();
+        let agent = directory
+            .agents
+            .get(&self.session.node)
+            .filter(|agent| agent.key == self.key)?;
+        let routes = if agent.roles.ingress {
+            &directory.routes
+        } else {
+            &directory.private_routes
+        };
+        Some(State {
+            assignment: Arc::new(assignment),
+            roles: agent.roles,
+            routes: Arc::clone(routes),
+            peers: Arc::clone(&directory.peers),
+            site: self.acceptor.site.get(),
+        })
+    }
+
+    fn permissions(&self) -> Permissions {
+        Permissions {
+            assignment: restrict(&self.link.assignment(), self.store),
+            one_off: self.session.granted_releases(),
+        }
+    }
+
+    /// Confirms with the leader that the agent is still entitled to what this server's replica shows.
+    async fn confirmed_permissions(&self) -> Result<Permissions, CallError> {
+        self.confirm().await?;
+        Ok(self.permissions())
+    }
+
+    async fn confirm(&self) -> Result<Revision, CallError> {
+        let revision = self.link.confirmed_assignment().await?.revision;
+        self.require(self.is_enrolled(), "anything")?;
+        Ok(revision)
+    }
+
+    pub(crate) fn is_enrolled(&self) -> bool {
+        let directory = self.acceptor.directory();
+        directory
+            .agents
+            .get(&self.session.node)
+            .is_some_and(|agent| agent.key == self.key)
+    }
+
+    /// The error is transient, because the agent usually acts on an assignment that has just changed.
+    fn require(&self, is_allowed: bool, what: impl std::fmt::Display) -> Result<(), CallError> {
+        if is_allowed {
+            return Ok(());
+        }
+        let node = self.session.node;
+        Err(CallError::Transient(format!(
+            "agent {node} may not access {what}: none of its current work requires it"
+        )))
+    }
+
+    fn reader(&self, reader: &str) -> String {
+        let reader = String::from_iter(reader.chars().take(READER_CHARS_MAX));
+        format!("{reader} on agent {}", self.session.node)
+    }
+
+    pub(crate) async fn serve(&self, mut stream: Stream) -> io::Result<()> {
+        let stream = &mut stream;
+        let request = frame::receive(stream, AGENT_BYTES_MAX).await?;
+        if !self.is_enrolled() {
+            self.session.closed.cancel();
+            return Ok(());
+        }
+        let link = &self.link;
+        match request {
+            Request::Watch => self.watch(stream).await,
+            Request::Heartbeat => {
+                self.session.heard.set(Instant::now());
+                respond(stream, Ok(link.now())).await
+            }
+            Request::Confirm => respond(stream, self.confirm().await).await,
+            Request::Report(report) => respond(stream, self.report(report).await).await,
+            Request::Secrets { names, reader } => respond(stream, self.secrets(names, &reader).await).await,
+            Request::AddonVariables { app, host, reader } => {
+                respond(stream, self.addon_variables(app, host, &reader).await).await
+            }
+            Request::InstanceRecords(ids) => respond(stream, link.instance_records(ids).await).await,
+            Request::Retention { builds_kept } => respond(stream, link.retention(builds_kept).await).await,
+            Request::Archive { app, file, reference } => {
+                respond(stream, self.archive(app, file, reference).await).await
+            }
+            Request::BackupQuota { app, app_quota } => {
+                respond(stream, link.backup_quota(app, app_quota).await).await
+            }
+            Request::Repository(app) => respond(stream, self.repository(&app)).await,
+            Request::Login { kind, url } => respond(stream, self.login(kind, &url).await).await,
+            Request::Download(digest) => self.download(digest, stream).await,
+            Request::Upload { size } => {
+                let uploaded = self.upload(size, stream).await;
+                respond(stream, uploaded).await
+            }
+            Request::Keep { digest, size } => respond(stream, self.keep(digest, size).await).await,
+            Request::Certificate { host } => respond(stream, self.certificate(&host).await).await,
+            Request::Challenge { host } => {
+                respond(stream, Ok(self.acceptor.certificates.challenge(&host).await)).await
+            }
+        }
+    }
+
+    async fn watch(&self, stream: &mut Stream) -> io::Result<()> {
+        let mut changes = self.acceptor.changes.subscribe();
+        let mut sent = State::default();
+        while let Some(state) = self.state() {
+            if state != sent {
+                frame::send(stream, &Update::between(&sent, &state)).await?;
+                sent = state;
+            }
+            changes.changed().await.map_err(io::Error::other)?;
+        }
+        self.session.closed.cancel();
+        Ok(())
+    }
+
+    async fn report(&self, report: Report) -> Result<(Receipt, Revision), CallError> {
+        let receipt = if self.permissions().may_report(&report) {
+            if let Report::ArchiveUsed { digest, .. } | Report::BackupTaken { digest, .. } = report {
+                self.require(self.session.has_file(digest), format_args!("file {digest}"))?;
+            }
+            self.link.report(report).await?
+        } else {
+            Receipt::Refused(format!(
+                "the report does not concern the current work of agent {}",
+                self.session.node
+            ))
+        };
+        Ok((receipt, self.link.assignment().revision))
+    }
+
+    async fn secrets(
+        &self,
+        names: Vec<String>,
+        reader: &str,
+    ) -> Result<BTreeMap<String, Unsealed>, CallError> {
+        let permissions = self.confirmed_permissions().await?;
+        let mut allowed = permissions.secrets();
+        for source in permissions.sources() {
+            if let Source::Repository { url, .. } = source {
+                allowed.extend(self.acceptor.deployments.host.git.ssh_secret(url));
+            }
+        }
+        for name in &names {
+            self.require(
+                allowed.contains(name),
+                format_args!("secret `{}`", name.escape_debug()),
+            )?;
+        }
+        self.link.secrets(names, self.reader(reader)).await
+    }
+
+    async fn addon_variables(
+        &self,
+        app: Name,
+        host: Option<String>,
+        reader: &str,
+    ) -> Result<BTreeMap<String, String>, CallError> {
+        let permissions = self.confirmed_permissions().await?;
+        self.require(permissions.runs(&app), format_args!("the add-ons of app `{app}`"))?;
+        self.link.addon_variables(app, host, self.reader(reader)).await
+    }
+
+    async fn archive(
+        &self,
+        app: Name,
+        file: String,
+        reference: String,
+    ) -> Result<Option<(Digest, u64)>, CallError> {
+        self.require(
+            self.permissions().builds_archive(&app, &file),
+            format_args!("the source of app `{app}`"),
+        )?;
+        let found = self.link.archive(app, file, reference).await?;
+        self.session.grant_files(found.map(|(digest, _)| digest));
+        Ok(found)
+    }
+
+    fn repository(&self, app: &Name) -> Result<MirrorContents, CallError> {
+        let is_source = |source: &&Source| matches!(source, Source::Repository { url, .. } if pushed_to(url).as_ref() == Some(app));
+        self.require(
+            self.permissions().sources().iter().any(is_source),
+            format_args!("the repository of app `{app}`"),
+        )?;
+        let contents = self
+            .acceptor
+            .context
+            .reader
+            .read(|view| MirrorContents::read(view, app));
+        self.session
+            .grant_files(contents.repository.packs.iter().copied());
+        Ok(contents)
+    }
+
+    /// A builder gets only a login that also applies to the source of a current build, which covers submodules next to it. A
+    /// Dockerfile may name a base image in any registry, so a build from source may use any registry login.
+    async fn login(&self, kind: LoginKind, url: &str) -> Result<Option<Login>, CallError> {
+        let host = &self.acceptor.deployments.host;
+        let find = async |url: &str| {
+            let found = match (kind, Option::clone(&host.registry_logins.get())) {
+                (LoginKind::Git, _) => host.git.login(url).await,
+                (LoginKind::Registry, Some(logins)) => logins.find(url).await,
+                (LoginKind::Registry, None) => Ok(None),
+            };
+            found.map_err(CallError::transient)
+        };
+        let permissions = self.confirmed_permissions().await?;
+        let sources = permissions.sources();
+        self.require(!sources.is_empty(), "logins")?;
+        let Some(login) = find(url).await? else {
+            return Ok(None);
+        };
+        for source in sources {
+            let applies = match (kind, source) {
+                (LoginKind::Git, Source::Repository { url: own, .. }) => {
+                    own == url || find(own).await?.as_ref() == Some(&login)
+                }
+                (LoginKind::Git, _) => false,
+                (LoginKind::Registry, Source::Image { name, .. }) => url == registry_url(name),
+                (LoginKind::Registry, _) => true,
+            };
+            if applies {
+                return Ok(Some(login));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn download(&self, digest: Digest, stream: &mut Stream) -> io::Result<()> {
+        let opened = async {
+            let is_allowed = self.session.has_file(digest) || self.permissions().restores(digest);
+            self.require(is_allowed, format_args!("file {digest}"))?;
+            let path = self
+                .acceptor
+                .files
+                .path(digest)
+                .await
+                .map_err(CallError::transient)?;
+            tokio::fs::File::open(path).await.map_err(CallError::transient)
+        };
+        let file = match opened.await {
+            Ok(file) => file,
+            Err(error) => return respond::<u64>(stream, Err(error)).await,
+        };
+        respond(stream, Ok(file.metadata().await?.len())).await?;
+        tokio::io::copy_buf(
+            &mut tokio::io::BufReader::with_capacity(CHUNK_BYTES, file),
+            stream,
+        )
+        .await?;
+        stream.shutdown().await
+    }
+
+    async fn upload(&self, size: u64, stream: &mut Stream) -> Result<(Digest, u64), CallError> {
+        self.require(self.permissions().takes_backup(), "the file store")?;
+        let header = UploadHeader {
+            size: Some(size),
+            ..UploadHeader::default()
+        };
+        let mut upload = self
+            .acceptor
+            .files
+            .receive(header)
+            .await
+            .map_err(CallError::transient)?;
+        respond(stream, Ok(())).await.map_err(CallError::transient)?;
+        let mut body = stream.take(size);
+        loop {
+            let mut chunk = BytesMut::with_capacity(CHUNK_BYTES);
+            if body.read_buf(&mut chunk).await.map_err(CallError::transient)? == 0 {
+                break;
+            }
+            upload.write(chunk.freeze()).await.map_err(CallError::transient)?;
+        }
+        let (digest, size) = upload.finish().await.map_err(CallError::transient)?;
+        self.session.grant_files([digest]);
+        Ok((digest, size))
+    }
+
+    async fn keep(&self, digest: Digest, size: u64) -> Result<(), CallError> {
+        self.require(self.session.has_file(digest), format_args!("file {digest}"))?;
+        self.acceptor
+            .files
+            .keep(digest, size)
+            .await
+            .map_err(CallError::transient)
+    }
+
+    async fn certificate(&self, host: &str) -> Result<Option<Leaf>, CallError> {
+        let domain = self.acceptor.deployments.config().get().domain();
+        let is_served = self.state().is_some_and(|state| state.serves(host, &domain));
+        self.require(
+            is_served,
+            format_args!("the certificate for `{}`", host.escape_debug()),
+        )?;
+        // Clients trust the cluster's CA for the API too.
+        let may_sign = !self.acceptor.is_api_name(host);
+        Ok(self.acceptor.certificates.export(host, may_sign).await)
+    }
+}

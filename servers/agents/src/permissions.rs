@@ -1,0 +1,177 @@
+//! What an agent may read and report, as pure functions of its assignment.
+
+use onward_runner::{AssignedApp, AssignedRelease, Assignment, DataLocation, DataTask, Report};
+use onward_statemachine::deployments::apps::{Env, EnvValue, Name, Source, Spec};
+use onward_statemachine::deployments::instances::Kind;
+use onward_statemachine::files::Digest;
+use std::collections::BTreeSet;
+use uuid::Uuid;
+
+/// Hides the data directories that an agent may not claim. A claim pins an app to the agent, and so gives it the app's secrets.
+/// `store` is the ID of the agent's directory for app data.
+pub(crate) fn restrict(assignment: &Assignment, store: Option<Uuid>) -> Assignment {
+    let mut restricted = assignment.clone();
+    for (name, entry) in &mut restricted.catalog {
+        let may_claim = match &entry.data {
+            DataLocation::Nowhere => assignment.apps.get(name).is_some_and(runs_here),
+            DataLocation::Lost(data) => Some(data.store) == store,
+            DataLocation::Here(_) | DataLocation::OtherNode => true,
+        };
+        if !may_claim {
+            entry.data = DataLocation::OtherNode;
+        }
+    }
+    restricted
+}
+
+/// Whether the agent runs the app, rather than only building it.
+fn runs_here(app: &AssignedApp) -> bool {
+    !app.instances.is_empty()
+        || !app.jobs.is_empty()
+        || app.data_task.is_some()
+        || app.step.as_ref().is_some_and(|step| !step.is_delegated)
+}
+
+/// The spec that the app's step deploys, until it has a release.
+fn deployed(app: &AssignedApp) -> Option<&Spec> {
+    match &app.step.as_ref()?.rollout.kind {
+        Kind::Deploy { spec, .. } => spec.as_deref(),
+        _ => None,
+    }
+}
+
+fn secrets_in(env: &Env) -> impl Iterator<Item = String> {
+    env.values().filter_map(EnvValue::secret).map(str::to_owned)
+}
+
+/// The permissions of one agent.
+pub(crate) struct Permissions {
+    /// The result of [`restrict`].
+    pub(crate) assignment: Assignment,
+    /// The releases in which it was told to run one-off commands.
+    pub(crate) one_off: Vec<(Name, AssignedRelease)>,
+}
+
+impl Permissions {
+    /// Whether the agent runs the app, or a command in it.
+    pub(crate) fn runs(&self, name: &Name) -> bool {
+        self.assignment.apps.get(name).is_some_and(runs_here)
+            || self.one_off.iter().any(|(app, _)| app == name)
+    }
+
+    /// The specs that the agent may be building now, each with its app.
+    fn builds(&self) -> Vec<(&Name, &Spec)> {
+        if self.assignment.never_builds {
+            return Vec::new();
+        }
+        let mut specs = Vec::from_iter(self.one_off.iter().map(|(name, it)| (name, &it.release.spec)));
+        for (name, app) in &self.assignment.apps {
+            let of_step = app.step.as_ref().and_then(|step| step.rollout.release);
+            let releases = of_step
+                .into_iter()
+                .chain(app.jobs.values().map(|run| run.release));
+            let released = releases.filter_map(|number| Some(&app.release(number)?.spec));
+            specs.extend(released.chain(deployed(app)).map(|spec| (name, spec)));
+        }
+        specs
+    }
+
+    /// The sources of the agent's current builds.
+    pub(crate) fn sources(&self) -> Vec<&Source> {
+        self.builds().into_iter().map(|(_, spec)| spec.origin()).collect()
+    }
+
+    /// Whether the agent is building this app, or an app whose code was promoted from it, from this archive.
+    pub(crate) fn builds_archive(&self, owner: &Name, archive: &str) -> bool {
+        self.builds().into_iter().any(|(app, spec)| {
+            let is_owner = app == owner
+                || spec
+                    .lineage
+                    .taken
+                    .as_ref()
+                    .is_some_and(|taken| taken.app == *owner);
+            is_owner && matches!(spec.origin(), Source::Archive { file, .. } if file == archive)
+        })
+    }
+
+    /// The secrets in the environments of what the agent runs or builds.
+    pub(crate) fn secrets(&self) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        for app in self.assignment.apps.values().filter(|app| runs_here(app)) {
+            let released = app.releases.values().map(|it| &it.release.spec);
+            names.extend(
+                released
+                    .chain(deployed(app))
+                    .flat_map(|spec| secrets_in(&spec.env)),
+            );
+        }
+        names.extend(
+            self.one_off
+                .iter()
+                .flat_map(|(_, it)| secrets_in(&it.release.spec.env)),
+        );
+        for (_, spec) in self.builds() {
+            names.extend(secrets_in(&spec.build_env));
+            names.extend(
+                spec.lineage
+                    .taken
+                    .iter()
+                    .flat_map(|taken| secrets_in(&taken.inputs.env)),
+            );
+        }
+        names
+    }
+
+    pub(crate) fn takes_backup(&self) -> bool {
+        let mut apps = self.assignment.apps.values();
+        apps.any(|app| matches!(app.data_task, Some(DataTask::Backup { .. })))
+    }
+
+    pub(crate) fn restores(&self, digest: Digest) -> bool {
+        let mut apps = self.assignment.apps.values();
+        apps.any(
+            |app| matches!(&app.data_task, Some(DataTask::Restore { backup, .. }) if backup.digest == digest),
+        )
+    }
+
+    /// Whether a report concerns the agent's own work.
+    pub(crate) fn may_report(&self, report: &Report) -> bool {
+        let app = |name: &Name| self.assignment.apps.get(name);
+        let step = |name: &Name| app(name)?.step.as_ref();
+        let task = |name: &Name| app(name)?.data_task.as_ref();
+        let builds = |name: &Name| step(name).is_some() && !self.assignment.never_builds;
+        match report {
+            // Their commands name the reporting node, which the state machine checks.
+            Report::Offer(_)
+            | Report::StepDone { .. }
+            | Report::StepFailed { .. }
+            | Report::BuildHandedBack { .. }
+            | Report::BuildFinished { .. }
+            | Report::InstanceEnded { .. } => true,
+            Report::SourceDetected { step, .. } => builds(&step.app),
+            Report::ArchiveUsed { app, .. } | Report::SourceFetched { app, .. } => builds(app),
+            Report::BuildStarted { app, build } => {
+                step(app).is_some_and(|step| step.rollout.build == Some(*build))
+            }
+            Report::ReleasePrepared { app, rollout, .. } => {
+                step(app).is_some_and(|step| step.number == *rollout && !step.is_delegated)
+            }
+            Report::InstanceUnhealthy { id, .. } | Report::InstanceRestarted { id } => {
+                self.assignment.instance(id).is_some()
+            }
+            Report::DrainLingers { app: name, .. } => app(name).is_some_and(|app| !app.instances.is_empty()),
+            Report::JobFinished { app: name, run, .. } => {
+                app(name).is_some_and(|app| app.jobs.contains_key(run))
+            }
+            Report::DataFound { app, .. } | Report::DataGone { app, .. } => {
+                let entry = self.assignment.catalog.get(app);
+                entry.is_some_and(|entry| entry.data != DataLocation::OtherNode)
+            }
+            Report::BackupStarted { app } | Report::BackupTaken { app, .. } => {
+                matches!(task(app), Some(DataTask::Backup { .. }))
+            }
+            Report::BackupRestored { app, .. } => matches!(task(app), Some(DataTask::Restore { .. })),
+            Report::DataTaskFailed { app, .. } => task(app).is_some(),
+        }
+    }
+}

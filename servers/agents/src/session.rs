@@ -1,0 +1,134 @@
+//! The session of one agent with this server.
+
+use onward_agent_protocol::frame::{self, AGENT_BYTES_MAX};
+use onward_agent_protocol::{AgentStatus, Instruction, Mux};
+use onward_node::{CallError, Live, Stream};
+use onward_runner::AssignedRelease;
+use onward_statemachine::NodeId;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::files::Digest;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+/// How long an agent may use a grant. A one-off command may have to build its release before it reads its secrets.
+const GRANT_TIME: Duration = Duration::from_secs(3600);
+/// How long an agent may take to send its status.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(crate) struct Session {
+    pub(crate) node: NodeId,
+    mux: Mux,
+    pub(crate) heard: Live<Instant>,
+    pub(crate) closed: CancellationToken,
+    /// The last status that the agent sent.
+    pub(crate) status: Live<AgentStatus>,
+    grants: Mutex<Grants>,
+}
+
+/// What an agent may access beyond its assignment, and since when.
+#[derive(Default)]
+struct Grants {
+    /// The releases in which it was told to run one-off commands.
+    releases: Vec<(Name, AssignedRelease, Instant)>,
+    /// The files that it has uploaded, or whose digests this server has given it.
+    files: BTreeMap<Digest, Instant>,
+}
+
+impl Session {
+    pub(crate) fn new(node: NodeId, mux: Mux, closed: CancellationToken) -> Self {
+        Session {
+            node,
+            mux,
+            heard: Live::new(Instant::now()),
+            closed,
+            status: Live::default(),
+            grants: Mutex::default(),
+        }
+    }
+
+    fn grants<T>(&self, with: impl FnOnce(&mut Grants) -> T) -> T {
+        let mut grants = self.grants.lock().unwrap_or_else(PoisonError::into_inner);
+        grants
+            .releases
+            .retain(|(_, _, since)| since.elapsed() < GRANT_TIME);
+        grants.files.retain(|_, since| since.elapsed() < GRANT_TIME);
+        with(&mut grants)
+    }
+
+    pub(crate) fn grant_files(&self, digests: impl IntoIterator<Item = Digest>) {
+        self.grants(|grants| {
+            grants
+                .files
+                .extend(digests.into_iter().map(|digest| (digest, Instant::now())))
+        });
+    }
+
+    pub(crate) fn has_file(&self, digest: Digest) -> bool {
+        self.grants(|grants| grants.files.contains_key(&digest))
+    }
+
+    pub(crate) fn granted_releases(&self) -> Vec<(Name, AssignedRelease)> {
+        self.grants(|grants| {
+            grants
+                .releases
+                .iter()
+                .map(|(app, release, _)| (app.clone(), release.clone()))
+                .collect()
+        })
+    }
+
+    /// Sends an instruction, and returns the stream on which its response arrives.
+    pub(crate) async fn instruct(&self, instruction: &Instruction) -> io::Result<Stream> {
+        if let Instruction::Exec {
+            command,
+            release: Some(release),
+        } = instruction
+        {
+            let grant = (
+                command.app.clone(),
+                AssignedRelease::clone(release),
+                Instant::now(),
+            );
+            self.grants(|grants| {
+                grants
+                    .releases
+                    .retain(|(app, release, _)| (app, release) != (&grant.0, &grant.1));
+                grants.releases.push(grant);
+            });
+        }
+        let mut stream = self.mux.open().await?;
+        frame::send(&mut stream, instruction).await?;
+        Ok(stream)
+    }
+
+    pub(crate) async fn refresh_status(&self) -> Result<AgentStatus, CallError> {
+        let request = async {
+            let stream = self.instruct(&Instruction::Status).await;
+            response::<AgentStatus>(
+                self.node,
+                &mut stream.map_err(|error| unreachable(self.node, error))?,
+            )
+            .await
+        };
+        let status = tokio::time::timeout(STATUS_TIMEOUT, request).await;
+        let status = status.map_err(|_| unreachable(self.node, "the request timed out"))??;
+        self.status.set(status.clone());
+        Ok(status)
+    }
+}
+
+pub(crate) fn unreachable(node: NodeId, why: impl std::fmt::Display) -> CallError {
+    CallError::Transient(format!("cannot reach agent {node}: {why}"))
+}
+
+/// Reads the response to an instruction.
+pub(crate) async fn response<T: DeserializeOwned>(node: NodeId, stream: &mut Stream) -> Result<T, CallError> {
+    frame::receive(stream, AGENT_BYTES_MAX)
+        .await
+        .map_err(|error| unreachable(node, error))?
+}

@@ -1,0 +1,33 @@
+use super::types::*;
+use crate::access::Hash;
+use crate::core::{Fault, NodeId, Range, View};
+use crate::machines::registry::{self, Machine, Serial};
+use std::collections::BTreeMap;
+
+pub fn get(view: &dyn View, node: NodeId) -> Result<Option<Agent>, Fault> {
+    AGENTS.get(view, &node.0)
+}
+
+pub fn list(view: &dyn View) -> Result<BTreeMap<NodeId, Agent>, Fault> {
+    let rows = AGENTS.list(view, &Range::all(), usize::MAX)?;
+    Ok(rows.into_iter().map(|(node, row)| (NodeId(node), row)).collect())
+}
+
+/// The agent whose certificate has this hash.
+pub fn with_key(view: &dyn View, key: &Hash) -> Result<Option<(NodeId, Agent)>, Fault> {
+    Ok(list(view)?.into_iter().find(|(_, agent)| agent.key == *key))
+}
+
+pub fn of_machine(view: &dyn View, serial: &Serial) -> Result<Option<(NodeId, Agent)>, Fault> {
+    let mut agents = list(view)?.into_iter();
+    Ok(agents.find(|(_, agent)| agent.machine.as_ref() == Some(serial)))
+}
+
+/// The name and the labels that the agent of a machine inherits.
+pub fn inheritance(view: &dyn View, machine: &Machine) -> Result<(String, BTreeMap<String, String>), Fault> {
+    let name = registry::host_name(view, &machine.serial)?.unwrap_or_else(|| machine.serial.0.clone());
+    let mut labels = machine.labels.clone();
+    labels.insert("rack".to_owned(), machine.rack.to_string());
+    labels.insert("role".to_owned(), machine.role.clone());
+    Ok((name, labels))
+}
