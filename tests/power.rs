@@ -11,8 +11,8 @@ use std::process::{Command, Stdio};
 /// The controllers' address: each has its own, since a controller's port cannot be chosen.
 const ADDRESS: &str = "127.9.0.1";
 const IPMI: &str = "127.9.0.3";
-/// The script through which an IPMI controller operates its machine.
-pub const CHASSIS: &str = "#!/bin/sh
+/// The script through which the second controller operates its machine.
+const CHASSIS: &str = "#!/bin/sh
 cd \"$(dirname \"$0\")\"
 how=$1; shift
 while [ $# -gt 0 ]; do

@@ -1,0 +1,121 @@
+# Installs an Onward agent with Ignition (Flatcar, Fedora CoreOS) on every machine that has the label `agent=true`.
+#
+#   onward apply -f ignition.yaml
+#   onward machine label S1001 agent=true    # optional roles: builder=true ingress=true
+#   onward boot announce S1001               # before every boot that fetches this document
+#   onward machine power on S1001 --boot pxe
+#
+# The machine's iPXE template must pass this kernel argument:
+#
+#   ignition.config.url={{ base_url }}/boot/v1/ignition/{{ serial | urlencode }}
+#
+# The machine runs the server's own executable, so it needs the same CPU architecture and compatible versions of glibc
+# and libstdc++. The executable is installed in /opt/bin, because /usr is read-only on these systems.
+kind: boot_template
+name: agent-ignition
+makes: ignition
+selector: agent=true
+priority: 10
+body: |
+  {%- set builder = labels.builder is defined and labels.builder == "true" %}
+  {%- set ingress = labels.ingress is defined and labels.ingress == "true" %}
+  {%- set token = join_token(builder=builder, ingress=ingress) %}
+  {%- set curl = "curl --fail --silent --show-error --globoff --connect-timeout 10 --retry 60 --retry-delay 5 --retry-all-errors" %}
+  {#- In a systemd unit, a percent sign must be doubled. #}
+  {%- set report_url = base_url ~ "/boot/v1/report/" ~ serial | urlencode | replace("%", "%%") %}
+  {%- set users -%}
+  u onward - "Onward" /var/lib/onward
+  u onward-apps - "Onward apps" /var/lib/onward-apps
+  {% endset %}
+  {%- set join_unit -%}
+  [Unit]
+  Description=Join the Onward cluster as an agent
+  ConditionPathExists=/etc/onward-agent.token
+  Wants=network-online.target
+  After=network-online.target
+
+  [Service]
+  Type=oneshot
+  ExecStart=systemd-sysusers onward.conf
+  ExecStart=install -d -o onward -g onward -m 0710 /var/lib/onward
+  ExecStart=sh -c '/opt/bin/onward agent join {{ base_url }} --wait 900 </etc/onward-agent.token'
+  ExecStart=rm /etc/onward-agent.token
+  ExecStopPost=sh -c '[ $$SERVICE_RESULT = success ] || {{ curl }} -X POST "{{ report_url }}?failed=onward-agent-join.service%%20failed"'
+  {% endset %}
+  {#- The settings are the same as in packaging/onward-agent.service, which explains them. #}
+  {%- set agent_unit -%}
+  [Unit]
+  Description=Onward agent
+  Wants=network-online.target
+  After=network-online.target
+  Requires=onward-agent-join.service
+  After=onward-agent-join.service
+
+  [Service]
+  Type=notify
+  ExecStart=/opt/bin/onward agent
+  User=onward
+  StateDirectory=onward onward-apps
+  StateDirectoryMode=0710
+  UMask=0077
+  # Apps keep running when the agent stops or restarts.
+  KillMode=process
+  OOMPolicy=continue
+  OOMScoreAdjust=-500
+  TasksMax=infinity
+  Restart=on-failure
+  RestartSec=2
+  # Exit code 65 means that the agent was removed from the cluster.
+  RestartPreventExitStatus=65
+  LimitNOFILE=524288
+  AmbientCapabilities=CAP_NET_BIND_SERVICE CAP_SETUID CAP_SETGID CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_KILL CAP_SYS_PTRACE
+  CapabilityBoundingSet=CAP_NET_BIND_SERVICE CAP_SETUID CAP_SETGID CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_KILL CAP_SYS_PTRACE
+  NoNewPrivileges=yes
+  ProtectSystem=full
+  ReadOnlyPaths=/opt/bin
+  ProtectHome=read-only
+  ProtectProc=invisible
+  ProtectControlGroups=yes
+  ProtectKernelLogs=yes
+  ProtectKernelModules=yes
+  ProtectKernelTunables=yes
+  RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
+  RestrictRealtime=yes
+  SystemCallArchitectures=native
+  SystemCallFilter=~@clock @cpu-emulation @module @obsolete @raw-io @reboot @swap
+  SystemCallErrorNumber=EPERM
+
+  [Install]
+  WantedBy=multi-user.target
+  {% endset %}
+  {%- set report_unit -%}
+  [Unit]
+  Description=Report this boot to Onward
+  Requires=onward-agent.service
+  After=onward-agent.service
+
+  [Service]
+  # Unlike `oneshot`, this type does not delay the boot while the server is down.
+  Type=exec
+  ExecStart={{ curl }} -X POST {{ report_url }}
+
+  [Install]
+  WantedBy=multi-user.target
+  {% endset -%}
+  {
+    "ignition": {"version": "3.3.0"},
+    "storage": {
+      "files": [
+        {"path": "/etc/onward-agent.token", "mode": 384, "overwrite": true, "contents": {"source": "data:,{{ token | urlencode }}"}},
+        {"path": "/etc/sysusers.d/onward.conf", "mode": 420, "overwrite": true, "contents": {"source": "data:,{{ users | urlencode }}"}},
+        {"path": "/opt/bin/onward", "mode": 493, "overwrite": true, "contents": {"source": "{{ base_url }}/boot/v1/agent"}}
+      ]
+    },
+    "systemd": {
+      "units": [
+        {"name": "onward-agent-join.service", "contents": {{ join_unit | tojson }}},
+        {"name": "onward-agent.service", "enabled": true, "contents": {{ agent_unit | tojson }}},
+        {"name": "onward-agent-report.service", "enabled": true, "contents": {{ report_unit | tojson }}}
+      ]
+    }
+  }
