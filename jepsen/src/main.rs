@@ -86,6 +86,9 @@ struct Run {
     /// The random seed
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// The name of the run's directory. Defaults to the time, the workload, the faults and the seed
+    #[arg(long)]
+    name: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -210,6 +213,7 @@ impl Run {
         Ok(Options {
             workload: self.workload,
             nemeses,
+            name: self.name,
             ..self.cluster.options(self.time, self.seed)?
         })
     }

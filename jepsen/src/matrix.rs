@@ -27,7 +27,7 @@ const SMOKE: [(&str, &[&str]); 3] = [
     ("lock", &["kill", "pause"]),
 ];
 
-/// For the night: every workload meets each of these, and between them they are all that there is.
+/// For the night: every workload without agents meets each of these, and between them they are all faults of servers.
 const NIGHTLY: [&[&str]; 11] = [
     &["kill", "partition"],
     &["pause", "slow"],
@@ -40,6 +40,17 @@ const NIGHTLY: [&[&str]; 11] = [
     &["member", "transfer"],
     &["old-copy", "kill"],
     &["empty-disk", "invite"],
+];
+
+/// The faults of the `agents` workload. Each composition runs with two seeds, so that each of the 12 nightly shards has
+/// one run.
+const NIGHTLY_AGENTS: [&[&str]; 6] = [
+    &["kill", "agent-partition"],
+    &["partition", "agent-pause"],
+    &["pause", "agent-kill"],
+    &["agent-partition", "agent-clock"],
+    &["transfer", "agent-kill", "agent-pause"],
+    &["clock", "power", "agent-pause"],
 ];
 
 /// Every n-th combination, for one of the processes or machines that share a matrix. Once all are through, running the
@@ -84,8 +95,13 @@ pub fn smoke(seed: u64) -> Vec<Combination> {
 pub fn nightly(seed: u64) -> Vec<Combination> {
     let each = workload::NAMES
         .iter()
-        .flat_map(|(workload, _)| NIGHTLY.iter().map(move |nemeses| (workload, nemeses)));
-    let each = each.zip(seed..);
+        .filter(|(workload, _)| *workload != "agents")
+        .flat_map(|(workload, _)| NIGHTLY.iter().map(move |nemeses| (*workload, nemeses)));
+    let agents = NIGHTLY_AGENTS
+        .iter()
+        .chain(&NIGHTLY_AGENTS)
+        .map(|nemeses| ("agents", nemeses));
+    let each = each.chain(agents).zip(seed..);
     let each = each.map(|((workload, nemeses), seed)| combination(workload, nemeses, seed));
     each.collect()
 }
@@ -251,7 +267,13 @@ mod tests {
 
     #[test]
     fn the_whole_matrix_has_every_fault() {
-        let met: BTreeSet<_> = NIGHTLY.iter().copied().flatten().copied().collect();
+        let met: BTreeSet<_> = NIGHTLY
+            .iter()
+            .chain(&NIGHTLY_AGENTS)
+            .copied()
+            .flatten()
+            .copied()
+            .collect();
         let all: BTreeSet<_> = nemesis::Kind::ALL.iter().map(|kind| kind.name()).collect();
         assert_eq!(met, all);
     }

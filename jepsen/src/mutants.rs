@@ -59,6 +59,24 @@ const fn run(
     }
 }
 
+/// Runs are longer, because an agent's apps are replaced only after several seconds.
+const fn with_agents(
+    mutant: Mutant,
+    nemeses: &'static [&'static str],
+    checks: &'static [&'static str],
+) -> Hunt {
+    Hunt {
+        mutant,
+        ground: Ground::Run {
+            workload: "agents",
+            nemeses,
+            seconds: 40,
+        },
+        checks,
+        within: Duration::from_secs(300),
+    }
+}
+
 const fn simulate(mutant: Mutant, checks: &'static [&'static str]) -> Hunt {
     Hunt {
         mutant,
@@ -124,6 +142,9 @@ pub const HUNTS: &[Hunt] = &[
         Mutant::OldCopyServes,
         &["soundness", "log-index", "linearizable", "append", "real-time"],
     ),
+    with_agents(Mutant::LeaseUnconfirmed, &["agent-partition"], &["single"]),
+    with_agents(Mutant::AgentGoesBack, &["agent-partition"], &["assignments"]),
+    with_agents(Mutant::AgentStaysLost, &["agent-kill"], &["convergence"]),
 ];
 
 /// Seeds that the simulator is given at a time.
@@ -208,6 +229,8 @@ impl Hunt {
         }
         let mut command = self.command()?;
         command.args(["--seed", &seed.to_string()]).arg("--dir").arg(&dir);
+        // The default name can make the path of a server's socket too long.
+        command.args(["--name", "run"]);
         let status = command.arg("--binary").arg(binary).stdout(Stdio::null()).status();
         status.context("cannot start a run")?;
         let made = std::fs::read_dir(&dir).with_context(|| format!("no run in {}", dir.display()))?;

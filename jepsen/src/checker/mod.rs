@@ -13,7 +13,9 @@
 //! | [`set`], [`bank`], [`ledger`] | nothing lost, made up or done twice | looks, snapshots, effects |
 //! | [`idempotency`] | one command, one answer | demands that were sent again |
 //! | [`lease`] | TTLs never early, fencing tokens that rise | renewals, expiries, grants |
+//! | [`agents`] | single instances, the order of assignments, convergence | what apps and agents recorded |
 
+pub mod agents;
 pub mod append;
 pub mod bank;
 pub mod idempotency;

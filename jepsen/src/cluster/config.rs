@@ -1,5 +1,6 @@
 //! The configuration file of a node.
 
+use super::Fittings;
 use crate::net::{Addresses, Network};
 use std::fmt::Write;
 use std::path::Path;
@@ -9,6 +10,9 @@ const CLUSTER: &str = "jepsen";
 /// So small that a pause of seconds makes a snapshot necessary; fewer are not taken.
 const SNAPSHOT_ENTRIES: u64 = 100;
 const SNAPSHOT_KEEP_ENTRIES: u64 = 10;
+/// The servers' settings in a cluster with agents. Apps are replaced after a few seconds, however many agents are lost.
+const APPS_ON_AGENTS: &str =
+    "[apps]\nrun_on_servers = false\nlost_after_s = 4\nlost_agents_max_percent = 100";
 
 /// How a node comes to be a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,14 +28,14 @@ pub(super) enum Membership {
     },
 }
 
-/// The text of `onward.toml`. `snapshots`: the log is compacted all the time.
+/// The text of a server's `onward.toml`.
 pub(super) fn text(
     network: &Network,
     nodes: u64,
     node: u64,
     data: &Path,
     membership: &Membership,
-    snapshots: bool,
+    fittings: Fittings,
 ) -> String {
     let Addresses {
         http,
@@ -59,12 +63,15 @@ pub(super) fn text(
     line(format_args!(
         "[peer]\nlisten = \"{peer}\"\nadvertise = \"{front}\""
     ));
-    if snapshots {
+    if fittings.snapshots {
         line(format_args!("snapshot_entries = {SNAPSHOT_ENTRIES}"));
         line(format_args!("snapshot_keep_entries = {SNAPSHOT_KEEP_ENTRIES}"));
     }
     line(format_args!("[dns]\nlisten = \"{dns}\""));
     line(format_args!("[ingress]\nlisten = \"{ingress}\""));
+    if fittings.agents > 0 {
+        line(format_args!("{APPS_ON_AGENTS}"));
+    }
     if *membership == Membership::Initial {
         let scheme = crate::access::scheme();
         for member in 1..=nodes {
@@ -75,4 +82,10 @@ pub(super) fn text(
         }
     }
     text
+}
+
+/// The text of an agent's `onward.toml`.
+pub(super) fn agent_text(addresses: Addresses, data: &Path) -> String {
+    let data = data.display().to_string();
+    format!("data_dir = {data:?}\nlisten = \"{}\"\n", addresses.peer)
 }

@@ -3,7 +3,7 @@
 use super::clock::{self, Skew};
 use super::config::{self, Membership};
 use super::process::{Order, Process};
-use super::{Build, Cluster, POLL, Slot, leftovers};
+use super::{Build, Cluster, POLL, Slot, agents, leftovers};
 use crate::disk::{Faults, FaultyDisk};
 use anyhow::{Context, bail, ensure};
 use std::path::{Path, PathBuf};
@@ -20,19 +20,26 @@ impl Cluster {
     /// # Errors
     /// Where it runs already, or cannot be started.
     pub async fn start_node(&self, id: u64) -> anyhow::Result<()> {
-        self.name_predecessor(id).await;
+        let is_agent = self.is_agent(id);
+        if !is_agent {
+            self.name_predecessor(id).await;
+        }
         let mut slot = self.slot(id).await;
         if let Some(process) = &mut slot.process {
             ensure!(process.ended()?.is_some(), "node {id} runs already");
         }
         let log = self.node(id).dir.join("onward.log");
         let config = self.write_config(id, &slot.membership)?;
-        let environment = match (&slot.clock, &self.faketime) {
+        let mut environment = match (&slot.clock, &self.faketime) {
             (Some(clock), Some(library)) => clock.environment(library),
             _ => Vec::new(),
         };
+        if is_agent {
+            environment.extend(agents::LOGGING.map(|(name, value)| (name, value.to_owned())));
+        }
         let order = Order {
             binary: self.binary(slot.build)?,
+            subcommand: if is_agent { "agent" } else { "serve" },
             config: &config,
             log: &log,
             environment,
@@ -44,17 +51,16 @@ impl Cluster {
     }
 
     /// Writes the configuration of a node; returns where it is.
-    fn write_config(&self, id: u64, membership: &Membership) -> anyhow::Result<PathBuf> {
+    pub(super) fn write_config(&self, id: u64, membership: &Membership) -> anyhow::Result<PathBuf> {
         let dir = &self.node(id).dir;
         let config = dir.join("onward.toml");
-        let text = config::text(
-            &self.network,
-            self.options.nodes,
-            id,
-            &dir.join("data"),
-            membership,
-            self.options.fittings.snapshots,
-        );
+        let data = dir.join("data");
+        let text = if self.is_agent(id) {
+            config::agent_text(self.network.addresses(id), &data)
+        } else {
+            let (nodes, fittings) = (self.options.nodes, self.options.fittings);
+            config::text(&self.network, nodes, id, &data, membership, fittings)
+        };
         std::fs::write(&config, text).with_context(|| format!("cannot write {}", config.display()))?;
         Ok(config)
     }
@@ -202,7 +208,7 @@ impl Cluster {
     /// Where that cannot be told.
     pub async fn fallen(&self) -> anyhow::Result<Vec<u64>> {
         let mut fallen = Vec::new();
-        for id in self.ids() {
+        for id in self.all_ids() {
             if let Some(process) = &mut self.slot(id).await.process
                 && process.ended()?.is_some()
             {
@@ -308,7 +314,7 @@ impl Cluster {
     pub(super) async fn begin_anew(&self, id: u64, replaces: Option<u64>) -> anyhow::Result<()> {
         let through = self.through(id).await?;
         self.wipe(id).await?;
-        crate::access::give_keys(&self.node(id).dir.join("data"))?;
+        self.give_keys(&self.node(id).dir.join("data"))?;
         self.slot(id).await.membership = Membership::Joins { through, replaces };
         self.start_node(id).await
     }

@@ -6,6 +6,7 @@
 //!
 //! It performs each operation and checks its effect. [`crate::nemesis`] decides what to do, and when.
 
+mod agents;
 mod ask;
 mod clock;
 mod config;
@@ -26,6 +27,7 @@ use anyhow::Context;
 use ask::Ask;
 use clock::Clock;
 use config::Membership;
+use onward_access::Keys;
 use process::Process;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -63,6 +65,8 @@ pub struct Fittings {
     pub snapshots: bool,
     /// Disks lose, tear, fail, fill and flip: see [`Cluster::disk`]. This seed decides the random details of a fault.
     pub disks: Option<u64>,
+    /// The number of agents. They run all apps, and their numbers follow those of the servers.
+    pub agents: u64,
 }
 
 /// A place in the cluster.
@@ -90,7 +94,10 @@ pub enum Build {
 /// A running cluster.
 pub struct Cluster {
     options: Options,
+    /// The servers, followed by the agents.
     nodes: Vec<Node>,
+    /// The keys of a cluster that has agents but does not require access.
+    keys: Option<Keys>,
     slots: Vec<Mutex<Slot>>,
     faketime: Option<PathBuf>,
     ask: Ask,
@@ -117,29 +124,42 @@ impl Cluster {
     pub async fn start(options: Options) -> anyhow::Result<Cluster> {
         leftovers::end_orphans();
         disk::unmount_stale(Path::new("/"))?;
-        let Fittings { proxies, clocks, .. } = options.fittings;
+        let Fittings {
+            proxies,
+            clocks,
+            agents,
+            ..
+        } = options.fittings;
         let faketime = clocks.then(clock::library).transpose()?;
         std::fs::create_dir_all(&options.dir)
             .with_context(|| format!("cannot create {}", options.dir.display()))?;
         let dir = options.dir.canonicalize()?;
         leftovers::claim(&dir)?;
-        let network = Network::new(options.isolation, options.nodes, proxies).await?;
+        let network = Network::new(options.isolation, options.nodes + agents, proxies).await?;
+        let keys = (agents > 0 && !access::is_required())
+            .then(Keys::new)
+            .transpose()?;
         let mut cluster = Cluster {
             options: Options { dir, ..options },
             nodes: Vec::new(),
+            keys,
             slots: Vec::new(),
             faketime,
             ask: Ask::new()?,
             network,
         };
-        for id in 1..=cluster.options.nodes {
+        for id in 1..=cluster.options.nodes + agents {
             cluster.lay_out(id)?;
         }
         for id in cluster.ids() {
             cluster.start_node(id).await?;
         }
         cluster.wait_until_ready(START_TIMEOUT).await?;
-        access::turn_on(&cluster.nodes).await?;
+        access::turn_on(cluster.nodes()).await?;
+        for id in cluster.agent_ids() {
+            cluster.join_agent(id).await?;
+            cluster.start_node(id).await?;
+        }
         Ok(cluster)
     }
 
@@ -149,10 +169,16 @@ impl Cluster {
         std::fs::create_dir_all(&data).with_context(|| format!("cannot create {}", dir.display()))?;
         let addresses = self.network.addresses(id);
         let clock = self.faketime.as_ref().map(|_| Clock::make(&dir)).transpose()?;
-        let seed = self.options.fittings.disks;
+        let seed = if self.is_agent(id) {
+            None
+        } else {
+            self.options.fittings.disks
+        };
         let disk = seed.map(|seed| FaultyDisk::mount(&dir.join("disk"), &data, seed.wrapping_add(id)));
         let disk = disk.transpose()?.map(Arc::new);
-        access::give_keys(&data)?;
+        if !self.is_agent(id) {
+            self.give_keys(&data)?;
+        }
         self.nodes.push(Node {
             id,
             http: format!("{}://{}", access::scheme(), addresses.http),
@@ -171,13 +197,26 @@ impl Cluster {
         Ok(())
     }
 
-    /// All places.
+    /// Gives a server the cluster's keys, if there are any.
+    fn give_keys(&self, data: &Path) -> anyhow::Result<()> {
+        match &self.keys {
+            Some(keys) => keys.save(data).context("cannot save the cluster's keys"),
+            None => access::give_keys(data),
+        }
+    }
+
+    /// The places of all servers.
     pub fn nodes(&self) -> &[Node] {
-        &self.nodes
+        &self.nodes[..=place_of(self.options.nodes)]
     }
 
     /// Their numbers.
     pub fn ids(&self) -> Vec<u64> {
+        self.nodes().iter().map(|node| node.id).collect()
+    }
+
+    /// The numbers of all servers and agents.
+    fn all_ids(&self) -> Vec<u64> {
         self.nodes.iter().map(|node| node.id).collect()
     }
 
@@ -210,7 +249,7 @@ impl Cluster {
     /// Where something could not be taken back.
     pub async fn heal(&self) -> anyhow::Result<()> {
         self.network.heal().await?;
-        for id in self.ids() {
+        for id in self.all_ids() {
             if self.options.fittings.clocks {
                 self.set_clock(id, Skew::default()).await?;
             }

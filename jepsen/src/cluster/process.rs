@@ -26,6 +26,8 @@ pub(super) struct Process {
 
 pub(super) struct Order<'a> {
     pub(super) binary: &'a Path,
+    /// `serve` or `agent`.
+    pub(super) subcommand: &'a str,
     pub(super) config: &'a Path,
     /// The file that its output is appended to.
     pub(super) log: &'a Path,
@@ -34,7 +36,7 @@ pub(super) struct Order<'a> {
 }
 
 impl Process {
-    /// Starts `onward serve`. It is killed when the harness is gone, even while it is paused.
+    /// Starts a server or an agent. It is killed when the harness is gone, even while it is paused.
     pub(super) async fn start(place: &Namespace, order: Order<'_>) -> anyhow::Result<Process> {
         let log = File::options().create(true).append(true).open(order.log);
         let log = log.with_context(|| format!("cannot open {}", order.log.display()))?;
@@ -46,7 +48,7 @@ impl Process {
         }
         command
             .arg(order.binary)
-            .args(["serve", "--config"])
+            .args([order.subcommand, "--config"])
             .arg(order.config)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)

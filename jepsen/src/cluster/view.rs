@@ -80,7 +80,7 @@ impl Cluster {
     /// Where one does not in time, or its process ends.
     pub async fn wait_until_ready(&self, patience: Duration) -> anyhow::Result<()> {
         let deadline = Instant::now() + patience;
-        for node in &self.nodes {
+        for node in self.nodes() {
             while !self.ask.succeeds(&node.http, "/readyz").await {
                 let gone = !self.is_up(node.id).await?;
                 if gone || Instant::now() > deadline {

@@ -24,7 +24,7 @@ pub(super) const POLL: Duration = Duration::from_millis(20);
 /// How exactly a clock must show what it was set to, besides what its speed adds.
 const CLOCK_TOLERANCE_MS: i64 = 2_000;
 
-type Links = BTreeSet<(u64, u64)>;
+pub(super) type Links = BTreeSet<(u64, u64)>;
 
 /// The result of a strike.
 pub(super) enum Attempt {
@@ -101,6 +101,9 @@ impl Runner<'_> {
             Fault::Snapshot(hold) => self.hold_back(hold, &mut rng).await,
             Fault::Bitflip(count) => self.flip(strike, count, &mut rng).await,
             Fault::Transfer(transfer_target) => self.transfer(strike, transfer_target, &mut rng).await,
+            Fault::AgentKill | Fault::AgentPause | Fault::AgentPartition(_) | Fault::AgentClock(_) => {
+                self.strike_agent(strike, &mut rng).await
+            }
             Fault::Kill(target)
             | Fault::Pause(target)
             | Fault::Restart(target)
@@ -124,7 +127,7 @@ impl Runner<'_> {
         }
     }
 
-    async fn strike_nodes(
+    pub(super) async fn strike_nodes(
         &mut self,
         strike: &Strike,
         target: Target,
@@ -133,7 +136,7 @@ impl Runner<'_> {
         let cluster = self.cluster;
         let what = format!("{}: {}", strike.fault, listed(&nodes));
         match strike.fault {
-            Fault::Pause(_) => {
+            Fault::Pause(_) | Fault::AgentPause => {
                 for id in &nodes {
                     cluster.pause(*id).await?;
                 }
@@ -165,7 +168,9 @@ impl Runner<'_> {
                 self.between(strike, what, nodes, Ongoing::Lossy(links.clone()), links)
                     .await
             }
-            Fault::Clock(_, time) => self.set_clocks(strike, time, nodes, what).await,
+            Fault::Clock(_, time) | Fault::AgentClock(time) => {
+                self.set_clocks(strike, time, nodes, what).await
+            }
             Fault::Replace(_) => self.replace(strike, nodes[0]).await,
             Fault::Member(_) => self.remove(strike, nodes[0]).await,
             Fault::OldCopy(_) => self.put_back(strike, nodes[0]).await,
@@ -200,7 +205,7 @@ impl Runner<'_> {
     }
 
     /// Checks that a network fault affects some traffic; undoes it otherwise.
-    async fn between(
+    pub(super) async fn between(
         &mut self,
         strike: &Strike,
         what: String,
@@ -453,7 +458,7 @@ async fn roll(cluster: &Cluster, build: Build) -> anyhow::Result<()> {
 }
 
 /// All directions from and to these nodes.
-fn links_of(cluster: &Cluster, target: Target, nodes: &[u64]) -> Links {
+pub(super) fn links_of(cluster: &Cluster, target: Target, nodes: &[u64]) -> Links {
     let all = cluster.ids();
     let pairs = all.iter().flat_map(|from| all.iter().map(move |to| (*from, *to)));
     let concerned = |id: &u64| target == Target::All || nodes.contains(id);

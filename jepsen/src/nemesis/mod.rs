@@ -6,6 +6,7 @@
 //!
 //! Faults may take everything down, but never lose more than a minority of disks: nobody promises to survive that.
 
+mod agents;
 mod anew;
 mod copies;
 mod disks;
@@ -17,6 +18,7 @@ mod plan;
 mod runner;
 mod target;
 
+pub use agents::Cutoff;
 pub use outcome::Outcome;
 pub use partition::Shape;
 pub use plan::{Fault, Hold, Media, Plan, Stream, Strike, Time, TransferTarget, compose, plan};
@@ -77,10 +79,18 @@ pub enum Kind {
     EmptyDisk,
     /// A node loses its disk, and comes back by an invitation.
     Invite,
+    /// SIGKILL of an agent. Its apps and their lease guard keep running.
+    AgentKill,
+    /// SIGSTOP of an agent. Its apps and their lease guard keep running.
+    AgentPause,
+    /// An agent is cut off from some or all servers.
+    AgentPartition,
+    /// An agent's clock jumps, oscillates or drifts.
+    AgentClock,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 22] = [
+    pub const ALL: [Kind; 26] = [
         Kind::Kill,
         Kind::Pause,
         Kind::Restart,
@@ -103,6 +113,10 @@ impl Kind {
         Kind::OldCopy,
         Kind::EmptyDisk,
         Kind::Invite,
+        Kind::AgentKill,
+        Kind::AgentPause,
+        Kind::AgentPartition,
+        Kind::AgentClock,
     ];
     const DISK: [Kind; 6] = [
         Kind::Unsynced,
@@ -112,6 +126,14 @@ impl Kind {
         Kind::SlowDisk,
         Kind::Bitflip,
     ];
+
+    /// Whether it needs a workload that has agents.
+    pub fn targets_agents(self) -> bool {
+        matches!(
+            self,
+            Kind::AgentKill | Kind::AgentPause | Kind::AgentPartition | Kind::AgentClock
+        )
+    }
 
     /// Its name, as the command line and the history have it.
     pub fn name(self) -> &'static str {
@@ -138,6 +160,10 @@ impl Kind {
             Kind::OldCopy => "old-copy",
             Kind::EmptyDisk => "empty-disk",
             Kind::Invite => "invite",
+            Kind::AgentKill => "agent-kill",
+            Kind::AgentPause => "agent-pause",
+            Kind::AgentPartition => "agent-partition",
+            Kind::AgentClock => "agent-clock",
         }
     }
 
@@ -166,14 +192,20 @@ impl Kind {
             Kind::OldCopy => "a node's directory is put back to an earlier copy, which it has to notice",
             Kind::EmptyDisk => "a node is started on an empty disk, and has to found no cluster",
             Kind::Invite => "a node loses its disk, and has its place back by an invitation",
+            Kind::AgentKill => "SIGKILL of an agent, and a start seconds later",
+            Kind::AgentPause => "SIGSTOP of an agent, and SIGCONT seconds later",
+            Kind::AgentPartition => "an agent is cut off from some or all servers",
+            Kind::AgentClock => "an agent's clock jumps, oscillates or drifts",
         }
     }
 
     /// Why it cannot be done here, if it cannot.
     pub fn obstacle(self, isolation: Isolation, other_binary: bool) -> Option<String> {
         let needed = match self {
-            Kind::Lossy if isolation == Isolation::Loopback => "network namespaces, and so root",
-            Kind::Clock => return crate::cluster::clocks_obstacle(),
+            Kind::Lossy | Kind::AgentPartition if isolation == Isolation::Loopback => {
+                "network namespaces, and so root"
+            }
+            Kind::Clock | Kind::AgentClock => return crate::cluster::clocks_obstacle(),
             Kind::Rolling if !other_binary => "another binary: --other-binary",
             Kind::Invite if !crate::access::is_required() => "clusters with keys: --access",
             kind if Kind::DISK.contains(&kind) => {
@@ -203,7 +235,7 @@ impl FromStr for Kind {
     }
 }
 
-/// The kinds of these names; `random` stands for two or three of those that are possible, drawn from `seed`.
+/// The kinds of these names; `random` stands for two or three possible faults of servers, drawn from `seed`.
 ///
 /// # Errors
 /// Where there is no such kind.
@@ -216,7 +248,8 @@ pub fn named(
     let mut kinds = Vec::new();
     for name in names {
         if name == "random" {
-            let possible = |kind: &Kind| kind.obstacle(isolation, other_binary).is_none();
+            let possible =
+                |kind: &Kind| !kind.targets_agents() && kind.obstacle(isolation, other_binary).is_none();
             let possible: Vec<Kind> = Kind::ALL.into_iter().filter(possible).collect();
             kinds.extend(compose(seed, &possible));
         } else {
@@ -233,10 +266,11 @@ pub fn named(
 pub fn fittings(kinds: &[Kind], seed: u64) -> Fittings {
     Fittings {
         proxies: kinds.contains(&Kind::Slow),
-        clocks: kinds.contains(&Kind::Clock),
+        clocks: kinds.contains(&Kind::Clock) || kinds.contains(&Kind::AgentClock),
         // A log that is never compacted has its space in advance, and does not notice that the disk is full.
         snapshots: kinds.contains(&Kind::Snapshot) || kinds.contains(&Kind::Full),
         disks: kinds.iter().any(|kind| Kind::DISK.contains(kind)).then_some(seed),
+        agents: 0,
     }
 }
 

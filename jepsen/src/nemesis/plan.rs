@@ -1,6 +1,7 @@
 //! The schedule of faults, drawn only from a seed.
 
 use super::Kind;
+use super::agents::Cutoff;
 use super::partition::Shape;
 use super::target::Target;
 use crate::cluster::Skew;
@@ -9,6 +10,7 @@ use rand::rngs::ChaCha8Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, RngExt, SeedableRng};
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
 /// When the first strike of each kind comes, at the latest.
@@ -19,6 +21,8 @@ const LASTS_MIN: Duration = Duration::from_millis(800);
 const LASTS_MAX: Duration = Duration::from_millis(4_500);
 const CALM_MIN: Duration = Duration::from_millis(1_000);
 const CALM_MAX: Duration = Duration::from_millis(4_000);
+/// About half of the faults of an agent outlast the 8 seconds after which its single-instance apps are replaced.
+const AGENT_LASTS: Range<Duration> = Duration::from_secs(2)..Duration::from_secs(15);
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Plan {
@@ -67,6 +71,10 @@ pub enum Fault {
     OldCopy(Target),
     EmptyDisk(Target),
     Invite(Target),
+    AgentKill,
+    AgentPause,
+    AgentPartition(Cutoff),
+    AgentClock(Time),
 }
 
 /// The target of a leadership transfer.
@@ -171,6 +179,10 @@ impl Fault {
             Fault::OldCopy(_) => Kind::OldCopy,
             Fault::EmptyDisk(_) => Kind::EmptyDisk,
             Fault::Invite(_) => Kind::Invite,
+            Fault::AgentKill => Kind::AgentKill,
+            Fault::AgentPause => Kind::AgentPause,
+            Fault::AgentPartition(_) => Kind::AgentPartition,
+            Fault::AgentClock(_) => Kind::AgentClock,
         }
     }
 }
@@ -193,7 +205,12 @@ pub fn plan(kinds: &[Kind], seed: u64, duration: Duration) -> Plan {
         rng.set_stream(*kind as u64 + 1);
         let mut at = rng.random_range(FIRST_MIN..FIRST_MAX).min(duration / 4);
         while at < duration {
-            let until = (at + rng.random_range(LASTS_MIN..LASTS_MAX)).min(duration);
+            let lasts = if kind.targets_agents() {
+                AGENT_LASTS
+            } else {
+                LASTS_MIN..LASTS_MAX
+            };
+            let until = (at + rng.random_range(lasts)).min(duration);
             strikes.push(Strike {
                 at,
                 until,
@@ -263,6 +280,10 @@ fn fault(kind: Kind, rng: &mut ChaCha8Rng) -> Fault {
         Kind::OldCopy => Fault::OldCopy(one_of(rng, &[Target::Leader, Target::Follower])),
         Kind::EmptyDisk => Fault::EmptyDisk(one_of(rng, &[Target::Leader, Target::Follower])),
         Kind::Invite => Fault::Invite(one_of(rng, &[Target::Leader, Target::Follower])),
+        Kind::AgentKill => Fault::AgentKill,
+        Kind::AgentPause => Fault::AgentPause,
+        Kind::AgentPartition => Fault::AgentPartition(one_of(rng, &Cutoff::WEIGHTED)),
+        Kind::AgentClock => Fault::AgentClock(time(rng, Target::Minority)),
     }
 }
 
@@ -366,6 +387,9 @@ impl fmt::Display for Fault {
             Fault::OldCopy(target) => write!(f, "{target} is put back"),
             Fault::EmptyDisk(target) => write!(f, "{target} has an empty disk"),
             Fault::Invite(target) => write!(f, "{target} is invited"),
+            Fault::AgentKill | Fault::AgentPause => write!(f, "an agent"),
+            Fault::AgentPartition(cutoff) => write!(f, "an agent {cutoff}"),
+            Fault::AgentClock(time) => write!(f, "{time} on an agent"),
         }
     }
 }

@@ -101,7 +101,10 @@ impl Network {
     /// # Errors
     /// Where the machine does not allow it.
     pub async fn new(isolation: Isolation, nodes: u64, proxied: bool) -> anyhow::Result<Network> {
-        ensure!((1..=7).contains(&nodes), "a cluster has 1 to 7 nodes");
+        ensure!(
+            (1..=10).contains(&nodes),
+            "a cluster has 1 to 10 servers and agents"
+        );
         let bridge = match isolation {
             Isolation::Namespaces => Some(Bridge::new(&Namespace::here("jepsen-harness")?).await?),
             Isolation::Loopback => None,

@@ -5,7 +5,7 @@ use crate::matrix::Combination;
 use crate::nemesis::Plan;
 use crate::net::Isolation;
 use crate::verdict::Verdict;
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -61,6 +61,11 @@ impl Directory {
             None => format!("{}-{}", now.format("%Y%m%dT%H%M%S%.3f"), combination.name()),
         };
         let path = options.dir.join(name);
+        ensure!(
+            !path.join("run.json").exists(),
+            "{} already contains a run; choose another name",
+            path.display()
+        );
         std::fs::create_dir_all(&path).with_context(|| format!("cannot create {}", path.display()))?;
         let path = path.canonicalize()?;
         let directory = Directory(path);

@@ -10,7 +10,7 @@ pub use directory::{Directory, RunFile};
 pub use recorder::{Recorder, Tally};
 
 use crate::client::{Client, Target};
-use crate::cluster::{self, Cluster};
+use crate::cluster::{self, Cluster, Fittings};
 use crate::final_state::{Finals, HARNESS, PAIRS};
 use crate::history::StageName;
 use crate::judge;
@@ -104,6 +104,10 @@ async fn drive(
         if let Some(obstacle) = kind.obstacle(options.isolation, options.other_binary.is_some()) {
             bail!("{obstacle}");
         }
+        ensure!(
+            !kind.targets_agents() || workload.agents() > 0,
+            "{kind} needs agents; use --workload agents"
+        );
     }
     let plan = nemesis::plan(kinds, options.seed, options.time);
     directory.save_plan(&plan)?;
@@ -114,7 +118,10 @@ async fn drive(
         nodes: options.nodes,
         dir: directory.nodes(),
         isolation: options.isolation,
-        fittings: nemesis::fittings(kinds, options.seed),
+        fittings: Fittings {
+            agents: workload.agents(),
+            ..nemesis::fittings(kinds, options.seed)
+        },
     })
     .await?;
     let nodes: Arc<[Target]> = cluster.nodes().iter().map(Target::from).collect();
@@ -189,7 +196,8 @@ async fn stages(
     if std::io::stderr().is_terminal() {
         eprintln!();
     }
-    Ok(())
+    let mut client = Client::new(Arc::clone(&load.nodes), 0, HARNESS)?;
+    workload.finish(&mut client).await
 }
 
 async fn set_up(workload: &dyn Workload, nodes: &Arc<[Target]>) -> anyhow::Result<()> {

@@ -3,6 +3,7 @@
 //! A workload hands each client a [`Script`], which draws demands from a seed and from what this client was told
 //! before, and judges the whole history afterwards from the [`Evidence`] alone, so that a run can be judged again.
 
+mod agents;
 mod append;
 mod audit;
 mod backup;
@@ -127,6 +128,11 @@ pub trait Workload: Send + Sync {
         200.0
     }
 
+    /// The number of agents that the cluster needs.
+    fn agents(&self) -> u64 {
+        0
+    }
+
     /// The paths of the lists that are read locally from every node at the end, besides its journal and its pairs.
     fn final_reads(&self) -> &'static [&'static str] {
         &[]
@@ -134,6 +140,11 @@ pub trait Workload: Send + Sync {
 
     /// Writes the data that clients need beforehand, if any; retried until it succeeds, so it must be idempotent.
     fn setup<'a>(&'a self, _client: &'a mut Client) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Records further evidence after the faults are healed and the clients have stopped.
+    fn finish<'a>(&'a self, _client: &'a mut Client) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async { Ok(()) })
     }
 
@@ -164,6 +175,7 @@ pub trait Workload: Send + Sync {
 
 /// All workloads, with the words for each.
 pub const NAMES: &[(&str, &str)] = &[
+    ("agents", "single-instance and ordinary apps on three agents"),
     ("append", "transactions over several lists at once"),
     ("audit", "changes in all domains, each in the journal once"),
     ("backup", "backups under load, each the state at its revision"),
@@ -193,6 +205,7 @@ pub const NAMES: &[(&str, &str)] = &[
 /// Where there is none.
 pub fn named(name: &str, dir: &Path) -> anyhow::Result<Box<dyn Workload>> {
     Ok(match name {
+        "agents" => Box::new(agents::Agents::new(dir)),
         "append" => Box::new(append::Append),
         "audit" => Box::new(audit::Audit),
         "backup" => Box::new(backup::Backup::new(dir)),

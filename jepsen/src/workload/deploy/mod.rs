@@ -107,13 +107,13 @@ impl Deploy {
     }
 }
 
-fn git(repository: &Path, arguments: &[&str]) -> anyhow::Result<()> {
+pub(super) fn git(repository: &Path, arguments: &[&str]) -> anyhow::Result<()> {
     let output = Command::new("git")
         .args(["-c", "user.name=jepsen", "-c", "user.email=jepsen@localhost"])
         .args(arguments)
         .current_dir(repository)
         .output()
-        .context("the deploy workload needs git")?;
+        .context("this workload needs git")?;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "git {arguments:?}: {said}");
     Ok(())

@@ -31,7 +31,7 @@ impl Apps {
     pub(super) fn apply(&mut self, moment: Moment<'_>, event: &Value, broken: &mut Vec<Broken>) {
         let name = text(event, "app").to_owned();
         let kind = text(event, "event");
-        if kind.starts_with("node_") {
+        if kind.starts_with("node_") || kind.starts_with("agent") {
             return;
         }
         if kind == "removed" {
