@@ -9,8 +9,9 @@
 #
 #   ds=nocloud;dsmode=net;s={{ base_url }}/boot/v1/cloud-init/{{ serial | urlencode }}/
 #
-# The machine runs the server's own executable, so it needs the same CPU architecture and compatible versions of glibc
-# and libstdc++. The image must also contain systemd and curl 7.71 or later. A builder also needs Git.
+# The machine runs the server's own executable, so it needs the same CPU architecture (on x86, at least x86-64-v2) and
+# compatible versions of glibc and libstdc++.
+# The image must also contain systemd and curl 7.71 or later. A builder also needs Git.
 kind: boot_template
 name: agent-cloud-init
 makes: user-data

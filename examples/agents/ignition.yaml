@@ -9,8 +9,9 @@
 #
 #   ignition.config.url={{ base_url }}/boot/v1/ignition/{{ serial | urlencode }}
 #
-# The machine runs the server's own executable, so it needs the same CPU architecture and compatible versions of glibc
-# and libstdc++. The executable is installed in /opt/bin, because /usr is read-only on these systems.
+# The machine runs the server's own executable, so it needs the same CPU architecture (on x86, at least x86-64-v2) and
+# compatible versions of glibc and libstdc++.
+# The executable is installed in /opt/bin, because /usr is read-only on these systems.
 kind: boot_template
 name: agent-ignition
 makes: ignition
