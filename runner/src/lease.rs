@@ -103,6 +103,10 @@ impl Leases {
             let span = self.settings.get().lost_after;
             if let Err(error) = self.renew().await {
                 tracing::debug!(%error, "cannot renew the leases that allow this node to run single-instance apps");
+                // A slow start can outlast both its lease and the guard.
+                if !read(&self.folder).until.is_empty() {
+                    let _ = self.ensure_guard();
+                }
             }
             // Four times in the term of a lease.
             let _ = tokio::time::timeout(span / 8, self.settings.until(|now| now.lost_after != span)).await;
@@ -245,20 +249,26 @@ pub async fn guard(folder: &Path) -> std::io::Result<()> {
     let Some(mut held) = lock(folder)? else {
         return Ok(());
     };
-    let mut ending: BTreeMap<String, JoinHandle<()>> = BTreeMap::new();
+    // Keyed by the deadline too, because a lease that is renewed after it expired can expire again.
+    let mut ending: BTreeMap<(String, u64), JoinHandle<()>> = BTreeMap::new();
     let mut idle = Duration::ZERO;
     loop {
         let leases = read(folder);
         let (now, grace) = (since_boot_ms(), Duration::from_millis(leases.grace_ms));
         let over = leases.until.iter().filter(|(_, until)| **until <= now);
-        for id in over.map(|(id, _)| id) {
-            if let Some(instance) = InstanceId::parse(id).filter(|_| !ending.contains_key(id)) {
-                let end = end(instances_directory(folder), instance, grace);
-                ending.insert(id.clone(), tokio::spawn(end));
+        for (id, &until) in over {
+            if let Some(instance) = InstanceId::parse(id) {
+                let end = || tokio::spawn(end(folder.to_owned(), instance, until, grace));
+                ending.entry((id.clone(), until)).or_insert_with(end);
             }
         }
-        let ended = |id: &String| ending.get(id).is_some_and(JoinHandle::is_finished);
-        let busy = !leases.until.keys().all(ended);
+        ending.retain(|(id, until), task| leases.until.get(id) == Some(until) || !task.is_finished());
+        let ended = |(id, until): (&String, &u64)| {
+            ending
+                .get(&(id.clone(), *until))
+                .is_some_and(JoinHandle::is_finished)
+        };
+        let busy = !leases.until.iter().all(ended);
         idle = if busy { Duration::ZERO } else { idle + LOOK };
         if idle > IDLE || !folder.join(FILE).exists() {
             // A node that writes now finds either this guard or none.
@@ -272,8 +282,9 @@ pub async fn guard(folder: &Path) -> std::io::Result<()> {
     }
 }
 
-/// Ends an instance, and says why in its log.
-async fn end(instances: PathBuf, id: InstanceId, grace: Duration) {
+/// Ends an instance whose lease expired at `until`, and says why in its log.
+async fn end(folder: PathBuf, id: InstanceId, until: u64, grace: Duration) {
+    let instances = instances_directory(&folder);
     let log = File::options().append(true).open(id.home(&instances).join("log"));
     if let Ok(mut log) = log {
         let _ = writeln!(
@@ -285,4 +296,11 @@ async fn end(instances: PathBuf, id: InstanceId, grace: Duration) {
     while stop_kept(&instances, vec![id.clone()], grace).await.is_err() {
         tokio::time::sleep(AGAIN).await;
     }
+    // An instance that was still starting appears later. The task ends with the guard at the latest.
+    tokio::spawn(async move {
+        while read(&folder).until.get(&id.to_string()) == Some(&until) {
+            let _ = stop_kept(&instances, vec![id.clone()], grace).await;
+            tokio::time::sleep(LOOK).await;
+        }
+    });
 }

@@ -380,7 +380,7 @@ impl ProcessDriver {
             };
         }
         let reason = match record.boot == self.boot {
-            true => "the process and its supervisor were killed outside of Onward",
+            true => "the process and its supervisor were killed",
             false => "the host was rebooted",
         };
         Status::Exited {
