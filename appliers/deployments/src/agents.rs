@@ -3,7 +3,7 @@
 use crate::config::Apps;
 use crate::scheduler::LostAfter;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
-use onward_node::{Agents, Live};
+use onward_node::{Agents, Freshness, Live};
 use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::{self, nodes};
 use onward_statemachine::mutant::{self, Mutant};
@@ -147,8 +147,17 @@ impl Applier for AgentLiveness {
     const INTERVAL: Duration = Duration::from_millis(500);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
-        let contacts = self.observe(pass).await;
+        let mut contacts = self.observe(pass).await;
         let lost_after = self.lost_after.get();
+        if contacts.iter().any(|it| !it.is_lost && it.silence > lost_after) {
+            // An isolated leader hears no heartbeats, and its proposal would be forwarded to its successor.
+            pass.context.reader.barrier(Freshness::Linearizable).await?;
+            let status = pass.context.cluster.status();
+            if status.term != pass.status.term || status.leader != Some(status.node) {
+                return Ok(Next::new("no longer the leader"));
+            }
+            contacts = self.observe(pass).await;
+        }
         let max_percent = self.config.get().lost_agents_max_percent();
         let unresponsive = contacts
             .iter()
