@@ -175,6 +175,7 @@ fn the_package_installs_upgrades_and_leaves_the_data() {
         "/usr/bin/onward\n",
         "/etc/onward.toml\n",
         "/system/onward.service\n",
+        "/system/onward-agent.service\n",
     ] {
         assert!(files.contains(file), "{file} is missing: {files}");
     }
@@ -185,17 +186,19 @@ fn the_package_installs_upgrades_and_leaves_the_data() {
 }
 
 #[test]
-fn systemd_takes_the_unit() {
-    let unit = std::fs::read_to_string("packaging/onward.service").expect("the unit");
+fn systemd_takes_the_units() {
     let dir = tempfile::tempdir().expect("a directory");
-    let file = dir.path().join("onward.service");
-    std::fs::write(&file, unit.replace("/usr/bin/onward", ONWARD)).expect("writable");
-    let verify = Command::new("systemd-analyze")
-        .args(["--man=no", "verify"])
-        .arg(&file)
-        .output()
-        .expect("systemd is installed");
-    let said = String::from_utf8_lossy(&verify.stderr);
-    // It may have something to say about other units of this machine.
-    assert!(!said.contains("onward.service"), "{said}");
+    for name in ["onward.service", "onward-agent.service"] {
+        let unit = std::fs::read_to_string(format!("packaging/{name}")).expect("the unit");
+        let file = dir.path().join(name);
+        std::fs::write(&file, unit.replace("/usr/bin/onward", ONWARD)).expect("writable");
+        let verify = Command::new("systemd-analyze")
+            .args(["--man=no", "verify"])
+            .arg(&file)
+            .output()
+            .expect("systemd is installed");
+        let said = String::from_utf8_lossy(&verify.stderr);
+        // It may have something to say about other units of this machine.
+        assert!(!said.contains(name), "{said}");
+    }
 }

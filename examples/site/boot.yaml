@@ -16,7 +16,7 @@ body: |
   kernel ${images}/flatcar/vmlinuz initrd=main console=ttyS0,115200n8 flatcar.first_boot=1 ignition.config.url={{ base_url }}/boot/v1/ignition/{{ serial | urlencode }}
   initrd --name main ${images}/flatcar/cpio.gz
   {%- else %}
-  kernel ${images}/debian/vmlinuz initrd=main console=ttyS0,115200n8 ds=nocloud;s={{ base_url }}/boot/v1/cloud-init/{{ serial | urlencode }}/
+  kernel ${images}/debian/vmlinuz initrd=main console=ttyS0,115200n8 ds=nocloud;dsmode=net;s={{ base_url }}/boot/v1/cloud-init/{{ serial | urlencode }}/
   initrd --name main ${images}/debian/initrd.img
   {%- endif %}
   boot

@@ -36,11 +36,11 @@ endpoints! {
 
     /// Create a join token for an agent from the hash of its secret
     NODE_INVITE => invite,
-        Only(Write, Invitation), writes, body<Invite>, answer<Invited>;
+        All(Write, Cluster), writes, body<Invite>, answer<Invited>;
 
     /// Change whether an agent builds apps and serves the ingress
     NODE_SET_ROLES => set_roles,
-        Only(Write, Invitation), writes, body<Roles>, done;
+        All(Write, Cluster), writes, body<Roles>, done;
 
     /// Remove an agent and revoke its key
     NODE_REMOVE => remove,

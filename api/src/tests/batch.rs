@@ -12,12 +12,12 @@ use uuid::Uuid;
 const RESERVED: [(&str, &str); 130] = [
     (
         "Agents.Invite",
-        "an administrator, on a route of its own; a server, for a booting machine",
+        "an operator, on a route of its own; a server, for a booting machine",
     ),
     ("Agents.Join", "the server that an agent joins through"),
     ("Agents.Register", "the server that an agent connects to"),
     ("Agents.SetLost", "the leader"),
-    ("Agents.SetRoles", "an administrator, on a route of its own"),
+    ("Agents.SetRoles", "an operator, on a route of its own"),
     ("Agents.Inherit", "the leader"),
     (
         "Agents.Remove",

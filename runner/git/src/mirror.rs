@@ -2,9 +2,9 @@
 
 use crate::{GitCli, GitError, LOCAL_TIMEOUT, ensure_file};
 use onward_node::Files;
-use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::pushes::{self, BRANCHES, Repository};
-use onward_statemachine::{Fault, View};
+
+use onward_statemachine::deployments::pushes::{BRANCHES, Repository};
+
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io;
@@ -28,17 +28,6 @@ pub fn mirror_error(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) 
 }
 
 impl MirrorContents {
-    pub fn read(view: &dyn View, app: &Name) -> Result<Self, Fault> {
-        let declared = apps::get(view, app)?;
-        let branch = declared
-            .as_ref()
-            .map_or("main", |row| row.spec.source.reference());
-        Ok(MirrorContents {
-            repository: pushes::repository(view, app)?,
-            branch: branch.to_owned(),
-        })
-    }
-
     /// Creates or updates a mirror. The caller must prevent concurrent updates.
     pub async fn write(&self, mirror: &Path, git: &GitCli, files: &dyn Files) -> Result<(), GitError> {
         let packs = mirror.join("objects/pack");

@@ -235,7 +235,7 @@ impl Calls {
             .acceptor
             .context
             .reader
-            .read(|view| MirrorContents::read(view, app));
+            .read(|view| onward_servers_git::mirror_contents(view, app));
         self.session
             .grant_files(contents.repository.packs.iter().copied());
         Ok(contents)

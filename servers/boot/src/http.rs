@@ -91,7 +91,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 /// | `/boot/v1/ipxe?serial=S`, `?mac=M`, both, or `/boot/v1/ipxe/S` | the machine's iPXE script |
 /// | `/boot/v1/agent` | this server's executable, for machines that join as agents |
 /// | `/boot/v1/ignition/S` | its Ignition configuration |
-/// | `/boot/v1/cloud-init/S/user-data`, `meta-data`, `vendor-data`, `network-config` | its NoCloud documents: `ds=nocloud;s=URL/boot/v1/cloud-init/S/` |
+/// | `/boot/v1/cloud-init/S/user-data`, `meta-data`, `vendor-data`, `network-config` | its NoCloud documents: `ds=nocloud;dsmode=net;s=URL/boot/v1/cloud-init/S/` |
 ///
 /// A machine calls `POST /boot/v1/report/S` from its own address once it is up; `?failed=WHY` reports a failure.
 ///

@@ -183,7 +183,7 @@ pub(crate) struct With {
 
 /// The credentials that a template has asked for.
 #[derive(Debug, Default)]
-pub(crate) struct Asked {
+pub(crate) struct Credentials {
     pub(crate) secrets: BTreeSet<String>,
     /// The roles in its last call of `join_token()`.
     pub(crate) join_token: Option<Roles>,
@@ -195,9 +195,9 @@ pub(crate) fn render(
     machine: &Machine,
     base_url: &str,
     with: With,
-) -> Result<(String, Asked), TemplateError> {
+) -> Result<(String, Credentials), TemplateError> {
     let Source { name, kind, body } = source;
-    let asked = Arc::new(Mutex::new(Asked::default()));
+    let asked = Arc::new(Mutex::new(Credentials::default()));
     let host_name = with.name.clone();
     let environment = environment(with, base_url, asked.clone());
     let template = environment
@@ -213,7 +213,7 @@ pub(crate) fn render(
     Ok((document, asked))
 }
 
-fn environment(with: With, base_url: &str, asked: Arc<Mutex<Asked>>) -> Environment<'static> {
+fn environment(with: With, base_url: &str, asked: Arc<Mutex<Credentials>>) -> Environment<'static> {
     let With {
         secrets,
         assets,

@@ -17,7 +17,7 @@ mod turns;
 
 pub use context::{Api, Context};
 pub use error::Error;
-pub use repositories::Repositories;
+pub use repositories::{Repositories, mirror_contents};
 pub use server::{Fetch, Server, advertise_push};
 pub use service::{Service, lfs_unsupported, repository_name};
 

@@ -14,6 +14,7 @@ use onward_runner_git::{
 };
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::pushes;
+use onward_statemachine::{Fault, View};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Read};
@@ -41,6 +42,18 @@ impl std::fmt::Debug for Repositories {
     }
 }
 
+/// What a mirror of an app's repository contains.
+pub fn mirror_contents(view: &dyn View, app: &Name) -> Result<MirrorContents, Fault> {
+    let declared = apps::get(view, app)?;
+    let branch = declared
+        .as_ref()
+        .map_or("main", |row| row.spec.source.reference());
+    Ok(MirrorContents {
+        repository: pushes::repository(view, app)?,
+        branch: branch.to_owned(),
+    })
+}
+
 impl Repositories {
     /// Stores mirrors below the node's directory for apps. Nothing is created until a mirror is needed.
     pub fn new(apps_directory: &Path, reader: Arc<dyn Reader>, files: Arc<dyn Files>) -> io::Result<Self> {
@@ -64,7 +77,7 @@ impl Repositories {
     /// Brings a mirror up to date with this node's replica, and returns its path.
     async fn update_mirror(&self, app: &Name) -> Result<PathBuf, GitError> {
         let _guard = self.locks.get(&app.0).lock_owned().await;
-        let contents = self.reader.read(|view| MirrorContents::read(view, app));
+        let contents = self.reader.read(|view| mirror_contents(view, app));
         let mirror = self.directory.join(&app.0);
         contents.write(&mirror, &self.git, &*self.files).await?;
         Ok(mirror)

@@ -59,12 +59,7 @@ impl Properties for Command {
 
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
-        // These hand out secrets, certificates and logins to a machine.
-        let kind = match self {
-            Command::Invite { .. } | Command::Join { .. } | Command::SetRoles { .. } => Kind::Invitation,
-            _ => Kind::Cluster,
-        };
-        need(Verb::Write, kind, Objects::ONLY);
+        need(Verb::Write, Kind::Cluster, Objects::ONLY);
     }
 }
 
