@@ -1,5 +1,6 @@
 //! Apps in containers, on a real engine: from an image and from a Dockerfile, through crashes of the node and of the engine.
 
+use crate::running::{json, told};
 use crate::support::command::{run, said};
 use crate::support::engine::Engine;
 use crate::support::{Cluster, ONWARD, Process, eventually, free_ports};
@@ -423,6 +424,39 @@ fn an_image_is_built_once_and_taken_by_other_engines() {
         engines
             .iter()
             .all(|engine| containers(engine, "page") == (Vec::new(), 0))
+    });
+}
+
+#[test]
+fn an_agent_copies_the_image_that_a_builder_built() {
+    let engines = [Engine::start(), Engine::start()];
+    let source = tempfile::tempdir().expect("a temporary directory");
+    Engine::write_source(source.path(), "built");
+    let cluster = Cluster::start_with_keys(1);
+    told(&cluster, "settings set apps.run_on_servers=false");
+    let add = |name: &str, engine: &Engine, arguments: &[&str]| {
+        let dir = cluster.agent_dir(name);
+        let config = fs::read_to_string(dir.join("onward.toml")).expect("readable");
+        let config = format!("{config}[apps]\ndocker_host = \"{}\"\n", engine.host());
+        fs::write(dir.join("onward.toml"), config).expect("writable");
+        cluster.add_agent(&dir, &cluster.join_token(arguments))
+    };
+    let (builder, _builder) = add("builder", &engines[0], &["--builder"]);
+    let _worker = add("worker", &engines[1], &["--label", "role=worker"]);
+    told(
+        &cluster,
+        "app set page --archive page.tar.gz --dockerfile Dockerfile --on role=worker --route page.test",
+    );
+    cluster.ok(&["deploy", "page", "--from", source.path().to_str().expect("UTF-8")]);
+    assert_eq!(json(&cluster, "build list page")["items"][0]["node"], builder);
+    assert_eq!(
+        engines
+            .each_ref()
+            .map(|engine| containers(engine, "page").0.len()),
+        [0, 1]
+    );
+    eventually("the container serves", || {
+        get(&cluster, 0, "page").is_some_and(|page| page.contains("built"))
     });
 }
 

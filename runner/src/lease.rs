@@ -304,3 +304,36 @@ async fn end(folder: PathBuf, id: InstanceId, until: u64, grace: Duration) {
         }
     });
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_lease_that_is_renewed_after_it_expired_is_enforced_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let folder = directory.path();
+        let id = InstanceId::parse("web/1/2@3").unwrap();
+        let home = id.home(&instances_directory(folder));
+        fs::create_dir_all(&home).unwrap();
+        File::create(home.join("log")).unwrap();
+        let stops = || fs::read_to_string(home.join("log")).unwrap().lines().count() as u64;
+        let expire_twice = async {
+            for until in [1, 2] {
+                let record = LeaseRecord {
+                    grace_ms: 0,
+                    until: [(id.to_string(), until)].into(),
+                };
+                fs::write(folder.join(FILE), serde_json::to_vec(&record).unwrap()).unwrap();
+                while stops() < until {
+                    tokio::time::sleep(LOOK).await;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = expire_twice => assert_eq!(stops(), 2),
+            ended = guard(folder) => panic!("the guard ignored a lease: {ended:?}"),
+        }
+    }
+}

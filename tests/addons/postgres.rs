@@ -93,6 +93,18 @@ fn a_pushed_app_gets_a_database_and_its_preview_gets_another() {
 }
 
 #[test]
+fn a_database_runs_on_an_agent() {
+    let cluster = Cluster::start_with_agents(1, 2);
+    told(&cluster, "addon add shop postgres");
+    Clone::new().git(&format!("push {}/git/shop main", cluster.nodes[0].http));
+    let node = home(&cluster, &service_app(&cluster, "shop"));
+    assert!(cluster.agents.iter().any(|agent| agent.id == node), "{node}");
+    sql(&cluster, "shop", "CREATE TABLE orders AS SELECT 7 AS id");
+    assert_eq!(sql_in_app(&cluster, "shop", "TABLE orders"), "7");
+    told(&cluster, "addon backup shop postgres");
+}
+
+#[test]
 fn a_database_is_restored_on_another_node_under_its_running_app() {
     let cluster =
         Cluster::start_with_keys(3).restart_with(|text| text.replace("[apps]", "[apps]\nlost_after_s = 6"));

@@ -3,14 +3,14 @@
 use super::{get, nodes_of};
 use crate::pushes::Clone;
 use crate::running::{RUN, Source, answers, ask, copies, declare, home, json, told};
-use crate::support::{Cluster, eventually, http_builder};
+use crate::support::{Cluster, ONWARD, Process, eventually, free_ports, http_builder};
+use std::process::Command;
 
 #[test]
 fn a_pushed_app_is_built_served_and_inspected_on_agents() {
     let cluster = Cluster::start_with_agents(3, 2);
     let [builder, other] = [&cluster.agents[0], &cluster.agents[1]];
     told(&cluster, &format!("node set {} --builder false", other.id));
-    told(&cluster, "app create web");
     cluster.ok(&[
         "secret",
         "put",
@@ -20,7 +20,7 @@ fn a_pushed_app_is_built_served_and_inspected_on_agents() {
     ]);
     told(
         &cluster,
-        "app set web --route web.test --replicas 2 --secret GREETING=greeting",
+        "app set web --repository onward:web --route web.test --replicas 2 --secret GREETING=greeting",
     );
     let clone = Clone::new();
     clone.git(&format!("push {}/git/web main", cluster.nodes[0].http));
@@ -114,4 +114,20 @@ fn workers_jobs_private_names_and_data_work_on_agents() {
     told(&cluster, &format!("app move store {second}"));
     eventually("the data has moved", || nodes_of(&cluster, "store") == [second]);
     answers(&cluster, "store/kept", "first");
+
+    // The agents stay connected when the cluster's key changes.
+    told(&cluster, "secret rotate-key");
+    told(&cluster, "app restart store");
+    let [near] = free_ports();
+    let mut proxy = Command::new(ONWARD);
+    proxy
+        .env("ONWARD_SERVER", cluster.servers())
+        .args(["proxy", "store", &near.port().to_string()]);
+    let _proxy = Process::of(proxy.spawn().expect("the CLI runs"));
+    eventually("the proxy reaches the app", || {
+        let response = cluster.http.get(format!("http://{near}/kept")).send();
+        response
+            .and_then(|it| it.text())
+            .is_ok_and(|text| text == "first")
+    });
 }

@@ -165,3 +165,9 @@ fn common_jobs_have_forms() {
     browser.shows("dhcp.lease_s=7200");
     browser.assert_clean();
 }
+
+#[test]
+fn the_overview_lists_agents() {
+    let cluster = Cluster::start_with_agents(1, 1);
+    console_of(&cluster.nodes[0]).shows("agent1");
+}

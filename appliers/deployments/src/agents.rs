@@ -127,7 +127,12 @@ impl AgentLiveness {
             let silence = if is_lost {
                 self.heard.get(&node).map_or(Duration::MAX, |at| now - *at)
             } else {
-                (now - *self.heard.entry(node).or_insert(now)).min(pass.led_for.unwrap_or_default())
+                let heard = self.heard.entry(node).or_insert(now);
+                // Servers without a quorum admit no agents, so that time does not count.
+                if !pass.status.healthy {
+                    *heard = now;
+                }
+                (now - *heard).min(pass.led_for.unwrap_or_default())
             };
             Contact {
                 node,

@@ -175,3 +175,109 @@ impl Permissions {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use onward_runner::CatalogEntry;
+    use onward_statemachine::deployments::apps::SourceId;
+    use onward_statemachine::deployments::releases::{self, Release};
+    use onward_statemachine::deployments::{builds, instances::RolloutNumber};
+    use onward_statemachine::{Generation, Millis, Revision};
+
+    fn name(text: &str) -> Name {
+        Name(text.into())
+    }
+
+    /// A release with one secret for running and one for building, both named after the app.
+    fn release(app: &str) -> AssignedRelease {
+        let env = |purpose: &str| [("KEY".into(), EnvValue::Secret(format!("{app}-{purpose}")))].into();
+        let source = Source::Repository {
+            url: "https://git.test/app".into(),
+            reference: "main".into(),
+        };
+        let release = Release {
+            build: builds::Number(1),
+            commit: SourceId::parse(&"0".repeat(40)).unwrap(),
+            reference: "main".into(),
+            spec: Spec {
+                env: env("run"),
+                build_env: env("build"),
+                ..Spec::of(source)
+            },
+            generation: Generation(1),
+            rollout: RolloutNumber(1),
+            created: Revision(1),
+            created_at: Millis(0),
+        };
+        AssignedRelease {
+            release,
+            built_on: Vec::new(),
+        }
+    }
+
+    fn app(app: &str, data_task: Option<DataTask>) -> (Name, AssignedApp) {
+        let assigned = AssignedApp {
+            declared: release(app).release.spec,
+            is_contained: false,
+            releases: [(releases::Number(1), release(app))].into(),
+            instances: [].into(),
+            rollout: None,
+            step: None,
+            abandoned_build: None,
+            jobs: [].into(),
+            data_task,
+        };
+        (name(app), assigned)
+    }
+
+    /// The agent backs up `here`, once built `built`, and has nothing to do with `other`.
+    fn permissions() -> Permissions {
+        let backup = DataTask::Backup {
+            requested: Revision(1),
+            instance: None,
+        };
+        let assignment = Assignment {
+            apps: [app("here", Some(backup)), app("built", None)].into(),
+            catalog: ["here", "built", "other"]
+                .map(|app| (name(app), CatalogEntry::default()))
+                .into(),
+            ..Assignment::default()
+        };
+        Permissions {
+            assignment: restrict(&assignment, None),
+            one_off: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn an_agent_reads_only_the_secrets_of_its_work() {
+        let mut permissions = permissions();
+        assert_eq!(Vec::from_iter(permissions.secrets()), ["here-run"]);
+        permissions.one_off.push((name("other"), release("other")));
+        assert_eq!(
+            Vec::from_iter(permissions.secrets()),
+            ["here-run", "other-build", "other-run"]
+        );
+        permissions.assignment.never_builds = true;
+        assert_eq!(Vec::from_iter(permissions.secrets()), ["here-run", "other-run"]);
+        assert!(permissions.sources().is_empty());
+    }
+
+    #[test]
+    fn an_agent_reports_only_on_its_work() {
+        let permissions = permissions();
+        for (app, expected) in [("here", true), ("built", false), ("other", false)] {
+            let reports = [
+                Report::BackupStarted { app: name(app) },
+                Report::DataGone {
+                    app: name(app),
+                    store: Uuid::nil(),
+                },
+            ];
+            for report in reports {
+                assert_eq!(permissions.may_report(&report), expected, "{report:?}");
+            }
+        }
+    }
+}

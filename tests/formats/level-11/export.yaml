@@ -1,7 +1,8 @@
-# 372 objects at revision 486
+# 373 objects at revision 517
 ---
 kind: settings
 apps:
+  lost_after_s: 3
   pids_max: 2048
 dhcp:
   lease_s: 7200
@@ -4972,7 +4973,7 @@ body: |
   kernel ${images}/flatcar/vmlinuz initrd=main console=ttyS0,115200n8 flatcar.first_boot=1 ignition.config.url={{ base_url }}/boot/v1/ignition/{{ serial | urlencode }}
   initrd --name main ${images}/flatcar/cpio.gz
   {%- else %}
-  kernel ${images}/debian/vmlinuz initrd=main console=ttyS0,115200n8 ds=nocloud;s={{ base_url }}/boot/v1/cloud-init/{{ serial | urlencode }}/
+  kernel ${images}/debian/vmlinuz initrd=main console=ttyS0,115200n8 ds=nocloud;dsmode=net;s={{ base_url }}/boot/v1/cloud-init/{{ serial | urlencode }}/
   initrd --name main ${images}/debian/initrd.img
   {%- endif %}
   boot
@@ -5289,7 +5290,7 @@ kind: app
 name: hello
 spec:
   source:
-    repository: /tmp/onward-format.BkSYUK/hello-site/.git
+    repository: /tmp/onward-format.wJZZRC/hello-site/.git
     ref: main
   build: python3 build.py
   run: exec python3 serve.py
@@ -5327,7 +5328,7 @@ kind: app
 name: keeper
 spec:
   source:
-    repository: /tmp/onward-format.BkSYUK/hello-site/.git
+    repository: /tmp/onward-format.wJZZRC/hello-site/.git
     ref: main
   before: echo prepared
   jobs:
@@ -5358,9 +5359,27 @@ kind: app
 name: never
 spec:
   source:
-    repository: /tmp/onward-format.BkSYUK/hello-site/.git
+    repository: /tmp/onward-format.wJZZRC/hello-site/.git
     ref: main
   run: exec sleep 600
+  protocol: http
+  health:
+    interval_ms: 250
+    timeout_ms: 2000
+    deadline_ms: 30000
+  stop_grace_ms: 10000
+  drain_ms: 30000
+---
+kind: app
+name: on-agent
+spec:
+  source:
+    repository: cluster://on-agent.tar.gz
+    ref: latest
+  placement:
+    selector: zone=a
+  static: .
+  run: ''
   protocol: http
   health:
     interval_ms: 250
