@@ -133,7 +133,7 @@ impl Connection {
                     Ok((mux, incoming, watch, state)) => {
                         tracing::info!(server, revision = %state.revision(), "connected");
                         let reason = self.serve(mux, incoming, watch, state, instructions).await;
-                        tracing::warn!(server, reason, "disconnected; apps keep running");
+                        tracing::warn!(server, reason, "disconnected; reconnecting");
                         (jitter, last_used, logged_at) = (JITTER_MIN, Some(server), None);
                         failures.clear();
                         break;

@@ -38,6 +38,11 @@ fn a_token_admits_one_agent_until_it_is_removed() {
     assert!(String::from_utf8_lossy(&join(&first, url, &token).stdout).contains("\"changed\": false"));
     assert!(refusal(&join(&second, url, &token)).contains("already used"));
     assert!(!first.join("data/keys").exists());
+    assert!(
+        cluster
+            .refusal(&["node", "invite", "--name", "first"])
+            .contains("--replaces")
+    );
     assert!(told(&cluster, "status").contains("1 ready"));
 
     // The server builds, because the agent may not.

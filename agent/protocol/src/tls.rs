@@ -39,7 +39,7 @@ impl Identity {
     pub fn of(connection: &CommonState) -> io::Result<Self> {
         if connection.alpn_protocol() != Some(ALPN) {
             return Err(io::Error::other(
-                "the peer does not support this version of the agent protocol; agents and servers must run the same release",
+                "this port does not accept the agent protocol; use a server's API port (7400 by default), and the same release on agents and servers",
             ));
         }
         match connection.peer_certificates() {

@@ -19,7 +19,10 @@ impl FromStr for JoinToken {
     type Err = TokenError;
 
     fn from_str(text: &str) -> Result<Self, TokenError> {
-        let text = text.trim_start_matches('\u{feff}').trim();
+        let text = text
+            .trim_start_matches('\u{feff}')
+            .trim()
+            .trim_matches(['"', '\'']);
         let (secret, digits) = text.split_once('.').ok_or(TokenError)?;
         let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
         let bytes: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(byte).collect();
@@ -41,7 +44,7 @@ mod tests {
     #[test]
     fn a_token_survives_an_editor_but_not_truncation() {
         let text = format!("onward_a-b_c.{}", "0f".repeat(32));
-        let token: JoinToken = format!("\u{feff}{text}\r\n").parse().unwrap();
+        let token: JoinToken = format!("\u{feff}\"{text}\"\r\n").parse().unwrap();
         assert_eq!((token.secret.as_str(), token.ca), ("onward_a-b_c", [15; 32]));
         for wrong in [
             "",

@@ -92,7 +92,7 @@ fn plan(view: &dyn View, now: Millis) -> Result<Plan, Fault> {
         let Some(serial) = &agent.machine else { continue };
         match registry::get(view, serial)? {
             Some(machine) if machine.status.state == State::Retiring => {
-                retire(view, &mut plan, (node, &agent), serial, now)?
+                retire(view, &mut plan, (node, &agent), serial, now)?;
             }
             Some(machine) if machine.status.state != State::Retired => {
                 let (name, labels) = agents::inheritance(view, &machine)?;

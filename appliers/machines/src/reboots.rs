@@ -76,7 +76,8 @@ fn plan_drains(view: &dyn View, rounds: &[(u64, Round)], now: Millis) -> Result<
         match drained.get(&node) {
             None if due.contains(&serial) => drains.commands.push(nodes::Command::Drain { node }),
             Some(row) if due.contains(&serial) => {
-                if now.since(row.since) > DRAIN_ALARM_MS && !is_drained(view, &serial)? {
+                let is_overdue = now.since(row.since) > DRAIN_ALARM_MS && !is_drained(view, &serial)?;
+                if is_overdue {
                     drains.alarms.push(format!(
                         "a rolling reboot is waiting for {} to leave machine `{serial}`; check that another node can run them",
                         listed(&Workload::of(view, node)?.movable)

@@ -217,7 +217,11 @@ impl Agents for Gateway {
     }
 
     fn delete_data(&self, node: NodeId, app: Name) -> BoxFuture<'_, Result<(), CallError>> {
-        Box::pin(async move { Ok(self.call(node, Instruction::DeleteData(app)).await?.0) })
+        Box::pin(async move {
+            self.call(node, Instruction::DeleteData(app))
+                .await
+                .map(|((), _)| ())
+        })
     }
 
     fn figures(&self) -> BoxFuture<'_, Vec<(NodeId, AgentFigures)>> {

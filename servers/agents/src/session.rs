@@ -64,7 +64,7 @@ impl Session {
         self.grants(|grants| {
             grants
                 .files
-                .extend(digests.into_iter().map(|digest| (digest, Instant::now())))
+                .extend(digests.into_iter().map(|digest| (digest, Instant::now())));
         });
     }
 

@@ -10,13 +10,15 @@ use onward_statemachine::deployments::{addons, builds, releases};
 use onward_statemachine::{Fault, Revision, View};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
 /// How often a push checks the state of its deploys.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the output of a build may take to arrive after the end of its rollout.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a rollout may be queued before the client is told.
+const QUEUED_NOTICE: Duration = Duration::from_secs(10);
 /// How long a rollout is followed.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(3600);
 /// How long a client may leave messages unread before it gets no more of them.
@@ -140,6 +142,7 @@ async fn steps(context: &Context, app: &Name, number: RolloutNumber, sideband: &
     let read = || reader.read(|view| instances::rollout(view, app, number));
     let mut steps_shown = 0;
     let mut is_build_shown = false;
+    let mut notice_at = Some(Instant::now() + QUEUED_NOTICE);
     loop {
         let rollout = read()?;
         for entry in rollout.trail.iter().skip(steps_shown) {
@@ -171,6 +174,10 @@ async fn steps(context: &Context, app: &Name, number: RolloutNumber, sideband: &
             && reader.read(|view| apps::get(view, app))?.spec.paused
         {
             return None;
+        }
+        if rollout.step == Step::Queued && notice_at.take_if(|at| *at <= Instant::now()).is_some() {
+            let notice = "  queued: waiting for a node or an earlier rollout; see `onward status`";
+            sideband.write_line(notice).await;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -111,6 +111,15 @@ fn plan_instances(plan: &mut Plan, desired: &Desired, observed: &Observed, name:
         }
         return;
     }
+    if let Some(replica) = app.serving.active.iter().find(|replica| lost(replica.node))
+        && app.data.is_none()
+        && choose(desired, observed, app).is_none()
+    {
+        plan.alarms.push(format!(
+            "app `{name}` has lost its replicas on node {}, and no other node can run it; see `onward node list`",
+            replica.node
+        ));
+    }
     if let Some(data) = &app.data {
         let stands = match (&app.rollout, app.serving.active.as_slice()) {
             (Some((_, rollout)), _) => rollout.step != Step::Draining,

@@ -108,6 +108,16 @@ pub(super) async fn invite(session: &mut Session<'_>, arguments: Invite) -> Resu
         invite.ingress |= replaced.ingress;
         invite.builder |= replaced.builder;
     }
+    if let Some(name) = &invite.name {
+        let mut nodes = session.client.node_list().await?.value.nodes.into_iter();
+        let has_name = |node: &nodes::Node| node.agent.as_ref().is_some_and(|agent| agent.name == *name);
+        if let Some(other) = nodes.find(|node| has_name(node) && Some(node.node) != invite.replaces) {
+            return Err(Failure::Refused(format!(
+                "agent {0} is already named `{name}`; choose another name, or use `--replaces {0}`",
+                other.node
+            )));
+        }
+    }
     let invited = session.client.node_invite(&invite).await?;
     let made = InviteOutput {
         token: format!("{secret}.{}", invited.value.fingerprint),

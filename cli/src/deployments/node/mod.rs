@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 
 /// How often to look whether a node is empty.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// How long a drain runs before it reports what it is waiting for.
+const DRAIN_NOTICE: Duration = Duration::from_secs(5);
 
 commands! {
     /// Commands on nodes.
@@ -101,6 +103,11 @@ async fn label(session: &mut Session<'_>, Label { node, changes }: Label) -> Res
 async fn list(session: &mut Session<'_>, (): ()) -> Result {
     let members = session.client.cluster().await?.value.members;
     let mut nodes = session.client.node_list().await?;
+    // The replicas of a removed agent stay recorded until they are replaced.
+    nodes.value.nodes.retain(|node| {
+        let has_profile = node.offer.is_some() || !node.labels.is_empty() || node.drained_since.is_some();
+        has_profile || node.agent.is_some() || members.iter().any(|member| member.id == node.node)
+    });
     let known: BTreeSet<u64> = nodes.value.nodes.iter().map(|node| node.node).collect();
     let idle = members.iter().filter(|member| !known.contains(&member.id));
     let idle: Vec<_> = idle
@@ -156,10 +163,17 @@ async fn drain(session: &mut Session<'_>, Drain { node, wait }: Drain) -> Result
     let node = resolve(session, &node).await?;
     let done = session.client.node_drain(node).await?;
     let give_up = Instant::now() + Duration::from_secs(wait);
+    let mut notice_at = Some(Instant::now() + DRAIN_NOTICE);
     let (moving, pinned) = loop {
         let (moving, pinned) = apps_on(session, node).await?;
         if moving.is_empty() || Instant::now() >= give_up {
             break (moving, pinned);
+        }
+        if notice_at.take_if(|at| *at <= Instant::now()).is_some() {
+            session.output.message(&format!(
+                "waiting up to {wait} s for {} to move; this needs another node that is ready and not drained",
+                moving.join(", ")
+            ));
         }
         tokio::time::sleep(LOOK_EVERY).await;
     };

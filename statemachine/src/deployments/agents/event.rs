@@ -95,7 +95,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         }
         Event::Registered { node, registration } => {
             change(txn, ctx, *node, |agent| {
-                agent.registration = Some(registration.clone())
+                agent.registration = Some(registration.clone());
             })?;
         }
         Event::Lost { node } => change(txn, ctx, *node, |agent| agent.lost_since = Some(ctx.now))?,

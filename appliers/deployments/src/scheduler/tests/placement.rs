@@ -178,3 +178,18 @@ fn one_that_is_single_starts_once_the_other_has_ended_for_certain() {
     };
     assert_eq!(share(&alone).step, alone.rollout);
 }
+
+#[test]
+fn a_lost_replica_that_no_node_can_take_raises_an_alarm() {
+    let alarms = |node, drained: &[u64]| {
+        let desired = Desired {
+            drained: drained.iter().copied().map(NodeId).collect(),
+            ..of([(name(), serving(node))].into())
+        };
+        plan(&desired, &observed()).alarms.len()
+    };
+    assert_eq!(
+        [alarms(3, &[1, 2]), alarms(3, &[1]), alarms(1, &[1, 2])],
+        [1, 0, 0]
+    );
+}
