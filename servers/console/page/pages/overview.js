@@ -7,7 +7,21 @@ import { mayRead } from "../core/session.js";
 import { count, duration, number, size, sum } from "../core/words.js";
 import { AREAS, entries, readBack } from "../parts/events.js";
 import { TONES } from "../parts/racks.js";
-import { code, columns, facts, heading, link, name, notice, paged, prose, quiet, section, state, table } from "../parts/widgets.js";
+import {
+  code,
+  columns,
+  facts,
+  heading,
+  link,
+  name,
+  notice,
+  paged,
+  prose,
+  quiet,
+  section,
+  state,
+  table,
+} from "../parts/widgets.js";
 import { isDeploying } from "./apps.js";
 
 /** From when on the alarms call a member silent. */
