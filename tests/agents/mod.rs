@@ -3,6 +3,7 @@
 mod failures;
 mod features;
 mod joining;
+mod scale;
 
 use crate::running::copies;
 use crate::support::Cluster;

@@ -1,5 +1,6 @@
 //! The plan and the share of node 1, case by case: a log with one app, `web`.
 
+mod builders;
 mod placement;
 
 use super::plan::{Observed, plan};
