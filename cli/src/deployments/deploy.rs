@@ -331,7 +331,7 @@ fn what(kind: &Kind) -> String {
     match kind {
         Kind::Deploy { reference } => format!("deploy {}", named(reference)),
         Kind::Rollback {} => "rollback".to_owned(),
-        Kind::Restart { .. } => "restart".to_owned(),
+        Kind::Restart { reason } => format!("restart: {}", brief(reason)),
     }
 }
 

@@ -162,7 +162,9 @@ async fn steps(context: &Context, app: &Name, number: RolloutNumber, sideband: &
                     () = ended => {}
                 }
             } else if !entry.step.is_end() && entry.step != Step::Queued {
-                sideband.write_line(&format!("  {}", entry.step)).await;
+                let node = entry.node.map(|node| format!(" (node {node})"));
+                let line = format!("  {}{}", entry.step, node.unwrap_or_default());
+                sideband.write_line(&line).await;
             }
         }
         steps_shown = rollout.trail.len();

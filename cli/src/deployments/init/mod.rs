@@ -124,7 +124,11 @@ async fn prepare_app(
         return Ok(String::new());
     }
     let url = format!("{}/git/{app}", create::public_url(session).await?);
-    let commands = push_commands(&url, &spec);
+    let mut commands = push_commands(&url, &spec);
+    if url.starts_with("https://") {
+        commands += "\nGit asks for a password: enter any username and an Onward token. If Git does not trust the server, run:\n  \
+                     onward https ca > .git/onward-ca.pem && git config http.sslCAInfo \"$PWD/.git/onward-ca.pem\"";
+    }
     result.git_url = Some(url);
     Ok(format!(
         "; to deploy the app, commit your files and run:\n{commands}"

@@ -164,6 +164,12 @@ pub(super) async fn remove(session: &mut Session<'_>, Remove { node, yes }: Remo
     if !apps.is_empty() {
         action += &format!(", which still runs {}", apps.join(", "));
     }
+    let nodes = session.client.node_list().await?.value.nodes;
+    if nodes.iter().all(|it| it.node == node || it.agent.is_none()) {
+        session
+            .output
+            .message("warning: this is the last agent, so apps will run on the servers");
+    }
     session.output.confirm(&action, yes)?;
     let done = session.client.node_remove(node).await?;
     session.output.done(&done, |done| {
