@@ -54,7 +54,12 @@ fn a_token_admits_one_agent_until_it_is_removed() {
     assert_eq!(json(&cluster, "build list web")["items"][0]["node"], 1);
     let pid = ask(&cluster, "web/pid");
 
+    // No other node matches the selector, so the replica of this app cannot be replaced.
+    declare(&cluster, "pinned", &[RUN, "placement: {selector: zone=a}"]);
+    Source::new().deploy(&cluster, "pinned");
+
     told(&cluster, "node remove first --yes");
+    assert_eq!(json(&cluster, "app get pinned")["trouble"], "node_lost");
     assert_eq!(agent.process.ended().code(), Some(65));
     assert!(!is_running(&pid));
     assert!(cluster.listed(id).is_null());

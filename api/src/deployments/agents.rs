@@ -89,12 +89,7 @@ async fn set_roles(
 }
 
 async fn remove(app: App, Path(node): Path<u64>, call: Call) -> Answer {
-    let node = NodeId(node);
-    let commands = vec![
-        AnyCommand::Agents(Command::Remove { node }),
-        AnyCommand::Nodes(nodes::Command::Forget { node }),
-    ];
-    app.propose(call, AnyCommand::Batch(commands)).await?.answer()
+    app.propose(call, agents::removal(NodeId(node))).await?.answer()
 }
 
 /// The way to a node, if it is an agent.

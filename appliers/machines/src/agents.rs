@@ -102,7 +102,7 @@ fn plan(view: &dyn View, now: Millis) -> Result<Plan, Fault> {
                 }
                 plan.commands.extend(machine_state(&agent, machine));
             }
-            _ => plan.commands.push(remove(node)),
+            _ => plan.commands.push(agents::removal(node)),
         }
     }
     Ok(plan)
@@ -142,7 +142,7 @@ fn retire(
             listed(&with_data)
         ));
     } else if movable.is_empty() || !agent.is_ready() {
-        plan.commands.push(remove(node));
+        plan.commands.push(agents::removal(node));
     } else if now.since(drained.since) > DRAIN_ALARM_MS {
         plan.alarms.push(format!(
             "machine `{serial}` is not retired yet, because it still runs {}; check that another node can run them, or stop them with `onward node remove {node}`",
@@ -150,11 +150,4 @@ fn retire(
         ));
     }
     Ok(())
-}
-
-fn remove(node: NodeId) -> Command {
-    Command::Batch(vec![
-        Command::Agents(agents::Command::Remove { node }),
-        Command::Nodes(nodes::Command::Forget { node }),
-    ])
 }

@@ -70,6 +70,9 @@ fn alarms_of(conditions: &[Condition]) -> Vec<String> {
                 let reason = reword_reason(&reason);
                 format!("app `{app}`: {reason}; see `onward app failures {app}`")
             }
+            Trouble::NodeLost { node } => format!(
+                "app `{app}` has a replica on agent {node}, which is lost or removed: see `onward rollout list {app}`"
+            ),
             Trouble::DeployFailed { rollout } => format!(
                 "the last deploy of app `{app}` failed, and the previous release is still serving: see \
                  `onward rollout get {app} {rollout}`"

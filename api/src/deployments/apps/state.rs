@@ -31,6 +31,7 @@ fn reason(view: &dyn View, name: &Name, serving: &Serving) -> Result<Option<Stri
     };
     Ok(match instances::trouble(view, name, &app, serving)? {
         None => None,
+        Some(Trouble::NodeLost { node }) => Some(format!("agent {node} is lost or removed")),
         Some(Trouble::NeverServed { rollout } | Trouble::DeployFailed { rollout }) => {
             instances::rollout(view, name, rollout)?.and_then(|rollout| rollout.reason)
         }

@@ -116,7 +116,7 @@ fn plan_instances(plan: &mut Plan, desired: &Desired, observed: &Observed, name:
         && choose(desired, observed, app).is_none()
     {
         plan.alarms.push(format!(
-            "app `{name}` has lost its replicas on node {}, and no other node can run it; see `onward node list`",
+            "no node can replace the replicas of app `{name}` on node {}; see `onward node list`",
             replica.node
         ));
     }

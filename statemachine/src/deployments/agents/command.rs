@@ -5,7 +5,7 @@ use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, NodeId, Properties, Range, Stop, View,
     check_label_key, check_label_value, check_length,
 };
-use crate::deployments::nodes::LABELS_MAX;
+use crate::deployments::nodes::{self, LABELS_MAX};
 use crate::machines::registry::{self, Machine, Serial, State};
 use serde::{Deserialize, Serialize};
 
@@ -41,6 +41,14 @@ pub enum Command {
     Inherit { node: NodeId },
     /// Revoke an agent.
     Remove { node: NodeId },
+}
+
+/// The command that revokes an agent and forgets its labels and its drain.
+pub fn removal(node: NodeId) -> crate::Command {
+    crate::Command::Batch(vec![
+        crate::Command::Agents(Command::Remove { node }),
+        crate::Command::Nodes(nodes::Command::Forget { node }),
+    ])
 }
 
 impl Properties for Command {

@@ -15,9 +15,9 @@ mod query;
 mod types;
 
 pub(crate) use check::check;
-pub use command::{Command, Refusal, decide};
+pub use command::{Command, Refusal, decide, removal};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub use query::{get, inheritance, list, of_machine, with_key};
+pub use query::{get, inheritance, is_gone, list, of_machine, with_key};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -1,6 +1,7 @@
 use super::types::*;
 use crate::access::Hash;
 use crate::core::{Fault, NodeId, Range, View};
+use crate::deployments::nodes;
 use crate::machines::registry::{self, Machine, Serial};
 use std::collections::BTreeMap;
 
@@ -11,6 +12,18 @@ pub fn get(view: &dyn View, node: NodeId) -> Result<Option<Agent>, Fault> {
 pub fn list(view: &dyn View) -> Result<BTreeMap<NodeId, Agent>, Fault> {
     let rows = AGENTS.list(view, &Range::all(), usize::MAX)?;
     Ok(rows.into_iter().map(|(node, row)| (NodeId(node), row)).collect())
+}
+
+/// Whether a node that has run apps is an agent that was lost or removed.
+pub fn is_gone(view: &dyn View, node: NodeId) -> Result<bool, Fault> {
+    if node.0 <= ID_GAP {
+        return Ok(false);
+    }
+    match get(view, node)? {
+        Some(agent) => Ok(agent.lost_since.is_some()),
+        // A server with a high ID has a profile, and a removed agent no longer has one.
+        None => Ok(LAST.get(view, &())? >= Some(node.0) && !nodes::places(view)?.contains_key(&node)),
+    }
 }
 
 /// The agent whose certificate has this hash.

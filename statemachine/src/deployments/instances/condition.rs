@@ -2,9 +2,9 @@
 
 use super::types::*;
 use super::wanted::{running_as, wanted};
-use crate::core::{Fault, Order, Range, View};
+use crate::core::{Fault, NodeId, Order, Range, View};
 use crate::deployments::apps::{self, App, Name, ProcessName, Spec};
-use crate::deployments::{data, releases};
+use crate::deployments::{agents, data, releases};
 use crate::log::system;
 use std::ops::ControlFlow;
 
@@ -35,6 +35,8 @@ pub enum Trouble {
     Unwell { reason: String },
     /// The last deploy or rollback failed, and the release from before it still serves.
     DeployFailed { rollout: RolloutNumber },
+    /// A replica is on an agent that was lost or removed, and has not been replaced yet.
+    NodeLost { node: NodeId },
 }
 
 impl Trouble {
@@ -47,6 +49,7 @@ impl Trouble {
             Trouble::Incomplete { .. } => "incomplete",
             Trouble::Unwell { .. } => "unwell",
             Trouble::DeployFailed { .. } => "deploy_failed",
+            Trouble::NodeLost { .. } => "node_lost",
         }
     }
 }
@@ -68,6 +71,11 @@ pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Re
         let failed = last.is_some_and(|row| row.step == Step::Failed);
         return Ok(failed.then_some(Trouble::NeverServed { rollout }));
     };
+    for replica in &serving.active {
+        if agents::is_gone(view, replica.node)? {
+            return Ok(Some(Trouble::NodeLost { node: replica.node }));
+        }
+    }
     let now = system::clock(view)?.now;
     let failure = FAILURES.get(view, &(name.clone(), serving.last_failure))?;
     if let Some(failure) = failure.filter(|failure| now.since(failure.at) < CRASH_WINDOW_MS) {
@@ -164,8 +172,18 @@ pub struct Condition {
 
 /// Whether the first process of an app has a copy.
 fn serves(view: &dyn View, name: &Name, serving: &Serving) -> Result<bool, Fault> {
-    if serving.active.is_empty() || serving.web().next().is_some() {
-        return Ok(!serving.active.is_empty());
+    let mut has_replica = false;
+    for replica in &serving.active {
+        if agents::is_gone(view, replica.node)? {
+            continue;
+        }
+        if replica.process_name.is_web() {
+            return Ok(true);
+        }
+        has_replica = true;
+    }
+    if !has_replica {
+        return Ok(false);
     }
     Ok(!running_as(view, name, serving.release)?.process_names()[0].is_web())
 }

@@ -43,7 +43,8 @@ pub struct App {
     pub data: Option<Data>,
     /// The app's current problem, if any: `down` (previously serving, but no replica is serving now), `crashing`
     /// (serving, but crashing repeatedly), `never_served` (the last rollout failed and none has ever succeeded),
-    /// `incomplete` (a process has no replica), `unwell` (a replica recently hung or exceeded its memory limit) or
+    /// `incomplete` (a process has no replica), `unwell` (a replica recently hung or exceeded its memory limit),
+    /// `node_lost` (a replica is on a lost or removed agent, and has not been replaced yet) or
     /// `deploy_failed` (serving, but the last deploy or rollback failed).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
@@ -323,6 +324,7 @@ impl App {
             Some("down") => ("down", Failing),
             Some("incomplete") => ("a process is down", Failing),
             Some("unwell") => ("serving, a replica was unhealthy", Failing),
+            Some("node_lost") => ("a replica is on a lost node", Failing),
             Some("never_served") => ("deploy failed", Failing),
             Some("deploy_failed") => ("serving, last deploy failed", Failing),
             // A problem that only a later release knows.
