@@ -6,7 +6,7 @@ use crate::support::{Process, eventually, http_builder};
 use reqwest::{Certificate, Identity};
 use serde_json::Value;
 use std::fs;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::mpsc::{self, TryRecvError};
 use std::thread;
 
 /// The cluster status as a machine reports it.
@@ -141,12 +141,15 @@ fn lost_and_stolen_disks_cost_one_line_each_and_found_no_cluster() {
         )
         .replace(&third.address, "192.0.2.3");
     fs::write(fourth.path("onward.toml"), copied).expect("writable");
-    let (program, stop) = (client(&authority, None), AtomicBool::new(false));
+    let program = client(&authority, None);
     thread::scope(|scope| {
-        let writes = scope.spawn(|| {
+        // A failed assertion drops the sender too, so the scope does not wait for the writer forever.
+        let (running, stop) = mpsc::channel::<()>();
+        let (url, token) = (&url, &token);
+        let writes = scope.spawn(move || {
             let mut written = 0;
-            while !stop.load(Relaxed) {
-                let put = program.put(&url).bearer_auth(&token).body(written.to_string());
+            while stop.try_recv() == Err(TryRecvError::Empty) {
+                let put = program.put(url).bearer_auth(token).body(written.to_string());
                 let answer = put.send().expect("the cluster serves");
                 assert!(
                     answer.status().is_success(),
@@ -164,7 +167,7 @@ fn lost_and_stolen_disks_cost_one_line_each_and_found_no_cluster() {
         assert!(told.contains("no longer grant access"), "{told}");
         servers.push(Some(paste(fourth, &line)));
         until_members_are(first, &[1, 4, 5]);
-        stop.store(true, Relaxed);
+        drop(running);
         assert!(writes.join().expect("all writes are acknowledged") > 0);
     });
     // The connection that it had is closed, which it may learn by an error.

@@ -123,11 +123,13 @@ impl Authority {
         })
     }
 
-    /// The authority that [`Authority::to_pem`] wrote.
+    /// The authority that [`Authority::to_pem`] or [`Authority::to_pem_with_key_last`] wrote.
     pub(crate) fn from_pem(role: &str, text: &str) -> Result<Self, CertificateError> {
         let key_at = text.find(KEY_BEGINS).ok_or(CertificateError::Incomplete)?;
-        let (certificate_pem, key) = text.split_at(key_at);
-        let vouchers = key.find(CERTIFICATE_BEGINS).map_or("", |at| &key[at..]);
+        let (certificates, key) = text.split_at(key_at);
+        let second = certificates.match_indices(CERTIFICATE_BEGINS).nth(1);
+        let (certificate_pem, before_key) = certificates.split_at(second.map_or(key_at, |(at, _)| at));
+        let after_key = key.find(CERTIFICATE_BEGINS).map_or("", |at| &key[at..]);
         let certificate = CertificateDer::from_pem_slice(certificate_pem.as_bytes())
             .map_err(|_| CertificateError::Incomplete)?;
         let key =
@@ -137,7 +139,7 @@ impl Authority {
             certificate,
             certificate_pem: certificate_pem.to_owned(),
             issuer: Issuer::new(description(role, &key)?, key),
-            vouchers: vouchers.to_owned(),
+            vouchers: before_key.to_owned() + after_key,
         };
         authority.trusts_itself()?;
         Ok(authority)
@@ -146,6 +148,11 @@ impl Authority {
     /// Its certificate, behind it the private key, and its certificates by former authorities.
     pub(crate) fn to_pem(&self) -> String {
         self.certificate_pem.clone() + &self.issuer.key().serialize_pem() + &self.vouchers
+    }
+
+    /// The same blocks as [`Authority::to_pem`], with the private key at the end.
+    pub(crate) fn to_pem_with_key_last(&self) -> String {
+        self.certificate_pem.clone() + &self.vouchers + &self.issuer.key().serialize_pem()
     }
 
     /// The private key.

@@ -190,7 +190,8 @@ impl Keys {
 
     /// All keys in one text, for a server that joins.
     pub fn to_text(&self) -> String {
-        self.members.to_pem() + &self.api.to_pem()
+        // All releases split the text after the first private key.
+        self.members.to_pem_with_key_last() + &self.api.to_pem()
     }
 
     /// The keys that [`Keys::to_text`] wrote.
@@ -358,6 +359,14 @@ mod tests {
         assert!(!format!("{keys:?}").contains("PRIVATE"));
         let nobody = keys.client_certificate("two words", Duration::from_secs(60));
         assert!(matches!(nobody, Err(CertificateError::Name(_))));
+    }
+
+    #[test]
+    fn renewed_keys_keep_both_cross_certificates_as_text() {
+        let keys = Keys::new().and_then(|keys| keys.successor()).expect("are made");
+        let received = Keys::from_text(&keys.to_text()).expect("is whole");
+        assert_eq!(received.members.to_pem(), keys.members.to_pem());
+        assert_eq!(received.api.to_pem(), keys.api.to_pem());
     }
 
     #[test]
