@@ -112,10 +112,10 @@ enum Command {
 
 /// The client options that each non-client command honours.
 const HEEDING: [(&str, &[&str]); 10] = [
-    ("agent", &["output"]),
     ("serve", &[]),
     ("init", &["output"]),
     ("join", &["output", "timeout"]),
+    ("agent", &["output"]),
     ("secure", &["output", "timeout"]),
     ("certificate", &["output"]),
     ("dev", &[]),

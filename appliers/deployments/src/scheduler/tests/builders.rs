@@ -2,6 +2,7 @@
 
 use super::*;
 use onward_statemachine::deployments::agents::{Agent, Registration, Roles};
+use onward_statemachine::deployments::nodes::{NodeProfile, Offer};
 
 fn agent(builder: bool) -> Agent {
     Agent {
@@ -35,7 +36,17 @@ fn plan_for(release: Option<u64>, is_builder: bool, is_drained: bool) -> (Vec<Co
     if let Some((_, rollout)) = &mut app.rollout {
         rollout.release = release.map(releases::Number);
     }
+    let profile = NodeProfile {
+        labels: BTreeMap::new(),
+        offer: Some(Offer {
+            containers: false,
+            processes: true,
+            memory_mib: 1_000,
+        }),
+        modified: Revision(1),
+    };
     let desired = Desired {
+        profiles: [1001, 1002].map(|node| (NodeId(node), profile.clone())).into(),
         agents: [(NodeId(1001), agent(false)), (NodeId(1002), agent(is_builder))].into(),
         drained: is_drained.then_some(NodeId(1002)).into_iter().collect(),
         ..of([(name(), app)].into())
