@@ -176,3 +176,50 @@ fn an_app_is_given_a_secret_that_nobody_else_sees() {
     ask(&["app", "stop", "web", "--yes"]);
     eventually("what it ran is stopped", || deployments::instances_of(id) == 0);
 }
+
+#[test]
+fn reading_a_value_requires_its_own_permission_and_is_an_event() {
+    use crate::support::command::{run, said};
+    let site = Secure::start(1);
+    site.ok(&["secret", "put", "db-password"], "hunter2");
+    site.ok(&["secret", "put", "other"], "swordfish");
+    let refusal = |command: &mut std::process::Command| {
+        let output = run(command, "");
+        assert!(!output.status.success() && output.stdout.is_empty(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    let denied = refusal(&mut site.cli(&["secret", "get", "db-password"]));
+    assert!(denied.contains("`reveal secret/db-password`"), "{denied}");
+
+    let rules = [
+        "--allow",
+        "reveal secret/db-*",
+        "--allow",
+        "reveal secret/onward.*",
+    ];
+    site.ok(&[&["role", "set", "ansible"], &rules[..]].concat(), "");
+    let token = site.ok(&["token", "create", "ansible", "--role", "ansible"], "");
+    let get = |name| {
+        let mut command = site.cli(&["secret", "get", name]);
+        command.env("ONWARD_TOKEN", token.trim());
+        command
+    };
+    for _ in 0..2 {
+        assert_eq!(said(&run(&mut get("db-password"), "")), "hunter2");
+    }
+    for (name, expected) in [
+        ("other", "permission denied"),
+        ("db-none", "not found"),
+        ("onward.dns", "reserved"),
+    ] {
+        let said = refusal(&mut get(name));
+        assert!(said.contains(expected), "{said}");
+    }
+    let events = site.ok(&["event", "list", "-o", "json"], "");
+    assert_eq!(
+        events.matches(r#""reader": "token:ansible"#).count(),
+        2,
+        "{events}"
+    );
+    assert!(!events.contains("hunter2"));
+}

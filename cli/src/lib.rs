@@ -200,7 +200,7 @@ commands! {
         Role(role::Command) => role::run,
         /// Manage encrypted secrets for apps
         ///
-        /// Apps receive the values of their secrets. You cannot read a value back with this command.
+        /// Apps receive the values of their secrets. Reading a value back requires a separate permission.
         #[command(subcommand, visible_alias = "secrets", after_help = examples!["secret put db-password", "secret list"])]
         Secret(secret::Command) => secret::run,
         /// Show your token and its permissions

@@ -255,6 +255,7 @@ declare! {
     SECRET_LIST = GET "/v1/secrets";
     SECRET_PUT = PUT "/v1/secrets/{secret}";
     SECRET_REMOVE = DELETE "/v1/secrets/{secret}";
+    SECRET_REVEAL = POST "/v1/secrets/{secret}/reveal";
     SEALING_KEY_ROTATE = POST "/v1/sealing-key";
 
     SERVICE_LIST = GET "/v1/services";

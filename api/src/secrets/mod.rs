@@ -1,4 +1,4 @@
-//! Secrets, whose values no route returns.
+//! Secrets. Only one route returns a value, and it requires the `reveal` permission.
 
 mod convert;
 pub(crate) mod routes;

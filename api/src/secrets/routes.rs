@@ -29,9 +29,13 @@ endpoints! {
     SECRET_LIST => list,
         Some(Read, Secret), query<List>, list<Secret>;
 
-    /// Create or update a secret (the value cannot be read back)
+    /// Create or update a secret
     SECRET_PUT => put,
         Named(Write, Secret), writes, body<Value>, body_bytes, done;
+
+    /// Retrieve a secret's value, and record the request in the event log
+    SECRET_REVEAL => reveal,
+        Named(Reveal, Secret), writes, answer<Value>;
 
     /// Delete a secret
     SECRET_REMOVE => remove,
@@ -129,6 +133,18 @@ async fn put(app: App, Path(name): Path<String>, call: Call, body: BytesOr<Value
     };
     let put = |vault: &Vault, view: &dyn View| Ok((vault.put(view, &name, &value)?, ()));
     propose(&app, call, put).await?.0.answer()
+}
+
+async fn reveal(app: App, Path(name): Path<String>, call: Call) -> Answer {
+    // A repeated idempotency key would return the value without a new event.
+    let call = Call {
+        command_id: None,
+        ..call
+    };
+    let command = Command::Reveal { name: name.clone() };
+    let done = app.propose(call, AnyCommand::Secrets(command)).await?;
+    let value = with_vault(&app, |vault, view| vault.open(view, &name)).await?;
+    done.answer_with(&Value::from(value))
 }
 
 async fn remove(app: App, Path(name): Path<String>, call: Call) -> Answer {

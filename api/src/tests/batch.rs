@@ -125,6 +125,7 @@ const RESERVED: [(&str, &str); 130] = [
     ("Secrets.HandKeyOver", "`onward restore`"),
     ("Secrets.Put", "an operator, on a route of its own, which seals"),
     ("Secrets.Read", "the node that opens them"),
+    ("Secrets.Reveal", "a client, on a route that returns the value"),
     ("Secrets.Keep", "a server that makes one for all"),
     ("Secrets.Name", "each server, of its settings"),
     ("Files.Put", "the node that has received the content"),

@@ -1,4 +1,4 @@
-//! `onward secret`: values that are passed to apps and never displayed.
+//! `onward secret`: encrypted values for apps, settings and scripts.
 
 use crate::shell::{Cell, Failure, Result, Session, Table, commands, examples};
 use clap::Args;
@@ -14,6 +14,11 @@ commands! {
             "secret put tls-key --file key.pem",
         ])]
         Put(Put) => put,
+        /// Print a secret's value
+        ///
+        /// Requires the permission `reveal secret/NAME`, which no built-in role has. The event log records every use.
+        #[command(after_help = examples!["secret get db-password", "secret get tls-key > key.pem"])]
+        Get(Get) => get,
         /// List secrets, without their values
         #[command(visible_alias = "ls", after_help = examples!["secret list"])]
         List(()) => list,
@@ -34,6 +39,13 @@ pub struct Put {
     /// Use the exact contents of this file as the value
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
+}
+
+/// Arguments of `secret get`.
+#[derive(Debug, Args)]
+pub struct Get {
+    /// The name of the secret
+    name: String,
 }
 
 /// Arguments of `secret remove`.
@@ -60,6 +72,18 @@ async fn put(session: &mut Session<'_>, Put { name, file }: Put) -> Result {
             done.revision
         )
     })
+}
+
+async fn get(session: &mut Session<'_>, Get { name }: Get) -> Result {
+    let revealed = session.client.secret_reveal(&name).await?;
+    if session.output.structured() {
+        return session.output.show_secret(&revealed, |_| String::new());
+    }
+    let value = revealed.value.into_bytes();
+    let value =
+        value.map_err(|error| Failure::Refused(format!("invalid response from the server: {error}")))?;
+    session.output.warn_of_readers();
+    session.output.value(&value)
 }
 
 async fn list(session: &mut Session<'_>, (): ()) -> Result {

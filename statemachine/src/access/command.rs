@@ -65,10 +65,10 @@ impl Properties for Command {
 
     fn feature_level(&self) -> u32 {
         match self {
-            Command::SetRole { rules, .. } => {
-                let kinds = rules.iter().filter_map(|rule| rule.kind);
-                kinds.map(Kind::feature_level).fold(FEATURE_LEVEL, u32::max)
-            }
+            Command::SetRole { rules, .. } => rules
+                .iter()
+                .map(Rule::feature_level)
+                .fold(FEATURE_LEVEL, u32::max),
             Command::NoteUses { .. } => USES_FEATURE_LEVEL,
             _ => FEATURE_LEVEL,
         }

@@ -169,8 +169,20 @@ impl Grants {
             .filter(|kind| kind.feature_level() <= feature_level)
             .all(|kind| {
                 let kind = narrowed(kind);
-                rule.verbs.iter().all(|verb| self.has_rule(*verb, kind, objects))
+                let may_grant =
+                    |verb| self.has_rule(verb, kind, objects) || (verb == Verb::Reveal && self.is_admin());
+                rule.verbs.iter().copied().all(may_grant)
             })
+    }
+
+    /// Whether these grants allow all that the `admin` role allows.
+    fn is_admin(&self) -> bool {
+        let has_all = |verb| {
+            Kind::ALL
+                .iter()
+                .all(|kind| self.has_rule(verb, *kind, Objects::Prefix(b"")))
+        };
+        has_all(Verb::Read) && has_all(Verb::Write)
     }
 
     /// The first readable name prefix, in byte order, that matches `name` or sorts after it; `None` if no later name
@@ -342,7 +354,7 @@ pub(crate) fn authorize(view: &dyn View, ctx: &Context, command: &Command) -> Re
 
 #[cfg(test)]
 mod tests {
-    use super::super::rules::built_in;
+    use super::super::rules::{BUILT_IN, built_in};
     use super::*;
     use crate::files::FEATURE_LEVEL as FILES;
 
@@ -394,6 +406,20 @@ mod tests {
         assert!(some.include(&"read kv/site/a*".parse().expect("a rule"), FILES));
         assert!(!some.include(&"read,write kv/site/a".parse().expect("a rule"), FILES));
         assert!(!some.include(&"read *".parse().expect("a rule"), FILES));
+    }
+
+    #[test]
+    fn only_an_admin_grants_reveal_without_having_it() {
+        let reveal = "reveal secret/db".parse().expect("a rule");
+        for role in BUILT_IN {
+            let grants = Grants::rules(built_in(role).expect("a role"));
+            assert!(
+                !grants.allow(Verb::Reveal, Kind::Secret, Objects::named("db")),
+                "{role}"
+            );
+            assert_eq!(grants.include(&reveal, FILES), role == "admin", "{role}");
+        }
+        assert!(grants(&["reveal secret/d*"]).include(&reveal, FILES));
     }
 
     #[test]

@@ -13,6 +13,8 @@ use std::str::FromStr;
 pub enum Verb {
     Read,
     Write,
+    /// Retrieve the value of a secret. No built-in role has this verb.
+    Reveal,
 }
 
 macro_rules! kinds {
@@ -117,6 +119,14 @@ pub struct Rule {
 }
 
 impl Rule {
+    /// The lowest feature level at which a role can have this rule.
+    pub(super) fn feature_level(&self) -> u32 {
+        if self.verbs.contains(&Verb::Reveal) {
+            return secrets::REVEAL_FEATURE_LEVEL;
+        }
+        self.kind.map_or(FEATURE_LEVEL, Kind::feature_level)
+    }
+
     fn new(verbs: &[Verb], kind: Option<Kind>) -> Self {
         Rule {
             verbs: verbs.iter().copied().collect(),
@@ -186,6 +196,7 @@ impl Verb {
         match self {
             Verb::Read => "read",
             Verb::Write => "write",
+            Verb::Reveal => "reveal",
         }
     }
 }
@@ -238,10 +249,21 @@ impl FromStr for Rule {
             known.insert(match verb {
                 "read" => Verb::Read,
                 "write" => Verb::Write,
-                _ => return Err(wrong(format!("unknown verb `{verb}` (expected read or write)"))),
+                "reveal" => Verb::Reveal,
+                _ => {
+                    return Err(wrong(format!(
+                        "unknown verb `{verb}` (expected read, write or reveal)"
+                    )));
+                }
             });
         }
         let objects = objects.trim();
+        let is_secret = matches!(objects.split('/').next(), Some("secret" | "app_secret"));
+        if known.contains(&Verb::Reveal) && !is_secret {
+            return Err(wrong(
+                "`reveal` applies only to `secret` and `app_secret`".to_owned(),
+            ));
+        }
         if objects == "*" {
             return Ok(Rule {
                 verbs: known,
@@ -288,6 +310,7 @@ mod tests {
             ("kv/site", "space"),
             ("reads kv/site", "unknown verb `reads`"),
             ("read keys/site", "unknown object kind `keys`"),
+            ("reveal *", "applies only to `secret`"),
         ] {
             let error = wrong.parse::<Rule>().expect_err("no rule").to_string();
             assert!(error.contains(word), "{error}");

@@ -53,13 +53,18 @@ pub enum Command {
     Name { node: NodeId, names: BTreeSet<String> },
     /// Remove a secret that the servers made for an add-on, if it exists. No client can request this.
     Discard { name: String },
+    /// Record that the caller retrieves the value of a secret.
+    Reveal { name: String },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
             Command::SetKey { .. } | Command::Put { .. } | Command::Keep { .. } => DiskEffect::Grows,
-            Command::HandKeyOver { .. } | Command::Read { .. } | Command::Name { .. } => DiskEffect::Keeps,
+            Command::HandKeyOver { .. }
+            | Command::Read { .. }
+            | Command::Name { .. }
+            | Command::Reveal { .. } => DiskEffect::Keeps,
             Command::Discard { .. } | Command::Remove { .. } => DiskEffect::Frees,
         }
     }
@@ -68,6 +73,7 @@ impl Properties for Command {
         match self {
             Command::Keep { .. } | Command::Name { .. } => SERVERS_FEATURE_LEVEL,
             Command::Discard { .. } => DETECTION_FEATURE_LEVEL,
+            Command::Reveal { .. } => REVEAL_FEATURE_LEVEL,
             _ => FEATURE_LEVEL,
         }
     }
@@ -90,6 +96,7 @@ impl Needs for Command {
                     need(Verb::Read, Kind::Secret, Objects::Some);
                 }
             }
+            Command::Reveal { name } => need(Verb::Reveal, Kind::Secret, Objects::named(name)),
             // Only members propose these commands.
             Command::Discard { .. } | Command::Keep { .. } | Command::Name { .. } => {
                 need(Verb::Write, Kind::Cluster, Objects::ONLY);
@@ -140,7 +147,7 @@ fn check_size<'a>(secrets: impl Iterator<Item = (&'a String, &'a Vec<u8>)>) -> R
     }
 }
 
-pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
+pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
     let event = match command {
         Command::SetKey {
             by_servers,
@@ -224,6 +231,16 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
                 return refuse(Refusal::InUse { name, app });
             }
             Event::Removed { name: name.clone() }
+        }
+        Command::Reveal { name } => {
+            check_others(view, name)?;
+            if get(view, name)?.is_none() {
+                return refuse(Refusal::NotFound { name: name.clone() });
+            }
+            Event::Read {
+                names: vec![name.clone()],
+                reader: ctx.actor.to_string(),
+            }
         }
         Command::Read { names, reader } => {
             if names.len() > READ_MAX {

@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const FEATURE_LEVEL: u32 = 4;
 /// The feature level from which on the log knows which secrets are those of servers.
 pub const SERVERS_FEATURE_LEVEL: u32 = 6;
+/// The feature level from which clients can retrieve the values of secrets.
+pub const REVEAL_FEATURE_LEVEL: u32 = 11;
 /// The name prefix of secrets that servers keep for themselves.
 pub const KEPT: &str = "onward.";
 /// The most that all secrets take, with their names, in bytes.

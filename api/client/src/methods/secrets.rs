@@ -1,6 +1,6 @@
 //! Secrets, for clients.
 
-use crate::endpoints::{SEALING_KEY_ROTATE, SECRET_LIST, SECRET_PUT, SECRET_REMOVE};
+use crate::endpoints::{SEALING_KEY_ROTATE, SECRET_LIST, SECRET_PUT, SECRET_REMOVE, SECRET_REVEAL};
 use crate::transport::{Answer, Client, Done, List, Paging};
 use crate::wire::secrets::{Rotated, Secret, Value};
 
@@ -15,6 +15,11 @@ impl Client {
     pub async fn secret_put(&self, name: &str, value: Vec<u8>) -> Done {
         let call = SECRET_PUT.with(&[&name])?;
         self.call(call.json(&Value::from(value))).await
+    }
+
+    /// Retrieves the value of a secret, which the event log records.
+    pub async fn secret_reveal(&self, name: &str) -> Answer<Value> {
+        self.call(SECRET_REVEAL.with(&[&name])?).await
     }
 
     /// Deletes a secret.

@@ -1,4 +1,4 @@
-//! Secrets as JSON, without their values.
+//! Secrets as JSON.
 
 use super::common::{Invalid, join_bytes, split_bytes};
 use serde::{Deserialize, Serialize};
@@ -76,10 +76,10 @@ pub enum Event {
     Removed {
         name: String,
     },
-    /// Secret values were provided to a process.
+    /// Secret values were provided to a process or a client.
     Read {
         names: Vec<String>,
-        /// The reader: `app/NAME/RELEASE/INSTANCE`, or the build of an app.
+        /// The reader: `app/NAME/RELEASE/INSTANCE`, the build of an app, or the client that retrieved the value.
         reader: String,
     },
     /// A server reported the secrets that its settings refer to.
