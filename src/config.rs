@@ -11,6 +11,7 @@ use crate::join::Admission;
 use anyhow::{Context, Error, bail, ensure};
 use clap::Args;
 use onward_access::{Keys, Networks};
+use onward_api::SsoConfig;
 use onward_appliers_backups::config::Backup;
 use onward_appliers_certificates as certificates;
 use onward_appliers_deployments as deployments;
@@ -161,6 +162,9 @@ pub struct Config {
     /// How the site gets certificates.
     #[serde(skip_serializing_if = "certificates::Config::is_default")]
     pub acme: certificates::Config,
+    /// The settings of single sign-on, which only the site can have.
+    #[serde(skip_serializing_if = "SsoConfig::is_default")]
+    pub sso: SsoConfig,
     /// The settings for the git repositories that apps come from.
     pub git: Git,
     /// The settings for apps on this node.
@@ -273,6 +277,7 @@ impl Default for Config {
             zeo: zeo::Config::default(),
             ingress: Ingress::default(),
             acme: certificates::Config::default(),
+            sso: SsoConfig::default(),
             git: Git::default(),
             apps: Apps::default(),
             disk: Disk::default(),
@@ -318,6 +323,10 @@ impl Config {
             Some(path) => Config::read(path)?,
             None => Config::default(),
         };
+        ensure!(
+            config.sso.is_default(),
+            "sso: all servers must use the same identity provider; remove this section, and use `onward settings set`"
+        );
         set(&mut config.data_dir, flags.data_dir.as_ref());
         set(&mut config.cluster, flags.cluster.as_ref());
         set(&mut config.http.listen, flags.http_listen.as_ref());
@@ -433,6 +442,7 @@ impl Config {
         self.dhcp.check()?;
         self.acme.check().map_err(Error::msg)?;
         self.upgrade.check()?;
+        self.sso.check().map_err(Error::msg)?;
         let silent_s = self.boot.silent_after_s;
         ensure!(
             silent_s == 0 || silent_s >= 120,

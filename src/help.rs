@@ -25,6 +25,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
             "build",
             "rollout",
             "git-shell",
+            "git-credential",
         ],
     ),
     ("Machines", &["machine", "boot", "asset"]),

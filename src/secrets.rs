@@ -29,6 +29,7 @@ pub fn by_setting(config: &Config) -> impl Iterator<Item = (&'static str, &Strin
         ("backup.s3.credentials_secret", of_store),
         ("bmc.accounts_secret", Some(&config.bmc.accounts_secret)),
         ("git.credentials_secret", config.git.credentials_secret.as_ref()),
+        ("sso.credentials_secret", config.sso.credentials_secret.as_ref()),
     ]
     .into_iter()
     .filter_map(|(setting, name)| Some((setting, name?)))
@@ -115,6 +116,8 @@ mod tests {
             ssh_keys = { "github.com" = "deploy-key" }
             [acme]
             binding_secret = "binding"
+            [sso]
+            credentials_secret = "sso"
             [backup.s3]
             endpoint = "https://s3.example"
             bucket = "b"
@@ -134,6 +137,7 @@ mod tests {
             "deploy-key",
             "git",
             "registries",
+            "sso",
             "store",
         ];
         assert_eq!(names, expected.map(str::to_owned).into());

@@ -179,7 +179,6 @@ fn an_app_is_given_a_secret_that_nobody_else_sees() {
 
 #[test]
 fn reading_a_value_requires_its_own_permission_and_is_an_event() {
-    use crate::support::command::{run, said};
     let site = Secure::start(1);
     site.ok(&["secret", "put", "db-password"], "hunter2");
     site.ok(&["secret", "put", "other"], "swordfish");

@@ -26,7 +26,7 @@ mod tests;
 pub use machines::inventory::read_inventory;
 pub use shell::{Consistency, EXIT_CODES, Format, Global, shown_where_heeded, text};
 
-use access::{login, role, secret, token};
+use access::{git_credential, login, role, secret, token};
 use clap::Subcommand;
 use deployments::{addons, app, deploy, exec, job, logs, node};
 use history::event;
@@ -248,15 +248,23 @@ pub enum Command {
     Online(Box<Online>),
     /// Sign in to a cluster
     ///
-    /// Reads a token from standard input and saves it with the cluster's address for later commands.
+    /// Reads a token from standard input, or gets one by single sign-on, and saves it with the cluster's address for
+    /// later commands.
     #[command(after_help = examples![
         "login https://10.0.0.1:7400 --ca-fingerprint 5f2c...",
         "login https://10.0.0.1:7400 --ca site.pem < token",
+        "login https://onward.example:7400 --sso",
     ])]
     Login(login::SignIn),
-    /// Remove the saved cluster address and token
+    /// Remove the saved cluster address and token, and end a single sign-on session
     #[command(after_help = examples!["logout"])]
     Logout,
+    /// Supply the saved login to Git as a credential helper
+    ///
+    /// Enable it with `git config --global credential.helper '!onward git-credential'`. It responds only for the servers of
+    /// the saved login.
+    #[command(after_help = examples!["git-credential get"])]
+    GitCredential(git_credential::GitCredential),
     /// Generate a shell completion script
     #[command(after_help = examples![
         "completion bash > /etc/bash_completion.d/onward",
@@ -267,9 +275,10 @@ pub enum Command {
 }
 
 /// The global options honoured by the commands that run locally or name their own cluster.
-pub const HEEDING: [(&str, &[&str]); 3] = [
+pub const HEEDING: [(&str, &[&str]); 4] = [
     ("login", &["ca", "output", "timeout", "quiet"]),
-    ("logout", &["output", "quiet"]),
+    ("logout", &["output", "timeout", "quiet"]),
+    ("git-credential", &[]),
     ("completion", &[]),
 ];
 
@@ -343,7 +352,8 @@ async fn dispatch(
                 .map_err(|failure| environment.explain_unused_login(global, failure))
         }
         Command::Login(arguments) => login::login(global, environment, output, arguments).await,
-        Command::Logout => login::logout(environment, output),
+        Command::Logout => login::logout(global, environment, output).await,
+        Command::GitCredential(arguments) => git_credential::run(environment, output, &arguments),
         Command::Completion(arguments) => completion::run(output, &arguments, root()),
     }
 }

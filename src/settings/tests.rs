@@ -43,6 +43,9 @@ fn the_catalog_has_every_setting_with_its_kind_and_its_default() {
         BTreeSet::new(),
     );
     names("", &all, &mut found);
+    // A file cannot have this section.
+    let sso = serde_json::to_value(onward_api::SsoConfig::default()).expect("plain");
+    names("sso.", &sso, &mut found);
     found.extend(PORTS.map(|(port, _)| port.to_owned()));
     // It is left out where it is empty.
     found.insert("zeo.networks".to_owned());
@@ -54,7 +57,8 @@ fn the_catalog_has_every_setting_with_its_kind_and_its_default() {
         found
     );
 
-    let defaults = serde_json::to_value(Config::default()).expect("plain");
+    let mut defaults = serde_json::to_value(Config::default()).expect("plain");
+    defaults["sso"] = sso;
     for setting in catalog().filter(|setting| !PORTS.iter().any(|(_, listen)| *listen == setting.name)) {
         assert_eq!(
             value_of(&defaults, setting),

@@ -170,6 +170,8 @@ pub const SECRETS: u8 = 0x56;
 pub const SECRETS_OF_SERVERS: u8 = 0x57;
 /// When tokens were last used, by name.
 pub const TOKEN_USES: u8 = 0x58;
+/// The people behind single sign-on sessions, by token name.
+pub const IDENTITIES: u8 = 0x5f;
 
 /// Certificates for HTTPS by name.
 pub const CERTIFICATES: u8 = 0x59;

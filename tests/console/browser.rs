@@ -1,5 +1,6 @@
 //! Chromium, driven by WebDriver as a person would: by the words on buttons, links and labels.
 
+use crate::support::command::said;
 use crate::support::engine::network_lock;
 use crate::support::{Process, TIMEOUT, eventually, free_ports, http_client};
 use base64::Engine;
@@ -23,21 +24,14 @@ const FIND: &str = "const [selector, words] = arguments;
     found?.scrollIntoView({ block: 'center' });";
 
 static AXE: LazyLock<String> = LazyLock::new(|| {
-    let found = Command::new("scripts/install-npm")
-        .arg("axe-core")
-        .output()
-        .expect("it runs");
-    assert!(
-        found.status.success(),
-        "{}",
-        String::from_utf8_lossy(&found.stderr)
-    );
-    std::fs::read_to_string(format!(
-        "{}/axe.min.js",
-        String::from_utf8_lossy(&found.stdout).trim()
-    ))
-    .expect("readable")
+    std::fs::read_to_string(format!("{}/axe.min.js", npm_package("axe-core"))).expect("readable")
 });
+
+/// The directory of a package, which is installed if necessary.
+pub fn npm_package(name: &str) -> String {
+    let found = Command::new("scripts/install-npm").arg(name).output();
+    said(&found.expect("it runs")).trim().to_owned()
+}
 
 pub struct Browser {
     http: reqwest::blocking::Client,
@@ -186,6 +180,17 @@ impl Browser {
     #[track_caller]
     pub fn until(&self, what: &str, script: &str) {
         self.wait(what, || (self.run(script, &[]) == true).then_some(()));
+    }
+
+    /// As [`Browser::until`], while the browser follows redirects. A script fails if its page is unloaded.
+    #[track_caller]
+    pub fn until_redirected(&self, what: &str, script: &str) {
+        let body = json!({"script": script, "args": []});
+        self.wait(what, || {
+            self.try_send(Method::POST, "execute/sync", &body)
+                .ok()
+                .filter(|it| *it == true)
+        });
     }
 
     /// Waits until the page has this text.

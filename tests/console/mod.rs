@@ -6,6 +6,7 @@ mod large;
 mod pages;
 mod pictures;
 mod reviews;
+mod sso;
 mod time;
 
 use crate::support::{Cluster, Node};

@@ -41,6 +41,11 @@ declare! {
     SESSION_OPEN = POST "/v1/sessions";
     TICKET_ISSUE = POST "/v1/tickets";
     TICKET_REDEEM = POST "/v1/tickets/redeem";
+    SSO_GET = GET "/v1/sso";
+    SSO_START = POST "/v1/sso/start";
+    SSO_FINISH = POST "/v1/sso/finish";
+    SSO_POLL = POST "/v1/sso/poll";
+    SSO_SIGN_OUT = DELETE "/v1/sso/session";
 
     BATCH = POST "/v1/batch";
 

@@ -93,6 +93,7 @@ pub(crate) fn token_at(
     Ok(Token {
         expired: row.expires.is_some_and(|expires| expires <= now),
         last_used: access::last_used(view, &name)?.map(time),
+        roles: access::roles_of(view, &name, &row)?,
         ..Token::convert_from((name, row))
     })
 }
@@ -125,6 +126,13 @@ impl ConvertFrom<access::Event> for Event {
                 name,
                 roles,
                 expires: expires.map(time),
+            },
+            access::Event::SignedIn {
+                name, roles, expires, ..
+            } => Event::TokenCreated {
+                name,
+                roles,
+                expires: Some(time(expires)),
             },
             access::Event::TokenRevoked { name } => Event::TokenRevoked { name },
             access::Event::Invited { expires, .. } => Event::Invited {

@@ -58,6 +58,10 @@ fn ending_of(view: &dyn View, now: Millis, name: &str, token: &Token) -> Result<
     let Some(expires) = token.expires.filter(|expires| *expires < now.plus(SOON_MS)) else {
         return Ok(None);
     };
+    // A session is meant to expire, and its owner signs in again.
+    if access::identity(view, name)?.is_some() {
+        return Ok(None);
+    }
     let Some(used) = access::last_used(view, name)? else {
         return Ok(None);
     };

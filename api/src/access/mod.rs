@@ -59,7 +59,9 @@ codes!(access::Refusal {
 });
 
 pub(crate) fn routes(routes: Routes) -> Routes {
-    sessions::routes(renewal::routes(join::routes(routes::routes(routes))))
+    crate::sso::routes(sessions::routes(renewal::routes(join::routes(routes::routes(
+        routes,
+    )))))
 }
 
 impl AffectedObjects for Happening {
@@ -71,7 +73,9 @@ impl AffectedObjects for Happening {
             Happening::RoleSet { name, .. } | Happening::RoleDeleted { name } => {
                 found.insert(Subject::Role(Role(name.clone())));
             }
-            Happening::TokenCreated { name, .. } | Happening::TokenRevoked { name } => {
+            Happening::TokenCreated { name, .. }
+            | Happening::TokenRevoked { name }
+            | Happening::SignedIn { name, .. } => {
                 found.insert(Subject::Token(Token(name.clone())));
             }
             Happening::TokensUsed { names } => {
@@ -126,9 +130,11 @@ impl HistoryObject for Token {
     }
     fn is_affected_by(&self, event: &Logged) -> bool {
         match event {
-            Logged::Access(Happening::TokenCreated { name, .. } | Happening::TokenRevoked { name }) => {
-                *name == self.0
-            }
+            Logged::Access(
+                Happening::TokenCreated { name, .. }
+                | Happening::TokenRevoked { name }
+                | Happening::SignedIn { name, .. },
+            ) => *name == self.0,
             _ => false,
         }
     }

@@ -138,6 +138,14 @@ edge_codes! {
     SESSION_ENDED = 401 "session_ended";
     /// Only a token can start a session.
     SESSION_NEEDS_TOKEN = 409 "session_needs_token";
+    /// Single sign-on is not configured.
+    SSO_DISABLED = 409 "sso_disabled";
+    /// The sign-in has expired, or the identity provider's response is invalid.
+    SSO_REJECTED = 403 "sso_rejected";
+    /// The setting `sso.roles` gives the person no role.
+    SSO_NO_ROLE = 403 "sso_no_role";
+    /// The identity provider is unreachable or misconfigured.
+    SSO_PROVIDER_FAILED = 502 "sso_provider_failed";
     /// The inventory cannot be parsed.
     INVENTORY_INVALID = 400 "inventory_invalid";
     /// The client certificate was not issued by the cluster CA.

@@ -47,11 +47,12 @@ impl Claim {
         let (text, _) = secret
             .rsplit_once('.')
             .filter(|(text, pass)| vault.is_pass(text, pass))?;
-        let mut parts = text.strip_prefix(PREFIX)?.split('.');
+        // The name of a single sign-on token may contain dots.
+        let mut parts = text.strip_prefix(PREFIX)?.rsplitn(3, '.');
         Some(Claim {
-            token: parts.next()?.to_owned(),
-            created: Revision(parts.next()?.parse().ok()?),
             ends: Millis(parts.next()?.parse().ok()?),
+            created: Revision(parts.next()?.parse().ok()?),
+            token: parts.next()?.to_owned(),
         })
     }
 

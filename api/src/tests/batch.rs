@@ -118,6 +118,8 @@ const RESERVED: [(&str, &str); 130] = [
     ),
     ("Access.UseInvitation", "a server that joins"),
     ("Access.NoteUses", "the node that is asked"),
+    ("Access.SignIn", "the node that has asked the identity provider"),
+    ("Access.SignOut", "a person, on a route of its own"),
     (
         "Secrets.SetKey",
         "an operator, on a route of its own, which answers",

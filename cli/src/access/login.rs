@@ -1,5 +1,6 @@
 //! `onward login` and `onward logout`: the cluster and the token that later commands use.
 
+use super::sso;
 use crate::shell::{Environment, Failure, Global, Login, Output, Result, authority, urls};
 use clap::Args;
 use onward_api_client::client::{self, Client, Error, Trust, Url};
@@ -15,9 +16,15 @@ pub struct SignIn {
     /// checked against this fingerprint and saved
     #[arg(long = "ca-fingerprint", alias = "authority", value_name = "SHA256")]
     authority: Option<String>,
+    /// Sign in through the site's identity provider in a browser, instead of entering a token
+    #[arg(long)]
+    sso: bool,
+    /// Print the sign-in link instead of opening it with $BROWSER or `xdg-open`
+    #[arg(long, requires = "sso")]
+    no_open: bool,
 }
 
-/// Checks the token on standard input, and saves it with the addresses of the cluster.
+/// Gets a token from standard input or by single sign-on, and saves it with the addresses of the cluster.
 pub(crate) async fn login(
     global: &Global,
     environment: &Environment,
@@ -30,8 +37,12 @@ pub(crate) async fn login(
         (None, Some(file)) => authority(file)?,
         (None, None) => Trust::System,
     };
-    let token = output.secret("token")?;
     let client = output.telling(global.patient(Client::trusting(servers.clone(), trust.clone())?));
+    let token = if arguments.sso {
+        sso::sign_in(&client, output, !arguments.no_open).await?
+    } else {
+        output.secret("token")?
+    };
     match client.with_token(token.clone())?.cluster().await {
         Ok(status) => {
             let members = status.value.members.iter();
@@ -56,6 +67,7 @@ pub(crate) async fn login(
             Trust::System => None,
         },
         token,
+        sso: arguments.sso,
     };
     let file = environment.keep(&login)?;
     output.done(&json!({ "servers": servers, "file": file }), |_| {
@@ -79,9 +91,16 @@ async fn fetch(servers: &[Url], fingerprint: &str) -> Result<String> {
     Err(failure)
 }
 
-/// Removes the saved login.
-pub(crate) fn logout(environment: &Environment, output: &mut Output) -> Result {
+/// Removes the saved login, and ends its single sign-on session.
+pub(crate) async fn logout(global: &Global, environment: &Environment, output: &mut Output) -> Result {
+    // A damaged file must still be removable.
+    let session = environment.login().ok().flatten().filter(|login| login.sso);
     let removed = environment.forget()?;
+    if let Some(login) = session {
+        sso::sign_out(global, login).await.map_err(|failure| {
+            failure.and("; the saved login was removed, but its session stays valid until it expires")
+        })?;
+    }
     output.done(&json!({ "removed": removed }), |_| {
         let done = if removed { "signed out" } else { "not signed in" };
         done.to_owned()

@@ -1,6 +1,8 @@
 //! Authentication and authorization: logins, tokens, roles and secrets.
 
+pub(crate) mod git_credential;
 pub(crate) mod login;
 pub(crate) mod role;
 pub(crate) mod secret;
+mod sso;
 pub(crate) mod token;

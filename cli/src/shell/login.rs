@@ -34,6 +34,9 @@ pub(crate) struct Login {
     /// The certificate of the cluster's authority in PEM; without one, those of the system are trusted.
     pub(crate) ca: Option<String>,
     pub(crate) token: String,
+    /// Whether the token is a single sign-on session.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) sso: bool,
 }
 
 impl Environment {
@@ -93,7 +96,7 @@ impl Environment {
     }
 
     /// The saved login, if there is one.
-    fn login(&self) -> Result<Option<Login>> {
+    pub(crate) fn login(&self) -> Result<Option<Login>> {
         let Some(file) = self.file() else { return Ok(None) };
         let broken = |why: &dyn Display| {
             Failure::usage(format!(

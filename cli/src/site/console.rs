@@ -51,7 +51,7 @@ pub(crate) async fn run(session: &mut Session<'_>, Console { no_open }: Console)
         .show(&json!({ "url": url }), |_| format!("{url}\n"))
 }
 
-fn open(place: &OsStr) -> io::Result<()> {
+pub(crate) fn open(place: &OsStr) -> io::Result<()> {
     let browser = std::env::var_os("BROWSER").filter(|browser| !browser.is_empty());
     let mut command = Command::new(browser.unwrap_or_else(|| "xdg-open".into()));
     command.arg(place).env_remove("ONWARD_TOKEN");

@@ -1,6 +1,6 @@
 //! The settings that all servers of a site share.
 
-/// The settings that live in the log. A server's file may override each.
+/// The settings that live in the log. A server's file may override each, except those of `sso`.
 pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// UDP and TCP port for DNS. 0 disables the listener.
     "dns.port": Number = "7453";
@@ -198,6 +198,30 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "acme.cluster_ca_domains": List = "[]", or "any domain";
     /// How long to wait for a DNS-01 challenge record to propagate to all of the zone's name servers, in seconds.
     "acme.dns_wait_s": Number = "10";
+
+    /// URL of the identity provider for [single sign-on](../guides/single-sign-on.md): an OpenID Connect issuer, or the
+    /// address of GitHub.
+    "sso.issuer": Text, or "single sign-on is disabled";
+    /// Protocol of the identity provider: `oidc` or `github`.
+    "sso.protocol": Text = "oidc";
+    /// URL at which browsers reach the cluster, such as `https://onward.example:7400`. The provider must accept this URL,
+    /// followed by `/ui/`, as a redirect URI.
+    "sso.url": Text;
+    /// Client ID that the identity provider assigned to the cluster.
+    "sso.client_id": Text;
+    /// Name of the [secret](../guides/secrets.md) that contains the client secret.
+    "sso.credentials_secret": Text, or "a public client without a secret";
+    /// Scopes to request from an OpenID Connect provider, in addition to `openid`.
+    "sso.scopes": List = r#"["email","profile"]"#;
+    /// Claim that lists a person's groups. Use dots for a nested claim, such as `realm_access.roles`.
+    "sso.groups_claim": Text = "groups";
+    /// Roles by group, verified email address or email domain. Example:
+    /// `{"group:ops" = ["operator"], "domain:north.example" = ["reader"]}`.
+    "sso.roles": Table = "{}", or "nobody can sign in";
+    /// How long a session lasts until the provider must confirm the person again, in seconds (minimum 60).
+    "sso.session_s": Number = "28800";
+    /// CA certificate used to verify a private identity provider, in PEM format.
+    "sso.ca": Text, or "the system trust store";
 
     /// Maximum total size of all [stored files](../guides/files.md), in MiB.
     "files.quota_mib": Number, or "limited only by disk space";

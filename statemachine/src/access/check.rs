@@ -24,6 +24,14 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
         }
         Ok(ControlFlow::Continue(()))
     })?;
+    IDENTITIES.scan(view, &Range::all(), Order::Ascending, |name, _| {
+        if TOKENS.get(view, &name)?.is_none() {
+            broken(format!(
+                "stored token data is inconsistent: session `{name}` has no token"
+            ));
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
     TOKEN_USES.scan(view, &Range::all(), Order::Ascending, |name, _| {
         if TOKENS.get(view, &name)?.is_none() {
             broken(format!(

@@ -1,8 +1,8 @@
-use super::Event;
 use super::grants::{Grants, Needs, Objects};
 use super::query::{grants_of, invitation, is_required, is_unnoted, role, token, token_of};
 use super::rules::{BUILT_IN, Kind, Rule, Verb, built_in, built_in_at};
 use super::types::*;
+use super::{Event, sso};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, Millis, NameError, Properties, Range, Revision, Stop,
     View, check_label,
@@ -50,6 +50,15 @@ pub enum Command {
     },
     /// Note that these tokens are used. From level [`USES_FEATURE_LEVEL`] on.
     NoteUses { names: BTreeSet<String> },
+    /// Start a session for a person whom the identity provider has confirmed, if the person has a role. Only servers propose this.
+    SignIn {
+        name: String,
+        hash: Hash,
+        identity: Identity,
+        valid_ms: u64,
+    },
+    /// End the caller's own single sign-on session.
+    SignOut,
 }
 
 impl Properties for Command {
@@ -58,8 +67,12 @@ impl Properties for Command {
             Command::SetRole { .. } | Command::CreateToken { .. } | Command::Invite { .. } => {
                 DiskEffect::Grows
             }
-            Command::Require | Command::UseInvitation { .. } | Command::NoteUses { .. } => DiskEffect::Keeps,
-            Command::DeleteRole { .. } | Command::RevokeToken { .. } => DiskEffect::Frees,
+            // An operator must be able to sign in to free a full disk.
+            Command::Require
+            | Command::UseInvitation { .. }
+            | Command::NoteUses { .. }
+            | Command::SignIn { .. } => DiskEffect::Keeps,
+            Command::DeleteRole { .. } | Command::RevokeToken { .. } | Command::SignOut => DiskEffect::Frees,
         }
     }
 
@@ -70,6 +83,7 @@ impl Properties for Command {
                 .map(Rule::feature_level)
                 .fold(FEATURE_LEVEL, u32::max),
             Command::NoteUses { .. } => USES_FEATURE_LEVEL,
+            Command::SignIn { .. } | Command::SignOut => SSO_FEATURE_LEVEL,
             _ => FEATURE_LEVEL,
         }
     }
@@ -78,7 +92,8 @@ impl Properties for Command {
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
         match self {
-            Command::Require => need(Verb::Write, Kind::Token, Objects::Prefix(b"")),
+            Command::Require | Command::SignIn { .. } => need(Verb::Write, Kind::Token, Objects::Prefix(b"")),
+            Command::SignOut => {}
             Command::SetRole { name, .. } | Command::DeleteRole { name, .. } => {
                 need(Verb::Write, Kind::Role, Objects::named(name));
             }
@@ -154,7 +169,7 @@ fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
     Err(Stop::Refuse(refusal))
 }
 
-fn check_count(what: &str, count: usize, max: usize) -> Result<(), Stop<Refusal>> {
+pub(super) fn check_count(what: &str, count: usize, max: usize) -> Result<(), Stop<Refusal>> {
     if count <= max {
         return Ok(());
     }
@@ -236,6 +251,13 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             None => refuse(Refusal::TokenNotFound { name: name.clone() }),
         },
         Command::Invite { hash, valid_ms } => invite(view, ctx, hash, *valid_ms),
+        Command::SignIn {
+            name,
+            hash,
+            identity,
+            valid_ms,
+        } => sso::sign_in(view, ctx, name, hash, identity, *valid_ms),
+        Command::SignOut => sso::sign_out(view, ctx),
         Command::UseInvitation { hash, by } => match invitation(view, hash)? {
             Some(Invitation { expires, used_by }) if expires > ctx.now => match used_by {
                 None => Ok(Accepted::event(Event::InvitationUsed { hash: *hash, by: *by })),

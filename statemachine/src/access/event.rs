@@ -45,6 +45,34 @@ pub enum Event {
     TokensUsed {
         names: BTreeSet<String>,
     },
+    /// A person has signed in through the identity provider.
+    SignedIn {
+        /// The name of the session's token.
+        name: String,
+        hash: Hash,
+        identity: Identity,
+        /// The person's roles at this time.
+        roles: Vec<String>,
+        expires: Millis,
+    },
+}
+
+fn put_token(
+    txn: &mut Txn<'_>,
+    ctx: &Context,
+    name: &String,
+    hash: &Hash,
+    roles: Vec<String>,
+    expires: Option<Millis>,
+) {
+    let token = Token {
+        hash: *hash,
+        roles,
+        expires,
+        created: ctx.revision,
+    };
+    TOKENS.put(txn, name, &token);
+    TOKEN_HASHES.put(txn, &hash.to_vec(), name);
 }
 
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
@@ -65,21 +93,26 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             hash,
             roles,
             expires,
+        } => put_token(txn, ctx, name, hash, roles.clone(), *expires),
+        Event::SignedIn {
+            name,
+            hash,
+            identity,
+            expires,
+            ..
         } => {
-            let token = Token {
-                hash: *hash,
-                roles: roles.clone(),
-                expires: *expires,
-                created: ctx.revision,
-            };
-            TOKENS.put(txn, name, &token);
-            TOKEN_HASHES.put(txn, &hash.to_vec(), name);
+            put_token(txn, ctx, name, hash, Vec::new(), Some(*expires));
+            IDENTITIES.put(txn, name, identity);
         }
         Event::TokenRevoked { name } => {
             let token = TOKENS.expect(txn, name)?;
             TOKENS.delete(txn, name);
             TOKEN_HASHES.delete(txn, &token.hash.to_vec());
             TOKEN_USES.delete(txn, name);
+            // Below the level of this table, a deletion would change the hash that replicas compare.
+            if IDENTITIES.get(txn, name)?.is_some() {
+                IDENTITIES.delete(txn, name);
+            }
         }
         Event::Invited { hash, expires } => {
             let invitation = Invitation {

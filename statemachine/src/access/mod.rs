@@ -7,7 +7,7 @@
 //!
 //! What members propose themselves, such as reports of appliers, is not checked: no client can give such an actor.
 //!
-//! Owns the tables `access`, `roles`, `tokens`, `token hashes`, `token uses` and `invitations`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
+//! Owns the tables `access`, `roles`, `tokens`, `token hashes`, `token uses`, `identities` and `invitations`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
 //! [`RULES_MAX`], [`INVITATIONS_MAX`].
 
 mod check;
@@ -17,6 +17,7 @@ mod grants;
 mod pushes;
 mod query;
 mod rules;
+mod sso;
 mod types;
 
 pub(crate) use check::check;
@@ -27,8 +28,9 @@ pub use grants::{Grants, Objects, missing, reading};
 pub(crate) use grants::{Needs, authorize};
 pub(crate) use query::grants_of_actor;
 pub use query::{
-    grants_of, invitation, is_required, is_unnoted, last_used, role, roles, token, token_of, tokens,
+    grants_of, invitation, is_required, is_unnoted, last_used, role, roles, roles_of, token, token_of, tokens,
 };
 pub use rules::{BUILT_IN, Kind, Rule, RuleError, Verb, built_in};
+pub use sso::{identity, roles_of_identity, sessions_of};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -1,6 +1,7 @@
 use super::command::Refusal;
 use super::grants::Grants;
 use super::rules::{Rule, built_in_at};
+use super::sso::{identity, roles_of_identity};
 use super::types::*;
 use crate::core::{Fault, Millis, Order, Page, Range, View};
 use crate::log::system;
@@ -73,6 +74,16 @@ pub(crate) fn grants_of_actor(view: &dyn View, ctx: &crate::core::Context) -> Re
     }
 }
 
+/// The current roles of a token. A session has none of its own.
+pub fn roles_of(view: &dyn View, name: &str, token: &Token) -> Result<Vec<String>, Fault> {
+    if token.roles.is_empty()
+        && let Some(identity) = identity(view, name)?
+    {
+        return roles_of_identity(view, &identity);
+    }
+    Ok(token.roles.clone())
+}
+
 /// The rules of all roles of a token. A role that was deleted allows nothing.
 pub(super) fn rules_of(
     view: &dyn View,
@@ -83,12 +94,14 @@ pub(super) fn rules_of(
         let token = name.to_owned();
         return Ok(Err(Refusal::TokenUnknown { token }));
     };
-    if found.expires.is_some_and(|expires| expires <= now) {
+    let roles = roles_of(view, name, &found)?;
+    let is_withdrawn = roles.is_empty() && identity(view, name)?.is_some();
+    if is_withdrawn || found.expires.is_some_and(|expires| expires <= now) {
         let token = name.to_owned();
         return Ok(Err(Refusal::TokenExpired { token }));
     }
     let (mut rules, level) = (Vec::new(), system::gate(view)?.feature_level);
-    for name in &found.roles {
+    for name in &roles {
         match built_in_at(name, level) {
             Some(own) => rules.extend(own),
             None => rules.extend(role(view, name)?.map(|role| role.rules).unwrap_or_default()),

@@ -2,12 +2,19 @@ use super::rules::Rule;
 use crate::core::{Millis, Revision, Table, Tables};
 use crate::keys;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The feature level from which on the log knows tokens and roles.
 pub const FEATURE_LEVEL: u32 = 4;
 /// The feature level from which on the log knows when tokens were used.
 pub const USES_FEATURE_LEVEL: u32 = 6;
+/// The feature level from which people can sign in through an identity provider.
+pub const SSO_FEATURE_LEVEL: u32 = 11;
+/// The most single sign-on sessions of one person.
+pub const SESSIONS_MAX: usize = 20;
+/// The longest name of a session. It must fit into an actor.
+pub const SESSION_NAME_BYTES_MAX: usize = 100;
 /// The most roles, excluding built-in roles.
 pub const ROLES_MAX: usize = 1024;
 /// The most rules of a role.
@@ -58,6 +65,16 @@ pub struct Token {
     pub created: Revision,
 }
 
+/// A person, as an identity provider confirmed them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    pub issuer: String,
+    /// The provider's permanent ID for the person.
+    pub subject: String,
+    /// The keys of `sso.roles` that applied to the person, such as `group:staff`.
+    pub attributes: BTreeSet<String>,
+}
+
 /// Lets one server join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invitation {
@@ -76,6 +93,9 @@ pub(super) const INVITATIONS: Table<Vec<u8>, Invitation> = Table::new(keys::INVI
 /// The start of the hour in which a token was last used, by token name.
 pub(super) const TOKEN_USES: Table<String, Millis> = Table::new(keys::TOKEN_USES, "token uses");
 
+/// The people behind single sign-on sessions, by token name.
+pub(super) const IDENTITIES: Table<String, Identity> = Table::new(keys::IDENTITIES, "identities");
+
 /// This area's tables.
 pub(crate) const TABLES: Tables = &[
     &SETTINGS,
@@ -84,4 +104,5 @@ pub(crate) const TABLES: Tables = &[
     &TOKEN_HASHES,
     &INVITATIONS,
     &TOKEN_USES,
+    &IDENTITIES,
 ];

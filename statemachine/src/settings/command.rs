@@ -1,7 +1,7 @@
 use super::Event;
 use super::query::site;
 use super::types::*;
-use crate::access::{Kind, Needs, Objects, Verb};
+use crate::access::{Kind, Needs, Objects, SSO_FEATURE_LEVEL, Verb};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, NameError, NodeId, Properties, Revision, Stop, View,
     check_label_key,
@@ -29,7 +29,12 @@ impl Properties for Command {
     }
 
     fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
+        match self {
+            Command::Change { changes, .. } if changes.keys().any(|name| name.starts_with("sso.")) => {
+                SSO_FEATURE_LEVEL
+            }
+            _ => FEATURE_LEVEL,
+        }
     }
 }
 
@@ -61,6 +66,13 @@ impl Needs for Command {
                 Some((_, verb, Kind::Backup)) => need(*verb, Kind::Backup, Objects::ONLY),
                 Some((_, verb, kind)) => need(*verb, *kind, Objects::Prefix(b"")),
                 None => {}
+            }
+            // Whoever chooses the identity provider can sign in with any role.
+            if section == "sso" {
+                for kind in Kind::ALL {
+                    need(Verb::Read, *kind, Objects::Prefix(b""));
+                    need(Verb::Write, *kind, Objects::Prefix(b""));
+                }
             }
             // Servers send the secrets that settings name to others.
             if name.ends_with("_secret") || name == "git.ssh_keys" || name == "apps.addon_servers" {

@@ -34,6 +34,7 @@ mod releases;
 mod search;
 mod secrets;
 mod settings;
+mod sso;
 pub(crate) mod storages;
 mod summary;
 mod system;

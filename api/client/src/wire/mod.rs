@@ -44,6 +44,7 @@ pub mod rollouts;
 pub mod search;
 pub mod secrets;
 pub mod settings;
+pub mod sso;
 pub mod storages;
 pub mod summary;
 pub mod system;

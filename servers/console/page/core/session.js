@@ -5,6 +5,7 @@ import { connection, pause, readPresent, send } from "./api.js";
 import { past } from "./place.js";
 
 const STORED = "onward.session";
+const FLOW = "onward.flow";
 const tabs = new BroadcastChannel(STORED);
 
 export const session = {
@@ -12,6 +13,10 @@ export const session = {
   who: null,
   /** Why nobody is. */
   trouble: "",
+  /** The console at which single sign-on starts, if the site has it. */
+  ssoUrl: null,
+  /** A sign-in of the CLI: the `hash` that awaits approval, or the `name` of the approved session. */
+  cli: null,
   /** Called when another tab signs in or out, and when the session ends. */
   onchange() {},
 };
@@ -26,6 +31,7 @@ function end(trouble = "") {
   keep(null);
   Object.assign(session, { who: null, trouble });
   session.onchange();
+  identify().then(() => session.onchange());
 }
 
 connection.onrefused = (problem) => end(problem.message);
@@ -44,7 +50,8 @@ tabs.onmessage = async ({ data }) => {
 export async function identify() {
   try {
     const isStranger = !connection.secret && !session.who && (await send("GET", "access")).required;
-    if (!isStranger) session.who = await readPresent("whoami");
+    if (isStranger) session.ssoUrl = (await send("GET", "sso")).console_url;
+    else session.who = await readPresent("whoami");
   } catch (problem) {
     if (!session.who) session.trouble = problem.message;
   }
@@ -52,7 +59,8 @@ export async function identify() {
 
 async function begin(opening) {
   try {
-    const { secret } = await opening;
+    const { secret, name } = await opening;
+    if (!secret) return void (session.cli = { name });
     keep(secret);
     tabs.postMessage({ secret });
   } catch (problem) {
@@ -60,11 +68,48 @@ async function begin(opening) {
   }
 }
 
+/** Sends the browser to the identity provider. `approval` has the hash and the code of a CLI that is signing in. */
+export async function startSso(approval = {}) {
+  // The provider returns to one address, and only that origin can read the stored flow.
+  if (session.ssoUrl && new URL(session.ssoUrl).origin !== location.origin) return location.assign(`${session.ssoUrl}#sso`);
+  try {
+    const { url, flow } = await send("POST", "sso/start", { body: approval, secret: null });
+    const page = approval.hash ? `#login=${approval.hash}` : location.hash;
+    sessionStorage.setItem(FLOW, JSON.stringify({ flow, page }));
+    location.assign(url);
+  } catch (problem) {
+    session.trouble = problem.message;
+    session.onchange();
+  }
+}
+
+/** Passes the identity provider's response to the server. */
+async function finishSso(response) {
+  const { flow, page = "#/" } = JSON.parse(sessionStorage.getItem(FLOW)) ?? {};
+  sessionStorage.removeItem(FLOW);
+  history.replaceState(null, "", location.pathname + page);
+  if (!flow) {
+    session.trouble = "This sign-in was started in another tab. Sign in again.";
+  } else if (response.has("error")) {
+    session.trouble = `The identity provider refused the sign-in: ${response.get("error_description") ?? response.get("error")}`;
+  } else {
+    const body = { flow, code: response.get("code") ?? "", state: response.get("state") };
+    await begin(send("POST", "sso/finish", { body, secret: null }));
+  }
+}
+
 /** Takes up the session of the link, of this tab, or of another one. */
 export async function resume() {
   const ticket = location.hash.match(/^#ticket=(.+)/)?.[1];
   connection.secret = sessionStorage.getItem(STORED);
-  if (ticket) {
+  session.cli = null;
+  const response = new URLSearchParams(location.search);
+  if (response.has("state")) {
+    await finishSso(response);
+  } else if (location.hash === "#sso") {
+    history.replaceState(null, "", "#/");
+    if (!connection.secret) await startSso();
+  } else if (ticket) {
     history.replaceState(null, "", "#/");
     await begin(send("POST", "tickets/redeem", { body: { ticket }, secret: null }));
   } else if (!connection.secret) {
@@ -72,6 +117,8 @@ export async function resume() {
     // Another tab answers within a few milliseconds. Only a site with TLS has sessions.
     if (location.protocol === "https:") await pause(100);
   }
+  const hash = location.hash.match(/^#login=(\w+)$/)?.[1];
+  if (hash) session.cli ??= { hash };
   await identify();
 }
 
@@ -82,9 +129,16 @@ export async function signIn(token) {
   session.onchange();
 }
 
-export function signOut() {
+export async function signOut() {
+  let trouble = "";
+  // Only the name of a single sign-on session contains a colon.
+  if (session.who.token.name.includes(":")) {
+    await send("DELETE", "sso/session").catch((problem) => {
+      if (problem.status !== 401) trouble = `Signed out here, but the session stays valid until it expires: ${problem.message}`;
+    });
+  }
   tabs.postMessage({ signedOut: true });
-  end();
+  end(trouble);
 }
 
 /** Whether a rule has the verb for the object; without a name, for some of the kind. The node decides all the same. */

@@ -3,7 +3,7 @@
 import { h } from "../core/dom.js";
 import { live } from "../core/live.js";
 import { to } from "../core/place.js";
-import { mayRead, session, signIn, signOut } from "../core/session.js";
+import { mayRead, session, signIn, signOut, startSso } from "../core/session.js";
 import { moment, number } from "../core/words.js";
 import { search } from "./search.js";
 import { timeBar } from "./time.js";
@@ -52,7 +52,7 @@ export function frame({ section, content, isLoading, others, redraw }) {
           "Search",
           h("kbd", { "aria-hidden": "true" }, "/"),
         ),
-        token && h("span.person", h("bdi", token.name), button("Sign out", signOut, { class: "plain" })),
+        token && h("span.person", h("bdi", token.name.split(":")[0]), button("Sign out", signOut, { class: "plain" })),
         h(
           "span.live",
           isLost ? state(`Offline since ${moment(live.lostAt)}`, "bad") : state(`Live at rev. ${number(live.revision)}`, "well"),
@@ -74,6 +74,35 @@ export function frame({ section, content, isLoading, others, redraw }) {
   ];
 }
 
+const signInTrouble = () => session.trouble && h("div", { role: "alert" }, notice("bad", prose(session.trouble)));
+
+/** Approves `onward login --sso`. */
+export function approvalPage({ hash, name }) {
+  if (name)
+    return h("main.gate", h("h1", "onward"), h("p", "The CLI is signed in as ", h("bdi", name), ". You can close this tab."));
+  const onsubmit = (event) => {
+    event.preventDefault();
+    startSso({ hash, code: event.target.elements.code.value });
+  };
+  return h(
+    "main.gate",
+    h(
+      "form",
+      { onsubmit },
+      h("h1", "onward"),
+      h("p", "Enter the code that ", code("onward login --sso"), " shows in your own terminal."),
+      h("p.quiet", "Do not enter a code that somebody sent you. That would give them your access."),
+      h(
+        "label",
+        h("span", "Code"),
+        h("input", { name: "code", required: true, autocomplete: "off", mount: (input) => input.focus() }),
+      ),
+      signInTrouble(),
+      h("button.primary", "Approve"),
+    ),
+  );
+}
+
 export function signInPage() {
   const onsubmit = (event) => {
     event.preventDefault();
@@ -92,9 +121,10 @@ export function signInPage() {
       "form",
       { onsubmit },
       h("h1", "onward"),
+      session.ssoUrl && button("Sign in with single sign-on", () => startSso(), { class: "primary" }),
       h("label", h("span", "Token"), h("input", token)),
-      session.trouble && h("div", { role: "alert" }, notice("bad", prose(session.trouble))),
-      h("button.primary", "Sign in"),
+      signInTrouble(),
+      h("button", { class: !session.ssoUrl && "primary" }, "Sign in"),
       h("p.quiet", "Already logged in with the CLI? Run ", code("onward console"), " to sign in automatically."),
     ),
   );
