@@ -125,7 +125,7 @@ async fn finish(app: App, Json(finish): Json<Finish>) -> Answer {
             (hash_digits(&secret), Some(secret))
         }
     };
-    let name = sign_in(app, &provider.config, &person, hash("hash", &digits)?).await?;
+    let name = sign_in(app.clone(), &provider.config, &person, hash("hash", &digits)?).await?;
     answer(Finished { name, secret })
 }
 

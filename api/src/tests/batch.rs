@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 130] = [
+const RESERVED: [(&str, &str); 133] = [
     (
         "Agents.Invite",
         "an operator, on a route of its own; a server, for a booting machine",

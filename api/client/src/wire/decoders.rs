@@ -4,7 +4,7 @@ use super::{
     Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, app_data,
     app_figures, assets, backup, boots, catalog, certificates, cluster, files, history, inventory, ipam,
     jobs, kv, latest, leases, manifest, members, netboot, nodes, objects, power, progress, pushes, reboots,
-    rollouts, search, secrets, settings, storages, summary, system, timeline, zones,
+    rollouts, search, secrets, settings, sso, storages, summary, system, timeline, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -129,7 +129,12 @@ stamped_decoders! {
     rollouts::Rollout,
     search::Matches,
     secrets::Rotated,
+    secrets::Value,
     settings::Settings,
+    sso::Finished,
+    sso::Polled,
+    sso::Started,
+    sso::Status,
     storages::Imported,
     storages::Kept,
     storages::Programs,
@@ -203,6 +208,9 @@ decoders! {
     rollouts::Rollback,
     secrets::Value,
     settings::Change,
+    sso::Finish,
+    sso::Poll,
+    sso::Start,
     storages::Pack,
     storages::Settings,
     system::Compact,
