@@ -44,6 +44,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
         &[
             "token",
             "role",
+            "team",
             "secret",
             "certificate",
             "secure",

@@ -1,8 +1,9 @@
 //! The tokens that were used at the latest revision, with their permissions. Many requests see the same revision, and the
 //! same revision is the same state: so they share one lookup, and a revocation still holds from its revision on.
 
-use onward_statemachine::access::{Grants, Hash, Refusal, grants_of, token, token_of};
+use onward_statemachine::access::{Grants, Hash, Refusal, grants_with, token, token_of};
 use onward_statemachine::system::{self, Clock};
+use onward_statemachine::teams::Owners;
 use onward_statemachine::{Fault, Millis, Revision, View};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,6 +19,8 @@ struct AtRevision {
     /// With the end of each token.
     by_token: HashMap<String, (Arc<Grants>, Option<Millis>)>,
     names: HashMap<Hash, String>,
+    /// Kept across revisions, because owners rarely change.
+    owners: Arc<Owners>,
 }
 
 impl RecentGrants {
@@ -76,14 +79,15 @@ impl RecentGrants {
         if let Some(grants) = self.known(clock.revision, name, now) {
             return Ok(Ok(grants));
         }
-        let grants = match grants_of(view, name, now.max(clock.now))? {
+        let mut owners = Arc::clone(&self.lock().owners);
+        let grants = match grants_with(view, name, now.max(clock.now), &mut owners)? {
             Ok(grants) => Arc::new(grants),
             Err(refusal) => return Ok(Err(refusal)),
         };
         let ends = token(view, name)?.and_then(|token| token.expires);
-        self.turn_to(clock)
-            .by_token
-            .insert(name.to_owned(), (grants.clone(), ends));
+        let mut recent = self.turn_to(clock);
+        recent.owners = owners;
+        recent.by_token.insert(name.to_owned(), (grants.clone(), ends));
         Ok(Ok(grants))
     }
 }

@@ -45,12 +45,20 @@ pub enum Name {
 impl Need {
     /// The needed permission that `grants` lack, if any.
     fn missing(&self, view: &dyn View, grants: &Grants) -> Result<Option<String>, Fault> {
-        if !self.is_met(grants) {
+        if !self.is_met(grants) && !self.is_about_free_name(view, grants)? {
             return Ok(Some(self.describe()));
         }
         match self.written_app() {
             Some(app) => Ok(grants.withheld(view, app)?.map(|secret| reading(&secret))),
             None => Ok(None),
+        }
+    }
+
+    /// Whether the request names an object that does not exist, and that the caller could create for their team.
+    fn is_about_free_name(&self, view: &dyn View, grants: &Grants) -> Result<bool, Fault> {
+        match (self.verb, self.kind, &self.name) {
+            (Verb::Read | Verb::Write, Some(kind), Name::One(name)) => may_claim(view, grants, kind, name),
+            _ => Ok(false),
         }
     }
 
@@ -89,6 +97,11 @@ impl Need {
             Name::Some => format!("{} any {kind}", self.verb),
         }
     }
+}
+
+fn may_claim(view: &dyn View, grants: &Grants, kind: Kind, name: &[u8]) -> Result<bool, Fault> {
+    let object = Objects::One(name).owned(kind);
+    object.map_or(Ok(false), |object| grants.may_claim(view, &object))
 }
 
 /// Why nothing was read.
@@ -137,6 +150,22 @@ impl<'a> AuthorizedView<'a> {
 
     pub fn may_read(&self, kind: Kind, name: &[u8]) -> bool {
         self.grants.allow(Verb::Read, kind, Objects::One(name))
+    }
+
+    /// Whether a name is free, and the caller could use it for their team.
+    ///
+    /// # Errors
+    /// If the state cannot be read.
+    pub fn may_claim(&self, kind: Kind, name: &[u8]) -> Result<bool, Fault> {
+        may_claim(self.view, self.grants, kind, name)
+    }
+
+    /// Calls `read` with this view and the caller's permissions for the events of an earlier revision.
+    pub fn as_of<T>(&self, revision: Revision, read: impl FnOnce(&AuthorizedView<'_>) -> T) -> T {
+        read(&AuthorizedView {
+            view: self.view,
+            grants: &self.grants.as_of(revision),
+        })
     }
 
     /// As [`Grants::next_readable`].
@@ -275,10 +304,7 @@ impl Session {
             None => None,
         };
         Ok(match missing {
-            Some(missing) => Err(Refusal::Forbidden {
-                token: token.clone(),
-                missing,
-            }),
+            Some(missing) => Err(grants.refusal(token, missing)),
             None => Ok(grants),
         })
     }
@@ -374,9 +400,17 @@ impl Session {
         let (head, now) = (self.node.reader.stamp().applied, self.node.proposer.now());
         let found = self.node.reader.read(|view| {
             let grants = match self.grants(view, &system::clock(view)?, now)? {
-                Ok(grants) => grants,
+                Ok(grants) => grants.as_of(at),
                 Err(refusal) => return Ok(Err(refusal)),
             };
+            if let Asker {
+                caller: Caller::Token(token),
+                need: Some(need),
+            } = &*self.asker
+                && !need.is_met(&grants)
+            {
+                return Ok(Err(grants.refusal(token, need.describe())));
+            }
             if history::check(view, at, head)?.is_ok() && history::is_present(view, at)? {
                 let value = read(&AuthorizedView {
                     view,
@@ -429,13 +463,11 @@ impl Session {
             }
             Caller::Token(token) => token,
         };
-        match self.look(|view| missing(view.view, view.grants, command))? {
-            None => Ok(()),
-            Some(missing) => Err(Refusal::Forbidden {
-                token: token.clone(),
-                missing,
-            }),
-        }
+        let refusal = self.look(|view| {
+            let missing = missing(view.view, view.grants, command)?;
+            Ok(missing.map(|missing| view.grants.refusal(token, missing)))
+        })?;
+        refusal.map_or(Ok(()), Err)
     }
 }
 

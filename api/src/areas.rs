@@ -5,8 +5,9 @@ use crate::server::access::Kind;
 use crate::subjects::{AffectedObjects, Subject, may_read};
 use crate::wire;
 use onward_access::AuthorizedView;
+use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::journal::Record;
-use onward_statemachine::{Event, Revision};
+use onward_statemachine::{Event, Revision, files, teams};
 use std::collections::BTreeSet;
 
 macro_rules! areas {
@@ -53,7 +54,7 @@ areas! {
     Builds "builds" = Builds;
     Releases "releases" = Releases;
     Rollouts "rollouts" = Instances;
-    Access "access" = Access;
+    Access "access" = Access, Teams;
     Secrets "secrets" = Secrets;
     Boots "boots" = Boots;
     Files "files" = Files;
@@ -76,16 +77,30 @@ pub(crate) fn shows(view: &AuthorizedView<'_>, event: &Event) -> bool {
     let mut subjects = BTreeSet::new();
     affected_objects(event, &mut subjects);
     match subjects.is_empty() {
-        true => view.may_read(Kind::Settings, b""),
+        true => {
+            view.may_read(Kind::Settings, b"")
+                && held_for(event).is_none_or(|app| view.may_read(Kind::App, app.0.as_bytes()))
+        }
         false => subjects.iter().all(|subject| may_read(view, subject)),
     }
 }
 
-/// Removes the events that the caller may not see from `records`.
-pub(crate) fn visible(view: &AuthorizedView<'_>, records: &mut [(Revision, Record)]) {
-    if !view.is_whole() {
-        for (_, record) in records {
-            record.events.retain(|event| shows(view, event));
+/// The app whose archive, backup or repository an event of the file store is about.
+fn held_for(event: &Event) -> Option<Name> {
+    match event {
+        Event::Files(files::Event::Held { holder, .. } | files::Event::Released { holder }) => {
+            teams::app_of_holder(holder)
         }
+        _ => None,
+    }
+}
+
+/// Removes the events that the caller may not see from `records`, and the records that have no others.
+pub(crate) fn visible(view: &AuthorizedView<'_>, records: &mut Vec<(Revision, Record)>) {
+    if !view.is_whole() {
+        records.retain_mut(|(revision, record)| {
+            view.as_of(*revision, |view| record.events.retain(|event| shows(view, event)));
+            !record.events.is_empty()
+        });
     }
 }

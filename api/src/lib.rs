@@ -43,6 +43,7 @@ mod sso;
 mod subjects;
 mod summary;
 mod system;
+mod teams;
 #[cfg(test)]
 mod tests;
 

@@ -80,6 +80,7 @@ pub(crate) fn routes() -> Routes {
         deployments::instances::routes,
         access::routes,
         secrets::routes,
+        crate::teams::routes,
         machines::boots::routes,
         files::routes,
         machines::leases::routes,

@@ -105,6 +105,10 @@ pub(crate) struct CertificateName(pub(crate) String);
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Role(pub(crate) String);
 
+/// The name of a team.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Team(pub(crate) String);
+
 /// The name of a token.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Token(pub(crate) String);
@@ -228,6 +232,7 @@ subjects! {
     Asset(AssetName);
     Zone(Zone);
     Certificate(CertificateName);
+    Team(Team);
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ mod tests;
 pub use machines::inventory::read_inventory;
 pub use shell::{Consistency, EXIT_CODES, Format, Global, shown_where_heeded, text};
 
-use access::{git_credential, login, role, secret, token};
+use access::{git_credential, login, role, secret, team, token};
 use clap::Subcommand;
 use deployments::{addons, app, deploy, exec, job, logs, node};
 use history::event;
@@ -198,6 +198,9 @@ commands! {
             "role set site-writer --allow 'read,write kv/site/*'",
         ])]
         Role(role::Command) => role::run,
+        /// Manage teams, their quotas and what they own
+        #[command(subcommand, visible_alias = "teams", after_help = examples!["team create physics --apps 10", "team list"])]
+        Team(team::Command) => team::run,
         /// Manage encrypted secrets for apps
         ///
         /// Apps receive the values of their secrets. Reading a value back requires a separate permission.

@@ -142,6 +142,12 @@ impl Artifacts {
         if self.builds.has(inputs) {
             return Ok(self.builds.tree(inputs));
         }
+        if inputs.recipe != Recipe::Tree {
+            self.sources
+                .link
+                .assignment()
+                .check_may_run_uncontained(code.app)?;
+        }
         let _ = self.disk_space.reclaim().await;
         // A node that has access to the source checks it out faster than it could copy it.
         if (inputs.recipe != Recipe::Tree || self.never_builds())

@@ -1,5 +1,6 @@
 //! What one node is to run.
 
+use crate::failure::Failure;
 use crate::{AddonReadiness, StepId};
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::{Name, Spec};
@@ -11,7 +12,7 @@ use onward_statemachine::deployments::nodes::Offer;
 use onward_statemachine::deployments::releases::{self, Release};
 use onward_statemachine::{NodeId, Revision};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The work of one node as of one revision.
 ///
@@ -40,6 +41,11 @@ pub struct CatalogEntry {
     pub is_restoring: bool,
     /// Whether it is the service app of an add-on.
     pub serves_addon: bool,
+    pub team: String,
+    /// The other teams whose apps know its private address.
+    pub shared_with: BTreeSet<String>,
+    /// Whether its team may run code only in containers.
+    pub is_containers_only: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,6 +119,25 @@ pub enum DataTask {
 }
 
 impl Assignment {
+    /// Whether `app` is told the private address of `other`.
+    pub(crate) fn knows(&self, app: &Name, other: &Name) -> bool {
+        let (Some(own), Some(other)) = (self.catalog.get(app), self.catalog.get(other)) else {
+            return false;
+        };
+        own.team == other.team || other.shared_with.contains(&own.team)
+    }
+
+    /// Refuses to run an app's code outside of a container if its team is restricted to containers.
+    pub(crate) fn check_may_run_uncontained(&self, app: &Name) -> Result<(), Failure> {
+        match self.catalog.get(app) {
+            Some(entry) if entry.is_containers_only => Err(Failure::permanent(format!(
+                "team `{}` can build and run apps only in containers; use a Dockerfile or an image, on a node that has a container runtime",
+                entry.team
+            ))),
+            _ => Ok(()),
+        }
+    }
+
     pub fn instance(&self, id: &InstanceId) -> Option<(&AssignedApp, &Instance)> {
         let app = self.apps.get(&id.app)?;
         Some((app, app.instances.get(id)?))

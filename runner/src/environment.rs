@@ -57,7 +57,7 @@ impl Environment {
         let sees_names = user.sees_names() || matches!(program, Program::Image(_));
         let address = (!sees_names).then(|| self.names.address.to_string());
         let mut env = detected_defaults(spec, process);
-        for (other, port) in self.names.used_apps(&self.link.assignment(), spec) {
+        for (other, port) in self.names.used_apps(&self.link.assignment(), app, spec) {
             // A server named `redis` would take `REDIS_PORT` for the port that it is to listen on.
             if other == *app && process.is_some_and(ProcessName::is_web) {
                 continue;

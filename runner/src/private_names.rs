@@ -49,19 +49,28 @@ impl PrivateNames {
             .collect()
     }
 
-    /// The apps whose variables a program of `spec` gets, with their ports.
-    pub(crate) fn used_apps(&self, assignment: &Assignment, spec: &Spec) -> Vec<(Name, u16)> {
+    /// The apps whose variables a program of the app `own` gets, with their ports.
+    pub(crate) fn used_apps(&self, assignment: &Assignment, own: &Name, spec: &Spec) -> Vec<(Name, u16)> {
         let mut apps = self.ports(assignment);
         apps.retain(|(app, _)| {
             let is_valid_name = !app.0.starts_with(|first: char| first.is_ascii_digit());
             is_valid_name
                 && !assignment.serves_addon(app)
+                && assignment.knows(own, app)
                 && spec.uses.as_ref().is_none_or(|uses| uses.contains(app))
         });
         apps
     }
 
-    pub(crate) fn all(&self, assignment: &Assignment) -> Vec<String> {
+    /// The names that the containers of the app `own` can resolve.
+    pub(crate) fn known_to(&self, assignment: &Assignment, own: &Name) -> Vec<String> {
+        let apps = self.ports(assignment).into_iter();
+        apps.filter(|(app, _)| assignment.knows(own, app))
+            .map(|(app, _)| name_of(&app))
+            .collect()
+    }
+
+    fn all(&self, assignment: &Assignment) -> Vec<String> {
         self.ports(assignment)
             .iter()
             .map(|(app, _)| name_of(app))

@@ -74,6 +74,9 @@ impl Programs {
     ) -> Result<Program, Failure> {
         let run = spec.run.clone();
         let address = self.local_address(app, spec.protocol);
+        if spec.site.is_none() && matches!(made, Artifact::Tree(_)) {
+            self.link.assignment().check_may_run_uncontained(app)?;
+        }
         Ok(match (&spec.site, made) {
             (Some(site), Artifact::Tree(tree)) => self.site(app, (spec, site), inputs, tree, &site.folder)?,
             (Some(site), Artifact::Image(id)) => {
@@ -91,7 +94,7 @@ impl Programs {
                 image: id,
                 run,
                 container: spec.container.clone(),
-                hosts: self.names.all(&self.link.assignment()),
+                hosts: self.names.known_to(&self.link.assignment(), app),
                 heeds_image: spec.lineage.heeds_source,
                 fills_data: spec.lineage.findings.fills_data,
                 limits: self.settings.get().limits,

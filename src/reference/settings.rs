@@ -16,8 +16,9 @@ A configuration file can also override a site setting for one server, with `list
 precedence is: command-line flag, configuration file, site setting, default.";
 
 /// Each heading with the sections of the configuration file that it covers.
-const GROUPS: [(&str, &[&str]); 8] = [
+const GROUPS: [(&str, &[&str]); 9] = [
     ("Server and HTTP API", &["", "http", "disk"]),
+    ("Single sign-on", &["sso"]),
     ("Apps", &["apps", "git"]),
     ("Ingress and HTTPS", &["ingress", "acme"]),
     ("Machines", &["dhcp", "tftp", "boot", "bmc"]),

@@ -7,6 +7,7 @@ use crate::core::mutant::{self, Mutant};
 use crate::core::{Accepted, Actor, Context, Decision, Fault, Millis, Revision, Stop, Txn, View, codec};
 use crate::log::idempotency::{self, Checksum};
 use crate::log::{Envelope, Outcome, journal, system};
+use crate::teams;
 
 /// The largest encoded envelope, in bytes.
 pub const ENVELOPE_BYTES_MAX: usize = 4 << 20;
@@ -164,7 +165,50 @@ pub fn replay(txn: &mut Txn<'_>, revision: Revision, record: &journal::Record) -
 
 /// Decides and evolves `command`; a refusal leaves `txn` as it was.
 fn execute(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
-    authorize(txn, ctx, command).map_err(|stop| stop.map(Refusal::Access))?;
+    let claims = authorize(txn, ctx, command).map_err(|stop| stop.map(Refusal::Access))?;
+    if !claims.is_empty() || (may_affect_teams(command) && teams::any(txn)?) {
+        return run_for_teams(txn, ctx, command, claims);
+    }
+    run(txn, ctx, command)
+}
+
+fn may_affect_teams(command: &Command) -> bool {
+    match command {
+        Command::Batch(parts) => parts.iter().any(may_affect_teams),
+        _ => matches!(command, Command::Apps(_) | Command::Addons(_) | Command::Files(_)),
+    }
+}
+
+/// Runs a command together with the changes of ownership that it causes, if the result fits the teams' quotas.
+fn run_for_teams(
+    txn: &mut Txn<'_>,
+    ctx: &Context,
+    command: &Command,
+    claims: Vec<teams::Event>,
+) -> Decision<Event, Refusal, Reply> {
+    let mut overlay = Txn::new(txn);
+    for event in &claims {
+        teams::evolve(&mut overlay, ctx, event)?;
+    }
+    let mut accepted = run(&mut overlay, ctx, command)?;
+    if accepted.events.is_empty() {
+        return Ok(accepted);
+    }
+    let inherited =
+        teams::inherited(txn, &overlay, &accepted.events).map_err(|stop| stop.map(Refusal::Teams))?;
+    for event in &inherited {
+        teams::evolve(&mut overlay, ctx, event)?;
+    }
+    teams::check_quotas(txn, &overlay, &accepted.events).map_err(|stop| stop.map(Refusal::Teams))?;
+    let changes = overlay.into_changes();
+    txn.merge(changes);
+    accepted.events.splice(..0, claims.into_iter().map(Event::Teams));
+    accepted.events.extend(inherited.into_iter().map(Event::Teams));
+    Ok(accepted)
+}
+
+/// Runs a command, or all commands of a batch.
+fn run(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
     let Command::Batch(commands) = command else {
         return step(txn, ctx, command);
     };

@@ -71,6 +71,8 @@ areas! {
     Addons: deployments::addons;
     /// Nodes that run apps without being members.
     Agents: deployments::agents;
+    /// Teams, and what they own.
+    Teams: teams;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

@@ -207,6 +207,15 @@ pub const LAST_AGENT: u8 = 0x6f;
 /// Unused join tokens of agents, by hash.
 pub const JOIN_TOKENS: u8 = 0x64;
 
+/// Teams by name.
+pub const TEAMS: u8 = 0x79;
+/// The default quota of teams, one row.
+pub const TEAM_DEFAULTS: u8 = 0x7a;
+/// The teams of apps, secrets and files, by `KIND/NAME`.
+pub const OWNERS: u8 = 0x7b;
+/// When an owner last changed, one row.
+pub const OWNERS_CHANGED: u8 = 0x7c;
+
 /// Files by name.
 pub const FILES: u8 = 0x60;
 /// Content that is referred to, by digest.

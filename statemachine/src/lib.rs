@@ -39,6 +39,7 @@ pub mod prefetch;
 pub mod secrets;
 pub mod services;
 pub mod settings;
+pub mod teams;
 #[cfg(feature = "testing")]
 pub mod testing;
 

@@ -4,7 +4,9 @@
 mod files;
 mod routes;
 mod sockets;
+mod teams;
 
+use crate::support::command::words;
 use crate::support::http_builder;
 use crate::support::secure::Secure;
 use reqwest::blocking::Client;
@@ -28,6 +30,29 @@ fn site() -> Secure {
     site.ok(&["file", "put", "boot/x", script], "");
     site.ok(&["file", "put", "private", script], "");
     site
+}
+
+/// The name of a team, and of its app, secret and file.
+const OWNED: &str = "zebra";
+
+/// [`site`] with the team [`OWNED`], and the token of a member of another team.
+fn site_with_teams() -> (Secure, String) {
+    let site = site();
+    let source = site.dir.path().join("source");
+    std::fs::create_dir(&source).expect("writable");
+    std::fs::write(source.join("index.html"), OWNED).expect("writable");
+    for line in [
+        "team create other".to_owned(),
+        format!("team create {OWNED}"),
+        format!("team assign {OWNED} app/{OWNED} secret/{OWNED} file/{OWNED}"),
+        format!("secret put {OWNED}"),
+        format!("app set {OWNED} --archive {OWNED} --static ."),
+        format!("deploy {OWNED} --from {}", source.display()),
+    ] {
+        site.ok(&words(&line), "value");
+    }
+    let outsider = site.ok(&words("token create outsider --team other"), "");
+    (site, outsider)
 }
 
 /// A client that trusts the server and has no credentials.

@@ -1,13 +1,13 @@
 //! `routes.txt` has a row for each route: the status that a stranger gets over HTTP and over HTTPS, and the built-in roles that are
 //! let in.
 
-use super::{site, stranger};
+use super::{OWNED, site, site_with_teams, stranger};
 use crate::tidy;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// The routes of the OpenAPI document, as path and method.
-fn documented(document: &Value) -> BTreeSet<(String, String)> {
+pub(super) fn documented(document: &Value) -> BTreeSet<(String, String)> {
     let mut routes = BTreeSet::new();
     for (path, methods) in document["paths"].as_object().expect("paths") {
         for method in methods.as_object().expect("methods").keys() {
@@ -40,17 +40,17 @@ fn undocumented() -> BTreeSet<(String, String)> {
     routes
 }
 
-/// The path with `x` for each parameter.
-fn example(path: &str) -> String {
+/// The path with `name` for each parameter.
+pub(super) fn example(path: &str, name: &str) -> String {
     let segments = path
         .split('/')
-        .map(|segment| if segment.starts_with('{') { "x" } else { segment });
+        .map(|segment| if segment.starts_with('{') { name } else { segment });
     segments.collect::<Vec<_>>().join("/")
 }
 
 #[test]
 fn every_route_and_role_has_a_row() {
-    let site = site();
+    let (site, outsider) = site_with_teams();
     let (client, https) = (stranger(&site), site.text("/nodes/0/http"));
     let http = https.replace("https:", "http:");
     let roles: Value = serde_json::from_str(&site.ok(&["role", "list", "-o", "json"], "")).expect("JSON");
@@ -63,6 +63,7 @@ fn every_route_and_role_has_a_row() {
                 site.ok(&["token", "create", &format!("as-{role}"), "--role", role], ""),
             )
         })
+        .chain([("outsider", outsider.clone())])
         .collect();
     let document = client.get(format!("{https}/v1/openapi.json")).send();
     let document = document.and_then(|answer| answer.json()).expect("a document");
@@ -70,7 +71,9 @@ fn every_route_and_role_has_a_row() {
     let mut found = BTreeSet::new();
     for (path, method) in documented(&document).union(&undocumented()) {
         let status = |server: &str, token: Option<&str>| {
-            let url = format!("{server}{}", example(path));
+            let is_outsider = token == Some(&outsider) && !path.starts_with("/boot/");
+            let name = if is_outsider { OWNED } else { "x" };
+            let url = format!("{server}{}", example(path, name));
             let mut request = client.request(method.parse().expect("a method"), url);
             if let Some(token) = token {
                 request = request.bearer_auth(token.trim());

@@ -7,6 +7,7 @@ mod limits;
 mod previews;
 mod reports;
 mod signed_in;
+mod teams;
 
 use crate::https::ask;
 use crate::running::{json, told};

@@ -36,6 +36,15 @@ declare! {
     ROLE_GET = GET "/v1/roles/{role}";
     ROLE_SET = PUT "/v1/roles/{role}";
     ROLE_DELETE = DELETE "/v1/roles/{role}";
+    TEAM_LIST = GET "/v1/teams";
+    TEAM_GET = GET "/v1/teams/{team}";
+    TEAM_SET = PUT "/v1/teams/{team}";
+    TEAM_DELETE = DELETE "/v1/teams/{team}";
+    TEAM_ASSIGN = POST "/v1/teams/{team}/objects";
+    TEAM_DEFAULTS_GET = GET "/v1/team-defaults";
+    TEAM_DEFAULTS_SET = PUT "/v1/team-defaults";
+    APP_SHARE = PUT "/v1/apps/{app}/shares/{team}";
+    APP_UNSHARE = DELETE "/v1/apps/{app}/shares/{team}";
     ACCESS_REQUIRE = POST "/v1/access/require";
     ACCESS_GET = GET "/v1/access";
     SESSION_OPEN = POST "/v1/sessions";

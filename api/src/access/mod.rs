@@ -56,6 +56,12 @@ codes!(access::Refusal {
     InvitationInvalid => 403 "invitation_invalid",
     /// Without access control, this operation is allowed only through a server's Unix socket.
     OnlyLocally => 403 "access_only_locally",
+    /// A member of a team lacks a required permission, for example because another team has taken the name.
+    OutsideTeam => 403 "outside_team",
+    /// A member of several teams must choose the team that owns a new name.
+    TeamAmbiguous => 409 "team_ambiguous",
+    /// The team of a new token does not exist.
+    TeamNotFound => 404 "token_team_not_found",
 });
 
 pub(crate) fn routes(routes: Routes) -> Routes {

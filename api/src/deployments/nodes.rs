@@ -1,6 +1,7 @@
 //! `/v1/nodes`: nodes as places for apps.
 
 use crate::convert::{Convert, ConvertFrom, time};
+use crate::server::access::Kind;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
@@ -10,9 +11,10 @@ use crate::server::request::{Call, Json, Params, Path};
 use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::latest::apps::Event;
 use crate::wire::nodes::{Labels, Node, Nodes, Offer};
+use onward_access::AuthorizedView;
 use onward_statemachine::deployments::nodes::{self, Command, Drained};
 use onward_statemachine::deployments::{agents, apps, instances};
-use onward_statemachine::{Command as AnyCommand, Fault, NodeId, View};
+use onward_statemachine::{Command as AnyCommand, Fault, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 codes!(nodes::Refusal {
@@ -61,7 +63,7 @@ fn at(nodes: &mut BTreeMap<u64, Node>, id: NodeId) -> &mut Node {
     })
 }
 
-fn read(view: &dyn View) -> Result<Nodes, Fault> {
+fn read(view: &AuthorizedView<'_>) -> Result<Nodes, Fault> {
     let mut found: BTreeMap<u64, Node> = BTreeMap::new();
     for (id, Drained { since, by, .. }) in nodes::drained(view)? {
         let node = at(&mut found, id);
@@ -85,6 +87,9 @@ fn read(view: &dyn View) -> Result<Nodes, Fault> {
                 on.insert(row.node);
             }
         }
+        if !view.may_read(Kind::App, name.0.as_bytes()) {
+            continue;
+        }
         for id in on {
             at(&mut found, id).apps.push(name.0.clone());
         }
@@ -95,7 +100,7 @@ fn read(view: &dyn View) -> Result<Nodes, Fault> {
 }
 
 async fn list(app: App, Params(params): Params<ReadParams>) -> Answer {
-    app.read(params.fresh, |view| read(view)).await?.answer()
+    app.read(params.fresh, read).await?.answer()
 }
 
 async fn start(app: App, Path(node): Path<u64>, call: Call) -> Answer {

@@ -104,6 +104,20 @@ async fn diff(app: App, Params(query): Params<Between>) -> Answer {
         .read(at, |after_view| {
             subjects.retain(|subject| may_read(after_view, subject));
             Ok(before.read(|before| {
+                // The earlier object of this name may have belonged to another team.
+                let hidden = after_view.as_of(from, |view| {
+                    Vec::from_iter(
+                        subjects
+                            .iter()
+                            .filter(|subject| !may_read(view, subject))
+                            .cloned(),
+                    )
+                });
+                for subject in hidden {
+                    if subject.value(before)?.is_some() {
+                        subjects.remove(&subject);
+                    }
+                }
                 let mut parts = BTreeSet::new();
                 for subject in &subjects {
                     subject.parts(before, &mut parts)?;
@@ -287,6 +301,7 @@ async fn why(app: App, Params(query): Params<BuildId>) -> Answer {
             record.events.iter().any(|event| subject.is_affected_by(event))
         })?;
         let items = page.records.into_iter().rev();
+        let items = items.filter(|(revision, _)| view.as_of(*revision, |view| may_read(view, subject)));
         Ok(Ok(Why {
             object: subject.to_string(),
             exists: subject.value(view)?.is_some(),

@@ -319,6 +319,7 @@ impl Return {
         let command = match subject {
             Subject::Role(_)
             | Subject::Token(_)
+            | Subject::Team(_)
             | Subject::Secret(_)
             | Subject::File(_)
             | Subject::Asset(_)

@@ -69,9 +69,13 @@ impl Manifest {
     }
 
     /// The first object that the caller may not see.
-    fn hidden(&self, view: &AuthorizedView<'_>) -> Option<(access::Kind, Vec<u8>)> {
-        let mut places = self.places.iter();
-        places.find(|(kind, name)| !view.may_read(*kind, name)).cloned()
+    fn hidden(&self, view: &AuthorizedView<'_>) -> Result<Option<(access::Kind, Vec<u8>)>, Fault> {
+        for (kind, name) in &self.places {
+            if !view.may_read(*kind, name) && !view.may_claim(*kind, name)? {
+                return Ok(Some((*kind, name.clone())));
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -146,7 +150,7 @@ pub(crate) fn draft(
     view: &AuthorizedView<'_>,
     manifest: &Manifest,
 ) -> Result<Result<Draft, (access::Kind, Vec<u8>)>, Fault> {
-    if let Some(hidden) = manifest.hidden(view) {
+    if let Some(hidden) = manifest.hidden(view)? {
         return Ok(Err(hidden));
     }
     let mut plan = Plan::default();

@@ -9,7 +9,7 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::List;
 use crate::server::problem::{Coded, NO_KEYS, Problem, SECRET_UNREADABLE};
 use crate::server::request::{BytesOr, Call, Fresh, Params, Path};
-use crate::wire::secrets::{Rotated, Secret, Value};
+use crate::wire::secrets::{Revealed, Rotated, Secret, Value};
 use onward_access::{Vault, VaultError};
 use onward_statemachine::secrets::{self, Command, Refusal};
 use onward_statemachine::{Actor, Command as AnyCommand, View};
@@ -35,7 +35,7 @@ endpoints! {
 
     /// Retrieve a secret's value, and record the request in the event log
     SECRET_REVEAL => reveal,
-        Named(Reveal, Secret), writes, answer<Value>;
+        Named(Reveal, Secret), writes, answer<Revealed>;
 
     /// Delete a secret
     SECRET_REMOVE => remove,
@@ -144,7 +144,7 @@ async fn reveal(app: App, Path(name): Path<String>, call: Call) -> Answer {
     let command = Command::Reveal { name: name.clone() };
     let done = app.propose(call, AnyCommand::Secrets(command)).await?;
     let value = with_vault(&app, |vault, view| vault.open(view, &name)).await?;
-    done.answer_with(&Value::from(value))
+    done.answer_with(&Revealed::from(value))
 }
 
 async fn remove(app: App, Path(name): Path<String>, call: Call) -> Answer {

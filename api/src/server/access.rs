@@ -199,6 +199,10 @@ impl Gate {
 
     /// The answer to a caller who is not admitted.
     pub(crate) fn refuse(&self, problem: Problem) -> Response {
+        // Git shows the body of an error only if it is plain text.
+        if self.template.starts_with(GIT) && problem.0.code == "outside_team" {
+            return (StatusCode::FORBIDDEN, format!("{}\n", problem.0.detail)).into_response();
+        }
         let mut response = problem.into_response();
         if self.template.starts_with(GIT) && response.status() == StatusCode::UNAUTHORIZED {
             let basic = HeaderValue::from_static("Basic realm=\"Onward: a token is the password\"");

@@ -9,7 +9,7 @@ use crate::server::problem::{self, CONTENT_INVALID, Problem};
 use crate::server::receiving::Receiving;
 use crate::server::request::{Call, Fresh};
 use crate::server::sessions::Tickets;
-use crate::sso::Providers;
+
 use crate::wire::inventory::{Inventory, InventoryFile};
 use crate::wire::latest;
 use axum::extract::FromRequestParts;
@@ -208,7 +208,7 @@ pub(crate) struct Inner {
     pub(crate) members: Members,
     pub(crate) questions: Questions,
     pub(crate) tickets: Tickets,
-    pub(crate) sso: Providers,
+
     pub(crate) git: onward_servers_git::Server,
     rules: Rules,
     streams: Arc<Semaphore>,
@@ -259,7 +259,7 @@ impl App {
                 members,
                 questions: Questions::default(),
                 tickets: Tickets::default(),
-                sso: Providers::default(),
+
                 git,
                 rules,
                 streams,

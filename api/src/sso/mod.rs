@@ -13,7 +13,7 @@ mod provider;
 mod routes;
 
 pub use config::SsoConfig;
-pub(crate) use provider::Providers;
+
 pub(crate) use routes::routes;
 
 /// A person as the provider describes them.

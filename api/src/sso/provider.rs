@@ -9,7 +9,7 @@ use crate::server::problem::{OVERLOADED, Problem};
 use onward_statemachine::Millis;
 use reqwest::Url;
 use serde::Deserialize;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -25,8 +25,10 @@ pub(super) struct Tokens {
     pub(super) id_token: Option<String>,
 }
 
+pub(super) static PROVIDERS: LazyLock<Providers> = LazyLock::new(Providers::default);
+
 /// Caches the provider of the current settings.
-pub(crate) struct Providers {
+pub(super) struct Providers {
     cached: Mutex<Option<(Instant, Arc<Provider>)>>,
     permits: Semaphore,
 }

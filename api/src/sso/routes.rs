@@ -4,6 +4,7 @@ use super::Person;
 use super::config::SsoConfig;
 use super::flow::Flow;
 use super::http::quoted;
+use super::provider::PROVIDERS;
 use crate::access::convert::hash;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
@@ -81,7 +82,7 @@ async fn start(app: App, Json(start): Json<Start>) -> Answer {
             return Err(SSO_REJECTED.because("wrong code; enter the code that `onward login --sso` shows"));
         }
     }
-    let (provider, _permit) = app.sso.get(config).await?;
+    let (provider, _permit) = PROVIDERS.get(config).await?;
     let flow = Flow::new(&vault, app.dependencies.proposer.now(), start.hash);
     answer(Started {
         url: provider.sign_in_url(&flow).into(),
@@ -113,7 +114,7 @@ async fn finish(app: App, Json(finish): Json<Finish>) -> Answer {
     let client_secret = secret_name
         .map(|name| client_secret(&app, &vault, name))
         .transpose()?;
-    let (provider, _permit) = app.sso.get(config).await?;
+    let (provider, _permit) = PROVIDERS.get(config).await?;
     let person = provider
         .redeem(&flow, &finish.code, client_secret.as_deref(), now)
         .await?;
@@ -125,7 +126,7 @@ async fn finish(app: App, Json(finish): Json<Finish>) -> Answer {
             (hash_digits(&secret), Some(secret))
         }
     };
-    let name = sign_in(app.clone(), &provider.config, &person, hash("hash", &digits)?).await?;
+    let name = sign_in(app, &provider.config, &person, hash("hash", &digits)?).await?;
     answer(Finished { name, secret })
 }
 

@@ -52,12 +52,18 @@ async fn every_route_is_closed_to_those_who_may_not() {
     let site = Site::closed().await;
     site.role("nothing", &[]).await;
     site.token("small", "onward_small", "nothing").await;
-    let open = ["/healthz", "/readyz", "/v1/openapi.json", "/v1/access"];
+    let open = ["/healthz", "/readyz", "/v1/openapi.json", "/v1/access", "/v1/sso"];
+    // These requests carry their own proof.
+    let sign_in = [
+        "/v1/tickets/redeem",
+        "/v1/sso/start",
+        "/v1/sso/finish",
+        "/v1/sso/poll",
+    ];
     let document = routes().openapi();
     let mut asked = 0;
     for (path, methods) in document["paths"].as_object().expect("paths") {
-        // A ticket is its own proof.
-        if open.contains(&path.as_str()) || path == "/v1/tickets/redeem" {
+        if open.contains(&path.as_str()) || sign_in.contains(&path.as_str()) {
             continue;
         }
         let at = path.replace(['{', '}'], "");

@@ -9,11 +9,16 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 133] = [
+const RESERVED: [(&str, &str); 138] = [
     (
         "Agents.Invite",
         "an operator, on a route of its own; a server, for a booting machine",
     ),
+    ("Teams.Set", "an operator, on a route of its own"),
+    ("Teams.Delete", "an operator, on a route of its own"),
+    ("Teams.SetDefaults", "an operator, on a route of its own"),
+    ("Teams.Assign", "an operator or a member, on a route of its own"),
+    ("Teams.Share", "a member, on a route of its own"),
     ("Agents.Join", "the server that an agent joins through"),
     ("Agents.Register", "the server that an agent connects to"),
     ("Agents.SetLost", "the leader"),

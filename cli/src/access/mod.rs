@@ -5,4 +5,5 @@ pub(crate) mod login;
 pub(crate) mod role;
 pub(crate) mod secret;
 mod sso;
+pub(crate) mod team;
 pub(crate) mod token;

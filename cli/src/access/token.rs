@@ -15,6 +15,7 @@ commands! {
         /// Create a token and print it; the token is shown only once
         #[command(after_help = examples![
             "token create ann --role admin",
+            "token create bo --team physics",
             "token create ci --role developer --expires 90d > token",
         ])]
         Create(Create) => create,
@@ -36,8 +37,16 @@ pub struct Create {
     /// The name of the token; identifies its user in the event log
     name: String,
     /// A role to assign: admin, operator, developer, reader or a custom role (see `onward role`); may be repeated
-    #[arg(long = "role", value_name = "ROLE", required = true, value_delimiter = ',')]
+    #[arg(
+        long = "role",
+        value_name = "ROLE",
+        required_unless_present = "teams",
+        value_delimiter = ','
+    )]
     roles: Vec<String>,
+    /// Make the token a member of this team, which needs no role; may be repeated
+    #[arg(long = "team", value_name = "TEAM", value_delimiter = ',')]
+    teams: Vec<String>,
     /// How long the token is valid, such as 12h or 90d. By default, the token never expires
     #[arg(long, value_name = "TIME", value_parser = duration)]
     expires: Option<Duration>,
@@ -61,7 +70,13 @@ pub struct Revoke {
 }
 
 async fn create(session: &mut Session<'_>, arguments: Create) -> Result {
-    let Create { name, roles, expires } = arguments;
+    let Create {
+        name,
+        mut roles,
+        teams,
+        expires,
+    } = arguments;
+    roles.extend(teams.iter().map(|team| format!("team:{team}")));
     let secret = new_secret();
     let expires = match expires {
         Some(after) => {

@@ -1,6 +1,8 @@
 //! `onward status`: the whole site on one screen, the worst first.
 
+use crate::access::team;
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, count, lasted, printable, size};
+use onward_api_client::client::Error;
 use onward_api_client::wire::summary::{Alarm, Pool, Servers, Space, Summary, TOPICS, Tally};
 use onward_api_client::wire::{Stamped, Time};
 
@@ -33,7 +35,10 @@ fn line(topic: &'static str, state: impl Into<String>, next: &'static str) -> Li
 
 /// Shows how the site is. The exit code says whether there is an alarm.
 pub(crate) async fn status(session: &mut Session<'_>, (): ()) -> Result {
-    let summary = session.client.summary().await?;
+    let summary = match session.client.summary().await {
+        Err(Error::Refused(problem)) if problem.code == "outside_team" => return team::status(session).await,
+        summary => summary?,
+    };
     let (now, wide, color) = (session.now, session.output.wide(), session.output.color());
     session
         .output

@@ -24,7 +24,7 @@ impl Releaser {
         inputs: &Inputs,
         made: &Artifact,
     ) -> Result<(), Failure> {
-        let mut others = self.names.used_apps(&self.link.assignment(), spec);
+        let mut others = self.names.used_apps(&self.link.assignment(), code.app, spec);
         others.retain(|(app, _)| app != code.app);
         let may_override = !others.is_empty() && spec.site.is_none() && code.source.image().is_none();
         let tree = match made {

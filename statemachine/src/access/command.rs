@@ -1,6 +1,6 @@
 use super::grants::{Grants, Needs, Objects};
-use super::query::{grants_of, invitation, is_required, is_unnoted, role, token, token_of};
-use super::rules::{BUILT_IN, Kind, Rule, Verb, built_in, built_in_at};
+use super::query::{grants_of, grants_of_actor, invitation, is_required, is_unnoted, role, token, token_of};
+use super::rules::{BUILT_IN, Kind, Rule, Verb, built_in, built_in_at, of_members};
 use super::types::*;
 use super::{Event, sso};
 use crate::core::{
@@ -8,6 +8,7 @@ use crate::core::{
     View, check_label,
 };
 use crate::log::system;
+use crate::teams;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use uuid::Uuid;
@@ -163,6 +164,27 @@ pub enum Refusal {
          run `onward --server unix:DATA_DIR/onward.sock ...` on a server"
     )]
     OnlyLocally { missing: String },
+    /// As `Forbidden`, for a member of a team.
+    #[error(
+        "permission denied: token `{token}` lacks the permission `{missing}`; it can use only the apps, secrets and files of team `{}`, \
+         and cannot use names that other teams have taken",
+        .teams.join("`, `")
+    )]
+    OutsideTeam {
+        token: String,
+        missing: String,
+        teams: Vec<String>,
+    },
+    #[error(
+        "you are a member of several teams ({}); run `onward team assign TEAM {object}` to choose the owner, then retry",
+        .teams.join(", ")
+    )]
+    TeamAmbiguous {
+        object: teams::Object,
+        teams: Vec<String>,
+    },
+    #[error("team `{name}` not found; create it with `onward team create {name}`")]
+    TeamNotFound { name: String },
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -198,6 +220,23 @@ fn check_given(view: &dyn View, ctx: &Context, rules: &[Rule]) -> Result<(), Sto
             rule: rule.to_string(),
         }),
     }
+}
+
+/// Only a member of a team, or a token that controls the team and its objects, can add members.
+fn check_membership_given(view: &dyn View, ctx: &Context, team: &str) -> Result<(), Stop<Refusal>> {
+    let name = team.to_owned();
+    if !teams::exists(view, team)? {
+        return refuse(Refusal::TeamNotFound { name });
+    }
+    if grants_of_actor(view, ctx)?.is_member_of(team) {
+        return Ok(());
+    }
+    let control = Rule {
+        verbs: [Verb::Read, Verb::Write].into(),
+        kind: Some(Kind::Team),
+        name,
+    };
+    check_given(view, ctx, &[&[control][..], &of_members()].concat())
 }
 
 fn check_expected(view: &dyn View, name: &str, expect: Option<Revision>) -> Result<(), Stop<Refusal>> {
@@ -335,6 +374,12 @@ fn check_new_token(
     check_count("roles of a token", roles.len(), TOKEN_ROLES_MAX)?;
     let level = system::gate(view)?.feature_level;
     for name in roles {
+        if let Some(team) = name.strip_prefix(teams::ROLE_PREFIX)
+            && level >= teams::FEATURE_LEVEL
+        {
+            check_membership_given(view, ctx, team)?;
+            continue;
+        }
         let rules = match built_in_at(name, level) {
             Some(rules) => rules,
             None => match role(view, name)? {
@@ -360,7 +405,7 @@ fn check_new_token(
 }
 
 /// A token that has a role.
-fn token_with(view: &dyn View, role: &str) -> Result<Option<String>, Fault> {
+pub(crate) fn token_with(view: &dyn View, role: &str) -> Result<Option<String>, Fault> {
     let tokens = TOKENS.list(view, &Range::all(), TOKENS_MAX)?;
     let found = tokens
         .into_iter()

@@ -3,19 +3,21 @@
 //! Texts that this file puts into refusals or events are frozen: see `core::wording`.
 
 use super::command::Refusal;
-use super::pushes;
-use super::query::{is_required, rules_of};
+use super::query::Permissions;
 use super::rules::{Kind, Rule, Verb, is_above_booted, is_booted};
-use crate::areas::Command;
-use crate::core::{Context, Fault, Stop, View};
+use super::scope::Scope;
+
+use crate::core::{Fault, Revision, View};
 use crate::deployments::addons;
 use crate::deployments::apps::Name;
 use crate::deployments::releases;
 use crate::log::system;
 use crate::machines::registry::{self, Serial};
 use crate::secrets;
+use crate::teams::{DEFAULT, Object, Owned, Owners};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The permissions that a command needs: each verb with its objects.
 pub(crate) trait Needs {
@@ -40,7 +42,13 @@ impl<'a> Objects<'a> {
         Objects::One(name.as_ref().as_bytes())
     }
 
-    fn describe(self, kind: Kind) -> String {
+    /// The one app, secret or file that these objects are.
+    pub fn owned(self, kind: Kind) -> Option<Object> {
+        let Objects::One(name) = self else { return None };
+        Some(Object::new(Owned::of(kind)?, str::from_utf8(name).ok()?))
+    }
+
+    pub(super) fn describe(self, kind: Kind) -> String {
         match self {
             Objects::One(b"") => kind.to_string(),
             Objects::One(name) => format!("{kind}/{}", String::from_utf8_lossy(name).escape_debug()),
@@ -64,23 +72,43 @@ pub enum Grants {
         /// The owner of each add-on's service app. Rules match the owner's name instead, so that a rule for the previews
         /// `shop-*` does not cover the database of `shop`.
         addon_owners: BTreeMap<Vec<u8>, Name>,
+        scope: Scope,
     },
 }
 
 impl Grants {
-    /// The permissions of these rules, none of which excludes secrets of servers.
+    /// The permissions of these rules, without regard to teams or to the secrets of servers.
     pub fn rules(rules: Vec<Rule>) -> Self {
         Grants::Rules {
             rules,
             of_servers: BTreeSet::new(),
             host_names: BTreeMap::new(),
             addon_owners: BTreeMap::new(),
+            scope: Scope::default(),
         }
     }
 
-    /// The permissions of these rules.
-    pub(super) fn of(view: &dyn View, rules: Vec<Rule>) -> Result<Self, Fault> {
-        let leaves_out = rules.iter().any(|rule| rule.kind == Some(Kind::AppSecret));
+    /// `owners` is a cache, which this brings up to date if it is needed.
+    pub(super) fn of(
+        view: &dyn View,
+        permissions: Permissions,
+        owners: &mut Arc<Owners>,
+    ) -> Result<Self, Fault> {
+        let Permissions { rules, member_of } = permissions;
+        let mut scope = Scope {
+            member_of,
+            ..Scope::default()
+        };
+        let covers_teams = |verb| {
+            let mut rules = rules.iter().filter(|rule| rule.verbs.contains(&verb));
+            rules.any(|rule| covers(rule, Kind::Team, Objects::Prefix(b"")))
+        };
+        if !(scope.member_of.is_empty() && covers_teams(Verb::Read) && covers_teams(Verb::Write)) {
+            owners.refresh(view)?;
+            scope.owners = Arc::clone(owners);
+        }
+        let leaves_out =
+            !scope.member_of.is_empty() || rules.iter().any(|rule| rule.kind == Some(Kind::AppSecret));
         let of_servers = match leaves_out {
             true => secrets::used_by_servers(view)?,
             false => BTreeSet::new(),
@@ -92,11 +120,103 @@ impl Grants {
             of_servers,
             host_names,
             addon_owners,
+            scope,
         })
     }
 
     /// Whether `verb` is allowed on these objects.
     pub fn allow(&self, verb: Verb, kind: Kind, objects: Objects<'_>) -> bool {
+        let (Grants::Rules { scope, .. }, Some(owned)) = (self, Owned::of(kind)) else {
+            return self.allow_by_rules(verb, kind, objects);
+        };
+        if verb != Verb::Reveal && scope.covers(owned, objects) && !self.is_infrastructure(kind, objects) {
+            return true;
+        }
+        let on_team = if verb == Verb::Write {
+            Verb::Write
+        } else {
+            Verb::Read
+        };
+        let reaches_team = match objects {
+            Objects::One(name) => match scope.team_of(owned, name) {
+                Some(DEFAULT) => true,
+                Some(team) => self.has_rule(on_team, Kind::Team, Objects::named(team)),
+                None => self.has_rule(on_team, Kind::Team, Objects::Prefix(b"")),
+            },
+            Objects::Prefix(_) | Objects::Some => true,
+        };
+        reaches_team && self.allow_by_rules(verb, kind, objects)
+    }
+
+    /// Whether these objects include secrets that servers use, or files that machines boot from.
+    fn is_infrastructure(&self, kind: Kind, objects: Objects<'_>) -> bool {
+        matches!(self.narrowed(kind, objects), Kind::Secret | Kind::File)
+    }
+
+    fn scope(&self) -> Option<&Scope> {
+        match self {
+            Grants::All => None,
+            Grants::Rules { scope, .. } => Some(scope),
+        }
+    }
+
+    fn with_scope(&self, change: impl FnOnce(&mut Scope)) -> Grants {
+        let mut grants = self.clone();
+        if let Grants::Rules { scope, .. } = &mut grants {
+            change(scope);
+        }
+        grants
+    }
+
+    /// The teams that the caller is a member of.
+    pub fn teams(&self) -> Vec<String> {
+        Vec::from_iter(self.scope().into_iter().flat_map(|scope| scope.member_of.clone()))
+    }
+
+    pub(crate) fn is_member_of(&self, team: &str) -> bool {
+        self.scope().is_some_and(|scope| scope.member_of.contains(team))
+    }
+
+    /// Whether a team can have an object of this name.
+    pub(crate) fn may_own(&self, object: &Object) -> bool {
+        !self.is_infrastructure(object.kind.kind(), Objects::named(&object.name))
+    }
+
+    /// Whether a name is free, and would go to the caller's team if the caller used it.
+    pub fn may_claim(&self, view: &dyn View, object: &Object) -> Result<bool, Fault> {
+        match self.scope() {
+            Some(scope) if scope.as_of.is_none() && self.may_own(object) => scope.would_claim(view, object),
+            _ => Ok(false),
+        }
+    }
+
+    pub(super) fn with_claims(&self, claims: BTreeSet<Object>) -> Cow<'_, Grants> {
+        if claims.is_empty() {
+            return Cow::Borrowed(self);
+        }
+        Cow::Owned(self.with_scope(|scope| scope.claimed = claims))
+    }
+
+    /// These permissions for the state and the events of an earlier revision, when a name may have had another owner.
+    pub fn as_of(&self, revision: Revision) -> Grants {
+        self.with_scope(|scope| scope.as_of = Some(revision))
+    }
+
+    /// The refusal for a token with these permissions that lacks `missing`.
+    pub fn refusal(&self, token: &str, missing: String) -> Refusal {
+        let token = token.to_owned();
+        let teams = self.teams();
+        if teams.is_empty() {
+            return Refusal::Forbidden { token, missing };
+        }
+        Refusal::OutsideTeam {
+            token,
+            missing,
+            teams,
+        }
+    }
+
+    fn allow_by_rules(&self, verb: Verb, kind: Kind, objects: Objects<'_>) -> bool {
         if let (Grants::Rules { addon_owners, .. }, Kind::App, Objects::One(app)) = (self, kind, objects)
             && let Some(owner) = addon_owners.get(app)
         {
@@ -188,7 +308,7 @@ impl Grants {
     /// The first readable name prefix, in byte order, that matches `name` or sorts after it; `None` if no later name
     /// may be read.
     pub fn next_readable(&self, kind: Kind, name: &[u8]) -> Option<&[u8]> {
-        let Grants::Rules { rules, .. } = self else {
+        let Grants::Rules { rules, scope, .. } = self else {
             return Some(b"");
         };
         let is_about = |rule: &&Rule| rule.kind.is_none_or(|own| own.has(kind) || kind.has(own));
@@ -199,6 +319,7 @@ impl Grants {
         });
         begins
             .filter(|begin| *begin > name || name.starts_with(begin))
+            .chain(Owned::of(kind).and_then(|kind| scope.next_covered(kind, name)))
             .min()
     }
 
@@ -281,74 +402,6 @@ fn covers(rule: &Rule, kind: Kind, objects: Objects<'_>) -> bool {
         Objects::One(name) if whole => folded(kind, name) == prefix,
         Objects::One(name) => folded(kind, name).starts_with(&prefix),
         Objects::Prefix(name) => !whole && folded(kind, name).starts_with(&prefix),
-    }
-}
-
-/// The permission that `command` needs and `grants` lack, written as a rule.
-pub fn missing(view: &dyn View, grants: &Grants, command: &Command) -> Result<Option<String>, Fault> {
-    if *grants == Grants::All {
-        return Ok(None);
-    }
-    match missing_for_objects(view, grants, command)? {
-        None => pushes::missing(view, grants, command),
-        missing => Ok(missing),
-    }
-}
-
-/// As [`missing`], for the objects that the command itself names.
-fn missing_for_objects(view: &dyn View, grants: &Grants, command: &Command) -> Result<Option<String>, Fault> {
-    let (mut missing, mut written) = (None, BTreeSet::new());
-    command.needs(&mut |verb, kind, objects| {
-        if missing.is_none() && !grants.allow(verb, kind, objects) {
-            missing = Some(format!("{verb} {}", objects.describe(kind)));
-        }
-        if let (Verb::Write, Kind::App, Objects::One(name)) = (verb, kind, objects) {
-            written.insert(name.to_vec());
-        }
-    });
-    for app in written {
-        if missing.is_none() {
-            missing = grants.withheld(view, &app)?.map(|name| reading(&name));
-        }
-    }
-    Ok(missing)
-}
-
-/// The permission to read a secret, written as a rule.
-pub fn reading(secret: &str) -> String {
-    format!("{} {}/{secret}", Verb::Read, Kind::Secret)
-}
-
-/// Refuses a command that the calling token may not run.
-pub(crate) fn authorize(view: &dyn View, ctx: &Context, command: &Command) -> Result<(), Stop<Refusal>> {
-    let Some(token) = ctx.actor.token() else {
-        return Ok(());
-    };
-    if !is_required(view)? {
-        return Ok(());
-    }
-    let rules = rules_of(view, token, ctx.now)?.map_err(Stop::Refuse)?;
-    // Most commands have nothing to do with secrets, which would have to be looked up.
-    let mut is_about_secrets = false;
-    command.needs(&mut |_, kind, _| is_about_secrets |= matches!(kind, Kind::Secret | Kind::App));
-    // The same goes for host names.
-    let mut is_about_machines = false;
-    command.needs(&mut |_, kind, _| is_about_machines |= kind == Kind::Machine);
-    let grants = match is_about_secrets || is_about_machines {
-        true => Grants::of(view, rules)?,
-        false => Grants::rules(rules),
-    };
-    let missing = if is_about_secrets && crate::system::gate(view)?.feature_level >= pushes::FEATURE_LEVEL {
-        missing(view, &grants, command)?
-    } else {
-        missing_for_objects(view, &grants, command)?
-    };
-    match missing {
-        None => Ok(()),
-        Some(missing) => Err(Stop::Refuse(Refusal::Forbidden {
-            token: token.to_owned(),
-            missing,
-        })),
     }
 }
 

@@ -10,6 +10,7 @@
 //! Owns the tables `access`, `roles`, `tokens`, `token hashes`, `token uses`, `identities` and `invitations`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
 //! [`RULES_MAX`], [`INVITATIONS_MAX`].
 
+mod authorize;
 mod check;
 mod command;
 mod event;
@@ -17,18 +18,23 @@ mod grants;
 mod pushes;
 mod query;
 mod rules;
+mod scope;
 mod sso;
 mod types;
 
+pub(crate) use authorize::authorize;
+pub use authorize::{missing, reading};
 pub(crate) use check::check;
+pub(crate) use command::token_with;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub use grants::{Grants, Objects, missing, reading};
-pub(crate) use grants::{Needs, authorize};
+pub(crate) use grants::Needs;
+pub use grants::{Grants, Objects};
 pub(crate) use query::grants_of_actor;
 pub use query::{
-    grants_of, invitation, is_required, is_unnoted, last_used, role, roles, roles_of, token, token_of, tokens,
+    grants_of, grants_with, invitation, is_required, is_unnoted, last_used, role, roles, roles_of, token,
+    token_of, tokens,
 };
 pub use rules::{BUILT_IN, Kind, Rule, RuleError, Verb, built_in};
 pub use sso::{identity, roles_of_identity, sessions_of};

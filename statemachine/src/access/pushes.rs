@@ -2,7 +2,8 @@
 //!
 //! Texts that this file puts into refusals or events are frozen: see `core::wording`.
 
-use super::grants::{Grants, Objects, reading};
+use super::authorize::reading;
+use super::grants::{Grants, Objects};
 use super::rules::{Kind, Verb};
 use crate::areas::Command;
 use crate::core::{Fault, View};

@@ -1,10 +1,13 @@
 use super::command::Refusal;
 use super::grants::Grants;
-use super::rules::{Rule, built_in_at};
+use super::rules::{Kind, Rule, Verb, built_in_at};
 use super::sso::{identity, roles_of_identity};
 use super::types::*;
 use crate::core::{Fault, Millis, Order, Page, Range, View};
 use crate::log::system;
+use crate::teams::{self, Owners};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Whether every request needs a token.
 pub fn is_required(view: &dyn View) -> Result<bool, Fault> {
@@ -58,8 +61,18 @@ pub fn is_unnoted(view: &dyn View, name: &str, now: Millis) -> Result<bool, Faul
 
 /// The permissions of a token at `now`.
 pub fn grants_of(view: &dyn View, name: &str, now: Millis) -> Result<Result<Grants, Refusal>, Fault> {
-    match rules_of(view, name, now)? {
-        Ok(rules) => Grants::of(view, rules).map(Ok),
+    grants_with(view, name, now, &mut Arc::default())
+}
+
+/// As [`grants_of`], with a cache of the owners.
+pub fn grants_with(
+    view: &dyn View,
+    name: &str,
+    now: Millis,
+    owners: &mut Arc<Owners>,
+) -> Result<Result<Grants, Refusal>, Fault> {
+    match permissions_of(view, name, now)? {
+        Ok(permissions) => Grants::of(view, permissions, owners).map(Ok),
         Err(refusal) => Ok(Err(refusal)),
     }
 }
@@ -84,12 +97,19 @@ pub fn roles_of(view: &dyn View, name: &str, token: &Token) -> Result<Vec<String
     Ok(token.roles.clone())
 }
 
-/// The rules of all roles of a token. A role that was deleted allows nothing.
-pub(super) fn rules_of(
+/// What the roles of a token give it.
+#[derive(Default)]
+pub(super) struct Permissions {
+    pub(super) rules: Vec<Rule>,
+    pub(super) member_of: BTreeSet<String>,
+}
+
+/// A role or a team that was deleted gives nothing.
+pub(super) fn permissions_of(
     view: &dyn View,
     name: &str,
     now: Millis,
-) -> Result<Result<Vec<Rule>, Refusal>, Fault> {
+) -> Result<Result<Permissions, Refusal>, Fault> {
     let Some(found) = token(view, name)? else {
         let token = name.to_owned();
         return Ok(Err(Refusal::TokenUnknown { token }));
@@ -100,12 +120,24 @@ pub(super) fn rules_of(
         let token = name.to_owned();
         return Ok(Err(Refusal::TokenExpired { token }));
     }
-    let (mut rules, level) = (Vec::new(), system::gate(view)?.feature_level);
+    let level = system::gate(view)?.feature_level;
+    let mut permissions = Permissions::default();
     for name in &roles {
-        match built_in_at(name, level) {
-            Some(own) => rules.extend(own),
-            None => rules.extend(role(view, name)?.map(|role| role.rules).unwrap_or_default()),
+        if let Some(rules) = built_in_at(name, level) {
+            permissions.rules.extend(rules);
+        } else if let Some(role) = role(view, name)? {
+            permissions.rules.extend(role.rules);
+        } else if let Some(team) = name.strip_prefix(teams::ROLE_PREFIX)
+            && level >= teams::FEATURE_LEVEL
+            && teams::exists(view, team)?
+        {
+            permissions.member_of.insert(team.to_owned());
+            permissions.rules.push(Rule {
+                verbs: [Verb::Read].into(),
+                kind: Some(Kind::Team),
+                name: team.to_owned(),
+            });
         }
     }
-    Ok(Ok(rules))
+    Ok(Ok(permissions))
 }

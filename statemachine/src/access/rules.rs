@@ -2,7 +2,7 @@
 
 use super::types::FEATURE_LEVEL;
 use crate::dns::zones;
-use crate::{files, secrets};
+use crate::{files, secrets, teams};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -69,6 +69,8 @@ kinds! {
     AppSecret "app_secret",
     /// Files that no machine boots from; [`Kind::File`] is all of them.
     AppFile "app_file",
+    /// Teams and their quotas. A rule for a team also extends the caller's other rules to that team's objects.
+    Team "team",
 }
 
 impl Kind {
@@ -79,6 +81,7 @@ impl Kind {
             Kind::Zone => zones::FEATURE_LEVEL,
             Kind::Storage => crate::objects::FEATURE_LEVEL,
             Kind::AppSecret | Kind::AppFile => secrets::SERVERS_FEATURE_LEVEL,
+            Kind::Team => teams::FEATURE_LEVEL,
             _ => FEATURE_LEVEL,
         }
     }
@@ -155,6 +158,11 @@ const SITE: [Kind; 12] = [
     Kind::Storage,
 ];
 
+/// What the members of a team may do with the team's objects.
+pub(super) fn of_members() -> [Rule; 3] {
+    [Kind::App, Kind::AppSecret, Kind::AppFile].map(|kind| Rule::new(WRITE, Some(kind)))
+}
+
 /// The names of the built-in roles.
 pub const BUILT_IN: [&str; 4] = ["admin", "operator", "developer", "reader"];
 
@@ -177,7 +185,11 @@ pub(super) fn built_in_at(role: &str, feature_level: u32) -> Option<Vec<Rule>> {
         "admin" => Some(vec![Rule::new(WRITE, None)]),
         "operator" => {
             let rest = each(READ, &[Kind::Token, Kind::Role, Kind::Backup]);
-            Some([each(WRITE, &SITE), each(WRITE, &[Kind::Secret]), rest].concat())
+            let mut rules = [each(WRITE, &SITE), each(WRITE, &[Kind::Secret]), rest].concat();
+            if feature_level >= Kind::Team.feature_level() {
+                rules.push(Rule::new(WRITE, Some(Kind::Team)));
+            }
+            Some(rules)
         }
         "developer" => {
             let own = each(

@@ -44,7 +44,7 @@ pub fn changed(view: &dyn View) -> Result<Revision, Fault> {
 }
 
 /// Notes that something in this domain changes at this revision.
-fn touch(txn: &mut Txn<'_>, ctx: &Context) {
+pub(crate) fn touch(txn: &mut Txn<'_>, ctx: &Context) {
     CHANGED.put(txn, &(), &ctx.revision);
 }
 

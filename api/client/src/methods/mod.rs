@@ -38,4 +38,5 @@ mod sso;
 pub(crate) mod storages;
 mod summary;
 mod system;
+mod teams;
 mod zones;

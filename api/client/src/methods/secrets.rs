@@ -2,7 +2,7 @@
 
 use crate::endpoints::{SEALING_KEY_ROTATE, SECRET_LIST, SECRET_PUT, SECRET_REMOVE, SECRET_REVEAL};
 use crate::transport::{Answer, Client, Done, List, Paging};
-use crate::wire::secrets::{Rotated, Secret, Value};
+use crate::wire::secrets::{Revealed, Rotated, Secret, Value};
 
 /// Secrets.
 impl Client {
@@ -18,7 +18,7 @@ impl Client {
     }
 
     /// Retrieves the value of a secret, which the event log records.
-    pub async fn secret_reveal(&self, name: &str) -> Answer<Value> {
+    pub async fn secret_reveal(&self, name: &str) -> Answer<Revealed> {
         self.call(SECRET_REVEAL.with(&[&name])?).await
     }
 

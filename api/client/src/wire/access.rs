@@ -1,6 +1,7 @@
 //! Tokens, roles and invitations as JSON.
 
 use super::common::Time;
+use super::teams::Quota;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
@@ -60,7 +61,7 @@ pub struct CreateToken {
     /// The hex-encoded SHA-256 hash of the token's secret. The client generates the random secret and does not include
     /// it in this request.
     pub hash: String,
-    /// The roles to assign to the token (1 to 16).
+    /// The roles to assign to the token (1 to 16). The role `team:NAME` makes it a member of a team.
     pub roles: Vec<String>,
     /// When the token expires. Default: never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -197,6 +198,29 @@ pub enum Event {
     /// These tokens were used for the first time in this hour.
     TokensUsed {
         names: Vec<String>,
+    },
+    /// A team was created, or its quota was changed.
+    TeamSet {
+        name: String,
+        quota: Quota,
+    },
+    TeamDeleted {
+        name: String,
+    },
+    /// The default quota of teams was changed.
+    TeamDefaultsSet {
+        quota: Quota,
+    },
+    /// An app, secret or file name was assigned to a team.
+    Assigned {
+        object: String,
+        team: String,
+    },
+    /// An app's private address was shared with another team, or withdrawn.
+    Shared {
+        app: String,
+        team: String,
+        shared: bool,
     },
 }
 

@@ -48,6 +48,7 @@ pub mod sso;
 pub mod storages;
 pub mod summary;
 pub mod system;
+pub mod teams;
 mod text;
 pub mod timeline;
 pub mod zones;

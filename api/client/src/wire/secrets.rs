@@ -47,6 +47,31 @@ impl Value {
     }
 }
 
+/// The value of a stored secret.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = RevealedSecret)]
+pub struct Revealed {
+    /// The value, as UTF-8 text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+    /// The base64-encoded value. Used instead of `value` for binary data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value_base64: Option<String>,
+}
+
+impl From<Vec<u8>> for Revealed {
+    fn from(bytes: Vec<u8>) -> Self {
+        let (value, value_base64) = split_bytes(bytes);
+        Revealed { value, value_base64 }
+    }
+}
+
+impl Revealed {
+    pub fn into_bytes(self) -> Result<Vec<u8>, Invalid> {
+        join_bytes("value", self.value, self.value_base64)
+    }
+}
+
 /// The name of a secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

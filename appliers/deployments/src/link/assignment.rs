@@ -13,6 +13,7 @@ use onward_statemachine::deployments::data::Data;
 use onward_statemachine::deployments::instances::{self, Instance, Kind, Rollout, RolloutNumber, Step};
 use onward_statemachine::deployments::nodes::{self, NodeProfile};
 use onward_statemachine::deployments::{self, addons, jobs, releases};
+use onward_statemachine::teams;
 use onward_statemachine::{Fault, NodeId, Revision, View, system};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -135,7 +136,11 @@ impl Snapshot {
                         .insert(name.clone(), assigned);
                 }
             }
+            let owner = teams::owner(view, &teams::Object::new(teams::Owned::App, &name.0))?;
             let entry = CatalogEntry {
+                is_containers_only: teams::quota_of(view, &owner.team)?.containers_only == Some(true),
+                team: owner.team,
+                shared_with: owner.shared_with,
                 private_port: ports.get(&name).map(|ports| ports.port),
                 is_restoring: app.backups.holds_app(),
                 serves_addon: addons::served_by(view, &name)?.is_some(),

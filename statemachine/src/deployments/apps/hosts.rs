@@ -283,6 +283,24 @@ impl<'a> Hosts<'a> {
     }
 }
 
+/// The hosts of an app that are neither within `domains` nor below `ingress.domain`.
+pub(crate) fn hosts_outside(
+    view: &dyn View,
+    spec: &Spec,
+    domains: &BTreeSet<String>,
+) -> Result<Vec<String>, Fault> {
+    let app_domains = Hosts::read(view)?.app_domains;
+    let is_allowed = |host: &String| {
+        domains.contains(host)
+            || domains
+                .iter()
+                .chain(&app_domains)
+                .any(|domain| below(host, domain).is_some())
+    };
+    let hosts = claimed_routes(spec).into_iter().map(|route| route.host);
+    Ok(hosts.filter(|host| !is_allowed(host)).collect())
+}
+
 /// The app whose whole built-in address this route would replace. No permission allows that.
 pub(super) fn replaced_address<'r>(route: &Route, restrictions: &'r [Restriction]) -> Option<&'r Name> {
     restrictions.iter().find_map(|restriction| match restriction {

@@ -48,7 +48,7 @@ pub use detection::{DIRECTORY, Detection};
 pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use family::rederived;
-pub(crate) use hosts::foreign_owner;
+pub(crate) use hosts::{foreign_owner, hosts_outside};
 pub use lineage::{BUILD_OWNER, Findings, ForeignBuild, Lineage, REBUILT};
 pub use processes::{Process, ProcessName, Procfile, check_procfile};
 pub use query::{children, get, list, route_owner, routes};

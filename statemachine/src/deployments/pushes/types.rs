@@ -53,9 +53,12 @@ pub struct Repository {
     pub packs: Vec<Digest>,
 }
 
+/// The name prefix of the holders of packs.
+pub const HOLDERS: &str = "git/";
+
 /// The holder of a pack.
 pub fn holder(app: &Name, pack: Digest) -> String {
-    format!("git/{app}/{pack}")
+    format!("{HOLDERS}{app}/{pack}")
 }
 
 pub fn watch(view: &dyn View, app: &Name) -> Result<Watch, Fault> {

@@ -1,0 +1,54 @@
+//! Teams, for clients.
+
+use crate::endpoints::{
+    APP_SHARE, APP_UNSHARE, TEAM_ASSIGN, TEAM_DEFAULTS_GET, TEAM_DEFAULTS_SET, TEAM_DELETE, TEAM_GET,
+    TEAM_LIST, TEAM_SET,
+};
+use crate::transport::{Answer, Client, Done, List, Paging};
+use crate::wire::teams::{Assign, Defaults, Quota, Team};
+
+/// Teams.
+impl Client {
+    /// Lists the teams that the caller may see, excluding `default`.
+    pub async fn team_list(&self, page: Paging) -> List<Team> {
+        self.read(TEAM_LIST.call().page(page)).await
+    }
+
+    /// Reads a team.
+    pub async fn team_get(&self, name: &str) -> Answer<Team> {
+        self.read(TEAM_GET.with(&[&name])?).await
+    }
+
+    /// Creates a team, or replaces its quota.
+    pub async fn team_set(&self, name: &str, quota: &Quota, expect: Option<u64>) -> Done {
+        self.call(TEAM_SET.with(&[&name])?.json(quota).if_match(expect))
+            .await
+    }
+
+    /// Deletes a team that has no objects and no tokens.
+    pub async fn team_delete(&self, name: &str) -> Done {
+        self.call(TEAM_DELETE.with(&[&name])?).await
+    }
+
+    /// Moves objects to a team, or reserves free names for it.
+    pub async fn team_assign(&self, name: &str, objects: Vec<String>) -> Done {
+        self.call(TEAM_ASSIGN.with(&[&name])?.json(&Assign { objects }))
+            .await
+    }
+
+    /// Reads the default quota of teams.
+    pub async fn team_defaults(&self) -> Answer<Defaults> {
+        self.read(TEAM_DEFAULTS_GET.call()).await
+    }
+
+    /// Replaces the default quota of teams.
+    pub async fn team_set_defaults(&self, quota: &Quota) -> Done {
+        self.call(TEAM_DEFAULTS_SET.call().json(quota)).await
+    }
+
+    /// Gives the apps of another team the private address of an app, or stops doing so.
+    pub async fn app_share(&self, app: &str, team: &str, is_shared: bool) -> Done {
+        let endpoint = if is_shared { APP_SHARE } else { APP_UNSHARE };
+        self.call(endpoint.with(&[&app, &team])?).await
+    }
+}

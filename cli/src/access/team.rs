@@ -1,0 +1,350 @@
+//! `onward team`: teams, their quotas and what they own.
+
+use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, commands, examples, printable};
+use clap::{Args, ValueEnum};
+use onward_api_client::wire::teams::{Quota, Team};
+use std::collections::BTreeSet;
+
+commands! {
+    /// Commands on teams.
+    Command by run {
+        /// Create a team; add members with `onward token create NAME --team TEAM`
+        #[command(after_help = examples![
+            "team create physics",
+            "team create course-1 --apps 3 --storage 500 --containers-only true",
+        ])]
+        Create(Change) => create,
+        /// List teams with their usage and quotas
+        #[command(visible_alias = "ls", after_help = examples!["team list", "team list -o wide"])]
+        List(()) => list,
+        /// Show a team's quota, usage and objects
+        #[command(after_help = examples!["team get physics"])]
+        Get(Named) => get,
+        /// Change a team's quota
+        #[command(after_help = examples!["team set physics --replicas 20 --memory 8192", "team set physics --unset memory"])]
+        Set(Change) => set,
+        /// Show or change the quota of teams that do not set their own
+        #[command(after_help = examples!["team defaults", "team defaults --apps 5 --storage 1024"])]
+        Defaults(Limits) => defaults,
+        /// Move apps, secrets and files to a team, or reserve free names for it
+        ///
+        /// An app takes its environments, previews and add-ons with it, but not its secrets or its uploaded archive.
+        #[command(after_help = examples!["team assign physics app/shop secret/shop-key file/shop.tar.gz"])]
+        Assign(Assign) => assign,
+        /// Give another team's apps the private address of an app
+        #[command(after_help = examples!["team share db --with chemistry"])]
+        Share(Share) => share,
+        /// Stop sharing an app with a team
+        #[command(after_help = examples!["team unshare db --with chemistry"])]
+        Unshare(Share) => unshare,
+        /// Delete a team that has no objects and no tokens
+        #[command(visible_alias = "rm", alias = "remove", after_help = examples!["team delete physics"])]
+        Delete(Named) => delete,
+    }
+}
+
+/// Arguments of `team get` and `team delete`.
+#[derive(Debug, Args)]
+pub struct Named {
+    /// The name of the team
+    name: String,
+}
+
+/// Arguments of `team create` and `team set`.
+#[derive(Debug, Args)]
+pub struct Change {
+    /// The name of the team
+    name: String,
+    #[command(flatten)]
+    limits: Limits,
+}
+
+/// Changes to a quota.
+#[derive(Debug, Default, PartialEq, Args)]
+pub struct Limits {
+    /// The maximum number of apps, including environments, previews and add-ons
+    #[arg(long, value_name = "COUNT")]
+    apps: Option<u64>,
+    /// The maximum number of replicas of all apps
+    #[arg(long, value_name = "COUNT")]
+    replicas: Option<u64>,
+    /// The maximum sum of the memory limits of all replicas, in MiB
+    #[arg(long, value_name = "MIB")]
+    memory: Option<u64>,
+    /// The maximum sum of the CPU limits of all replicas, such as 4 or 0.5
+    #[arg(long, value_name = "CORES", value_parser = milli_cores)]
+    cpus: Option<u64>,
+    /// The maximum size of all files, repositories and backups, in MiB
+    #[arg(long, value_name = "MIB")]
+    storage: Option<u64>,
+    /// The domains that routes may use, separated by commas; '' allows only the built-in addresses of apps
+    #[arg(long, value_name = "DOMAINS", value_delimiter = ',')]
+    domains: Option<Vec<String>>,
+    /// Whether builds and apps must run in containers
+    #[arg(long, value_name = "BOOL")]
+    containers_only: Option<bool>,
+    /// Remove a limit; may be repeated
+    #[arg(long, value_name = "LIMIT", value_delimiter = ',')]
+    unset: Vec<Limit>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, ValueEnum)]
+enum Limit {
+    Apps,
+    Replicas,
+    Memory,
+    Cpus,
+    Storage,
+    Domains,
+    ContainersOnly,
+}
+
+/// Arguments of `team assign`.
+#[derive(Debug, Args)]
+pub struct Assign {
+    /// The name of the team
+    team: String,
+    /// The objects, each as `app/NAME`, `secret/NAME` or `file/NAME`
+    #[arg(required = true)]
+    objects: Vec<String>,
+}
+
+/// Arguments of `team share` and `team unshare`.
+#[derive(Debug, Args)]
+pub struct Share {
+    /// The name of the app
+    app: String,
+    /// The other team
+    #[arg(long, value_name = "TEAM")]
+    with: String,
+}
+
+fn milli_cores(text: &str) -> std::result::Result<u64, String> {
+    let cores = text
+        .parse::<f64>()
+        .ok()
+        .filter(|cores| (0.0..=1e6).contains(cores));
+    let cores = cores.ok_or("expected a number of cores, such as 4 or 0.5")?;
+    Ok((cores * 1000.0).round() as u64)
+}
+
+impl Limits {
+    fn applied_to(self, mut quota: Quota) -> Quota {
+        for limit in self.unset {
+            match limit {
+                Limit::Apps => quota.apps = None,
+                Limit::Replicas => quota.replicas = None,
+                Limit::Memory => quota.memory_mib = None,
+                Limit::Cpus => quota.cpu_milli = None,
+                Limit::Storage => quota.storage_mib = None,
+                Limit::Domains => quota.domains = None,
+                Limit::ContainersOnly => quota.containers_only = None,
+            }
+        }
+        let domains = self
+            .domains
+            .map(|domains| domains.into_iter().filter(|it| !it.is_empty()).collect());
+        quota.apps = self.apps.or(quota.apps);
+        quota.replicas = self.replicas.or(quota.replicas);
+        quota.memory_mib = self.memory.or(quota.memory_mib);
+        quota.cpu_milli = self.cpus.or(quota.cpu_milli);
+        quota.storage_mib = self.storage.or(quota.storage_mib);
+        quota.domains = domains.or(quota.domains);
+        quota.containers_only = self.containers_only.or(quota.containers_only);
+        quota
+    }
+}
+
+async fn create(session: &mut Session<'_>, Change { name, limits }: Change) -> Result {
+    let quota = limits.applied_to(Quota::default());
+    let done = session.client.team_set(&name, &quota, Some(0)).await?;
+    session.output.done(&done, |_| {
+        format!("created team `{name}`; add a member with `onward token create NAME --team {name}`")
+    })
+}
+
+async fn set(session: &mut Session<'_>, Change { name, limits }: Change) -> Result {
+    if limits == Limits::default() {
+        return Err(Failure::usage("nothing to change; see `onward team set --help`"));
+    }
+    let team = session.client.team_get(&name).await?.value;
+    let quota = limits.applied_to(team.quota);
+    let done = session
+        .client
+        .team_set(&name, &quota, Some(team.modified))
+        .await?;
+    session.output.done(&done, |done| {
+        format!("saved the quota of team `{name}` at revision {}", done.revision)
+    })
+}
+
+async fn defaults(session: &mut Session<'_>, limits: Limits) -> Result {
+    let defaults = session.client.team_defaults().await?;
+    if limits == Limits::default() {
+        return session.output.show(&defaults, |defaults| {
+            let quota = &defaults.value.quota;
+            let amounts = amounts(quota).into_iter();
+            let details = amounts.fold(Details::default(), |details, (name, limit, show)| {
+                details.field(name, limit.map_or("unlimited".to_owned(), show))
+            });
+            with_restrictions(details, quota)
+        });
+    }
+    let done = session
+        .client
+        .team_set_defaults(&limits.applied_to(defaults.value.quota))
+        .await?;
+    session.output.done(&done, |done| {
+        format!("saved the default quota at revision {}", done.revision)
+    })
+}
+
+/// The name of a limit, its value, and the function that formats an amount.
+type Amount = (&'static str, Option<u64>, fn(u64) -> String);
+
+fn amounts(quota: &Quota) -> [Amount; 5] {
+    let count = |count: u64| count.to_string();
+    let mib = |mib| format!("{mib} MiB");
+    [
+        ("apps", quota.apps, count),
+        ("replicas", quota.replicas, count),
+        ("memory", quota.memory_mib, mib),
+        ("cpus", quota.cpu_milli, |milli| {
+            (milli as f64 / 1000.0).to_string()
+        }),
+        ("storage", quota.storage_mib, mib),
+    ]
+}
+
+/// Each limit by name, with the team's usage.
+fn usage(team: &Team) -> impl Iterator<Item = (&'static str, Cell)> {
+    let it = team.usage;
+    let used = [it.apps, it.replicas, it.memory_mib, it.cpu_milli, it.storage_mib];
+    amounts(&team.effective_quota)
+        .into_iter()
+        .zip(used)
+        .map(|((name, limit, show), used)| {
+            let cell = match limit {
+                None => Cell::from(show(used)),
+                Some(limit) if used < limit => Cell::from(format!("{} of {}", show(used), show(limit))),
+                Some(limit) => Cell::toned(format!("{} of {}", show(used), show(limit)), Tone::Fair),
+            };
+            (name, cell)
+        })
+}
+
+fn joined(names: &BTreeSet<String>) -> String {
+    Vec::from_iter(names.iter().map(String::as_str)).join(", ")
+}
+
+fn with_restrictions(details: Details, quota: &Quota) -> Details {
+    let domains = match &quota.domains {
+        None => "any".to_owned(),
+        Some(domains) if domains.is_empty() => "only built-in addresses".to_owned(),
+        Some(domains) => joined(domains),
+    };
+    let containers_only = if quota.containers_only == Some(true) {
+        "yes"
+    } else {
+        "no"
+    };
+    details
+        .field("domains", domains)
+        .field("containers only", containers_only)
+}
+
+fn table(teams: &[Team]) -> Table {
+    let mut table = Table::new(
+        &["NAME", "APPS", "REPLICAS", "MEMORY", "CPUS", "STORAGE"],
+        &["OBJECTS"],
+    );
+    for team in teams {
+        let mut row = vec![Cell::from(&team.name)];
+        row.extend(usage(team).map(|(_, cell)| cell));
+        row.push(Cell::from(team.objects.join(",")));
+        table.push(row);
+    }
+    table
+}
+
+async fn list(session: &mut Session<'_>, (): ()) -> Result {
+    let teams = session
+        .list(None, async |client, page| client.team_list(page).await)
+        .await?;
+    session.output.show(&teams, |teams| table(&teams.items))
+}
+
+/// `onward status` for a member of a team, who may not see the whole site.
+pub(crate) async fn status(session: &mut Session<'_>) -> Result {
+    let teams = session
+        .list(None, async |client, page| client.team_list(page).await)
+        .await?;
+    let alarms = Vec::from_iter(teams.items.iter().flat_map(|team| &team.alarms));
+    let (wide, color) = (session.output.wide(), session.output.color());
+    session.output.show(&teams, |teams| {
+        let lines = alarms
+            .iter()
+            .map(|alarm| Tone::Bad.paint(&printable(alarm), color) + "\n");
+        let headline = if alarms.is_empty() {
+            Tone::Good.paint("no alarms", color) + "\n"
+        } else {
+            lines.collect()
+        };
+        format!("{headline}\n{}", table(&teams.items).render(wide, color))
+    })?;
+    if alarms.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::Alarmed)
+    }
+}
+
+async fn get(session: &mut Session<'_>, Named { name }: Named) -> Result {
+    let team = session.client.team_get(&name).await?;
+    session.output.show(&team, |team| {
+        let team = &team.value;
+        let details = Details::default().field("name", &team.name);
+        let details = usage(team).fold(details, |details, (name, cell)| details.field(name, cell));
+        let shares = team
+            .shares
+            .iter()
+            .map(|(app, teams)| format!("app/{app} with {}", joined(teams)));
+        let lines = (team.objects.iter().map(|it| ("owns", it.clone())))
+            .chain(team.reserved.iter().map(|it| ("reserved", it.clone())))
+            .chain(shares.map(|it| ("shares", it)))
+            .chain(team.alarms.iter().map(|it| ("alarm", it.clone())));
+        lines.fold(
+            with_restrictions(details, &team.effective_quota),
+            |details, (name, text)| details.field(name, text),
+        )
+    })
+}
+
+async fn assign(session: &mut Session<'_>, Assign { team, objects }: Assign) -> Result {
+    let listed = objects.join(", ");
+    let done = session.client.team_assign(&team, objects).await?;
+    session
+        .output
+        .done(&done, |_| format!("team `{team}` now owns {listed}"))
+}
+
+async fn share(session: &mut Session<'_>, Share { app, with }: Share) -> Result {
+    let done = session.client.app_share(&app, &with, true).await?;
+    session.output.done(&done, |_| {
+        format!("shared app `{app}` with team `{with}`; its apps get the address when they next start")
+    })
+}
+
+async fn unshare(session: &mut Session<'_>, Share { app, with }: Share) -> Result {
+    let done = session.client.app_share(&app, &with, false).await?;
+    session.output.done(&done, |_| {
+        format!("app `{app}` is no longer shared with team `{with}`")
+    })
+}
+
+async fn delete(session: &mut Session<'_>, Named { name }: Named) -> Result {
+    let done = session.client.team_delete(&name).await?;
+    session.output.done(&done, |done| {
+        format!("deleted team `{name}` at revision {}", done.revision)
+    })
+}

@@ -1,0 +1,316 @@
+use super::Event;
+use super::inheritance::{family, parent_of};
+use super::owners::Owners;
+use super::query::{defaults, exists, get, is_free, is_in_use, owner};
+use super::types::*;
+use crate::access::{self, Grants, Kind, Needs, Objects, Verb};
+use crate::core::{
+    Accepted, Context, Decision, DiskEffect, NameError, Properties, Range, Revision, Stop, View, check_label,
+    check_length,
+};
+use crate::deployments::apps::{self, Name};
+use crate::files;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    /// Create a team, or replace its quota.
+    Set {
+        name: String,
+        quota: Quota,
+        /// The team's expected modified revision; 0 for "does not exist".
+        expect: Option<Revision>,
+    },
+    /// Delete a team that has no objects and no tokens.
+    Delete { name: String },
+    /// Replace the limits of teams that do not set their own.
+    SetDefaults { quota: Quota },
+    /// Move objects to a team, or reserve free names for it.
+    Assign { team: String, objects: BTreeSet<Object> },
+    /// Give the apps of another team an app's private address, or stop doing so.
+    Share {
+        app: Name,
+        team: String,
+        is_shared: bool,
+    },
+}
+
+impl Properties for Command {
+    fn disk_effect(&self) -> DiskEffect {
+        match self {
+            Command::Delete { .. } => DiskEffect::Frees,
+            _ => DiskEffect::Grows,
+        }
+    }
+
+    fn feature_level(&self) -> u32 {
+        FEATURE_LEVEL
+    }
+}
+
+impl Needs for Command {
+    fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
+        match self {
+            Command::Set { name, .. } | Command::Delete { name } => {
+                need(Verb::Write, Kind::Team, Objects::named(name));
+            }
+            Command::SetDefaults { .. } => need(Verb::Write, Kind::Team, Objects::Prefix(b"")),
+            // The other permissions depend on who owns the objects.
+            Command::Assign { team, .. } => need(Verb::Read, Kind::Team, Objects::named(team)),
+            Command::Share { app, .. } => need(Verb::Write, Kind::App, Objects::named(&app.0)),
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum Refusal {
+    #[error(transparent)]
+    Name(NameError),
+    #[error("team `{name}` not found")]
+    NotFound { name: String },
+    #[error("team `{name}` already exists")]
+    Exists { name: String },
+    #[error("team `{DEFAULT}` is built in and has no quota, so it cannot be created, changed or deleted")]
+    BuiltIn,
+    #[error("revision mismatch: team `{name}` is at revision {actual}, expected {expected}")]
+    RevisionMismatch {
+        name: String,
+        expected: Revision,
+        actual: Revision,
+    },
+    #[error("too many {what}: {count} (maximum {max})")]
+    TooMany { what: String, count: usize, max: usize },
+    #[error(
+        "team `{name}` still owns `{object}`; delete it with its data, or move it with `onward team assign`"
+    )]
+    NotEmpty { name: String, object: Object },
+    #[error("token `{token}` is a member of team `{name}`; revoke the token first")]
+    HasMember { name: String, token: String },
+    #[error("app `{app}` not found")]
+    AppNotFound { app: Name },
+    #[error("the name `{object}` belongs to another team; choose a different name")]
+    NameTaken { object: Object },
+    #[error("permission denied: only an operator can move `{object}` to this team")]
+    NotMovable { object: Object },
+    #[error("app `{app}` always belongs to the team of app `{parent}`; move that app instead")]
+    Derived { app: Name, parent: Name },
+    #[error(
+        "quota `{quota}` of team `{team}` exceeded: this change needs {needed}, but the limit is {limit} ({used} in \
+         use); see `onward team get {team}`"
+    )]
+    QuotaExceeded {
+        team: String,
+        quota: String,
+        used: u64,
+        needed: u64,
+        limit: u64,
+    },
+    #[error(
+        "team `{team}` has a quota on {resource}, so each of its apps must declare a limit; use `onward app set APP \
+         --{resource}`, or `resources` in `onward.yaml`"
+    )]
+    LimitRequired { team: String, resource: String },
+    #[error("team `{team}` cannot use host `{host}` (allowed domains: {})", listed(.domains))]
+    DomainNotAllowed {
+        team: String,
+        host: String,
+        domains: BTreeSet<String>,
+    },
+}
+
+fn listed(domains: &BTreeSet<String>) -> String {
+    if domains.is_empty() {
+        return "none".to_owned();
+    }
+    Vec::from_iter(domains.iter().map(String::as_str)).join(", ")
+}
+
+fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
+    Err(Stop::Refuse(refusal))
+}
+
+fn invalid(error: NameError) -> Stop<Refusal> {
+    Stop::Refuse(Refusal::Name(error))
+}
+
+fn check_count(what: &str, count: usize, max: usize) -> Result<(), Stop<Refusal>> {
+    if count <= max {
+        return Ok(());
+    }
+    let what = what.to_owned();
+    refuse(Refusal::TooMany { what, count, max })
+}
+
+fn check_exists(view: &dyn View, team: &str) -> Result<(), Stop<Refusal>> {
+    if exists(view, team)? {
+        return Ok(());
+    }
+    refuse(Refusal::NotFound {
+        name: team.to_owned(),
+    })
+}
+
+fn check_quota(quota: &Quota) -> Result<(), Stop<Refusal>> {
+    let Some(domains) = &quota.domains else {
+        return Ok(());
+    };
+    check_count("domains", domains.len(), DOMAINS_MAX)?;
+    for domain in domains {
+        check_length("domain", domain, 253).map_err(invalid)?;
+        for label in domain.split('.') {
+            check_label("domain label", label).map_err(invalid)?;
+        }
+    }
+    Ok(())
+}
+
+pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
+    match command {
+        Command::Set { name, .. } | Command::Delete { name } if name == DEFAULT => refuse(Refusal::BuiltIn),
+        Command::Set { name, quota, expect } => set(view, name, quota, *expect),
+        Command::Delete { name } => delete(view, name),
+        Command::SetDefaults { quota } if defaults(view)? == *quota => Ok(Accepted::unchanged()),
+        Command::SetDefaults { quota } => {
+            check_quota(quota)?;
+            Ok(Accepted::event(Event::DefaultsSet { quota: quota.clone() }))
+        }
+        Command::Assign { team, objects } => assign(view, ctx, team, objects),
+        Command::Share { app, team, is_shared } => share(view, app, team, *is_shared),
+    }
+}
+
+fn set(view: &dyn View, name: &str, quota: &Quota, expect: Option<Revision>) -> Decision<Event, Refusal> {
+    check_label("team", name).map_err(invalid)?;
+    check_quota(quota)?;
+    let before = get(view, name)?;
+    let name = name.to_owned();
+    match (&before, expect) {
+        (Some(_), Some(Revision(0))) => return refuse(Refusal::Exists { name }),
+        (Some(team), Some(expected)) if expected != team.modified => {
+            let actual = team.modified;
+            return refuse(Refusal::RevisionMismatch {
+                name,
+                expected,
+                actual,
+            });
+        }
+        (Some(team), _) if team.quota == *quota => return Ok(Accepted::unchanged()),
+        (Some(_), _) => {}
+        (None, None | Some(Revision(0))) => {
+            let count = TEAMS.list(view, &Range::all(), TEAMS_MAX)?.len();
+            check_count("teams", count + 1, TEAMS_MAX)?;
+        }
+        (None, Some(_)) => return refuse(Refusal::NotFound { name }),
+    }
+    let quota = quota.clone();
+    Ok(Accepted::event(Event::Set { name, quota }))
+}
+
+/// The team's reserved names become free. Their history stays hidden from the next owner.
+fn delete(view: &dyn View, name: &str) -> Decision<Event, Refusal> {
+    check_exists(view, name)?;
+    let name = name.to_owned();
+    if let Some(token) = access::token_with(view, &format!("{ROLE_PREFIX}{name}"))? {
+        return refuse(Refusal::HasMember { name, token });
+    }
+    let mut events = Vec::new();
+    for (object, owner) in Owners::read(view)?.all() {
+        if owner.team == name {
+            if is_in_use(view, &object)? {
+                return refuse(Refusal::NotEmpty { name, object });
+            }
+            let team = DEFAULT.to_owned();
+            events.push(Event::Assigned { object, team });
+        } else if owner.shared_with.contains(&name) {
+            events.push(Event::Shared {
+                app: Name(object.name),
+                team: name.clone(),
+                is_shared: false,
+            });
+        }
+    }
+    events.push(Event::Deleted { name });
+    Ok(Accepted::events(events))
+}
+
+fn assign(
+    view: &dyn View,
+    ctx: &Context,
+    team: &str,
+    objects: &BTreeSet<Object>,
+) -> Decision<Event, Refusal> {
+    check_exists(view, team)?;
+    check_count("objects", objects.len(), NAMES_MAX)?;
+    let grants = access::grants_of_actor(view, ctx)?;
+    let mut assigned = BTreeSet::new();
+    for object in objects {
+        let checked = match object.kind {
+            Owned::App => check_label("app", &object.name),
+            Owned::Secret => check_length("secret", &object.name, files::NAME_BYTES_MAX),
+            Owned::File => files::check_name(&object.name),
+        };
+        checked.map_err(invalid)?;
+        // A reservation for the default team needs a row too: it tells a member of several teams which one is meant.
+        let present = OWNERS.get(view, &object.to_string())?;
+        if present.is_some_and(|owner| owner.team == team) {
+            continue;
+        }
+        if !may_assign(view, &grants, team, object)? {
+            let object = object.clone();
+            return refuse(Refusal::NotMovable { object });
+        }
+        if owner(view, object)?.team != team || !is_in_use(view, object)? {
+            assigned.extend(moved_with(view, object)?);
+        }
+    }
+    if team != DEFAULT {
+        let count = Owners::read(view)?.of_team(team).len() + assigned.len();
+        check_count("names of a team", count, NAMES_MAX)?;
+    }
+    let event = |object| Event::Assigned {
+        object,
+        team: team.to_owned(),
+    };
+    Ok(Accepted::events(Vec::from_iter(assigned.into_iter().map(event))))
+}
+
+/// A member can reserve a free name. Everything else requires write access to the object and to both teams.
+fn may_assign(view: &dyn View, grants: &Grants, team: &str, object: &Object) -> Result<bool, Stop<Refusal>> {
+    if grants.is_member_of(team) && grants.may_own(object) && is_free(view, object)? {
+        return Ok(true);
+    }
+    let may_write = |kind, name: &str| grants.allow(Verb::Write, kind, Objects::named(name));
+    Ok(may_write(Kind::Team, team)
+        && may_write(Kind::Team, &owner(view, object)?.team)
+        && may_write(object.kind.kind(), &object.name))
+}
+
+/// An object, and the objects that move with it.
+fn moved_with(view: &dyn View, object: &Object) -> Result<Vec<Object>, Stop<Refusal>> {
+    if object.kind != Owned::App {
+        return Ok(vec![object.clone()]);
+    }
+    let app = Name(object.name.clone());
+    if let Some(parent) = parent_of(view, &app)? {
+        return refuse(Refusal::Derived { app, parent });
+    }
+    let family = family(view, &app)?.into_iter();
+    Ok(family.map(|app| Object::new(Owned::App, &app.0)).collect())
+}
+
+fn share(view: &dyn View, app: &Name, team: &str, is_shared: bool) -> Decision<Event, Refusal> {
+    if apps::get(view, app)?.is_none() {
+        return refuse(Refusal::AppNotFound { app: app.clone() });
+    }
+    check_exists(view, team)?;
+    let owner = owner(view, &Object::new(Owned::App, &app.0))?;
+    if owner.team == team || owner.shared_with.contains(team) == is_shared {
+        return Ok(Accepted::unchanged());
+    }
+    Ok(Accepted::event(Event::Shared {
+        app: app.clone(),
+        team: team.to_owned(),
+        is_shared,
+    }))
+}

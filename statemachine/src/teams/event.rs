@@ -1,0 +1,72 @@
+use super::query::owner;
+use super::types::*;
+use crate::core::{Context, Fault, Txn};
+use crate::deployments::apps::Name;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Event {
+    /// A team was created, or its quota was changed.
+    Set {
+        name: String,
+        quota: Quota,
+    },
+    Deleted {
+        name: String,
+    },
+    DefaultsSet {
+        quota: Quota,
+    },
+    /// A name now belongs to this team, and is no longer shared.
+    Assigned {
+        object: Object,
+        team: String,
+    },
+    /// An app's private address was shared with another team, or withdrawn.
+    Shared {
+        app: Name,
+        team: String,
+        is_shared: bool,
+    },
+}
+
+pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
+    match event {
+        Event::Set { name, quota } => {
+            let team = Team {
+                quota: quota.clone(),
+                created: TEAMS.get(txn, name)?.map_or(ctx.revision, |team| team.created),
+                modified: ctx.revision,
+            };
+            TEAMS.put(txn, name, &team);
+        }
+        Event::Deleted { name } => TEAMS.delete(txn, name),
+        Event::DefaultsSet { quota } => DEFAULTS.put(txn, &(), quota),
+        Event::Assigned { object, team } => {
+            let owner = Owner {
+                team: team.clone(),
+                since: ctx.revision,
+                ..Owner::default()
+            };
+            put_owner(txn, ctx, object, &owner);
+        }
+        Event::Shared { app, team, is_shared } => {
+            let object = Object::new(Owned::App, &app.0);
+            let mut owner = owner(txn, &object)?;
+            if *is_shared {
+                owner.shared_with.insert(team.clone());
+            } else {
+                owner.shared_with.remove(team);
+            }
+            put_owner(txn, ctx, &object, &owner);
+        }
+    }
+    // Nodes need the team of each app, and whether that team is restricted to containers.
+    crate::deployments::touch(txn, ctx);
+    Ok(())
+}
+
+fn put_owner(txn: &mut Txn<'_>, ctx: &Context, object: &Object, owner: &Owner) {
+    OWNERS.put(txn, &object.to_string(), owner);
+    CHANGED.put(txn, &(), &ctx.revision);
+}

@@ -1,0 +1,30 @@
+//! Teams: who owns apps, secrets and files, and how much each team may use.
+//!
+//! Names are unique across the site. The first member who uses a free name claims it for their team, and the name stays
+//! reserved after its object is deleted. A name without an owner belongs to the team [`DEFAULT`]. A member is a token with
+//! the role `team:NAME`; [`crate::access`] turns membership and ownership into permissions.
+//!
+//! Owns the tables `teams`, `team defaults`, `owners` and `owners changed`. Limits: [`TEAMS_MAX`], [`NAMES_MAX`],
+//! [`DOMAINS_MAX`].
+
+mod check;
+mod command;
+mod event;
+mod inheritance;
+mod owners;
+mod query;
+mod quota;
+mod types;
+
+pub(crate) use check::check;
+pub use command::{Command, Refusal, decide};
+pub use event::Event;
+pub(crate) use event::evolve;
+pub(crate) use inheritance::inherited;
+pub use owners::Owners;
+pub(crate) use query::any;
+pub use query::{app_of_holder, defaults, exists, get, is_free, is_in_use, list, owner, quota_of, team_of};
+pub(crate) use quota::check_quotas;
+pub use quota::{Usage, usage};
+pub(crate) use types::TABLES;
+pub use types::*;

@@ -1,0 +1,92 @@
+use super::types::*;
+use crate::core::{Fault, Order, Page, Range, View};
+use crate::deployments::apps::{self, Name};
+use crate::deployments::{addons, data, pushes};
+use crate::{files, secrets};
+
+/// The prefixes of the holders that keep an app's archives, backups and repository in the file store.
+pub(super) const HOLDERS: [&str; 3] = [apps::ARCHIVE_HOLDERS, data::HOLDERS, pushes::HOLDERS];
+
+/// A team other than [`DEFAULT`].
+pub fn get(view: &dyn View, name: &str) -> Result<Option<Team>, Fault> {
+    TEAMS.get(view, &name.to_owned())
+}
+
+pub fn exists(view: &dyn View, name: &str) -> Result<bool, Fault> {
+    Ok(name == DEFAULT || TEAMS.contains(view, &name.to_owned())?)
+}
+
+/// Whether there is any team besides [`DEFAULT`].
+pub(crate) fn any(view: &dyn View) -> Result<bool, Fault> {
+    Ok(!TEAMS.list(view, &Range::all(), 1)?.is_empty())
+}
+
+/// The teams after `after`, excluding [`DEFAULT`].
+pub fn list(
+    view: &dyn View,
+    after: Option<&String>,
+    limit: usize,
+) -> Result<Page<(String, Team), String>, Fault> {
+    TEAMS.page(view, Range::all(), Order::Ascending, after, limit)
+}
+
+/// The limits that apply to teams that do not set their own.
+pub fn defaults(view: &dyn View) -> Result<Quota, Fault> {
+    Ok(DEFAULTS.get(view, &())?.unwrap_or_default())
+}
+
+/// The limits in force for a team.
+pub fn quota_of(view: &dyn View, team: &str) -> Result<Quota, Fault> {
+    match get(view, team)? {
+        Some(team) => Ok(team.quota.or(defaults(view)?)),
+        None => Ok(Quota::default()),
+    }
+}
+
+pub fn owner(view: &dyn View, object: &Object) -> Result<Owner, Fault> {
+    Ok(OWNERS.get(view, &object.to_string())?.unwrap_or_default())
+}
+
+pub fn team_of(view: &dyn View, app: &Name) -> Result<String, Fault> {
+    Ok(owner(view, &Object::new(Owned::App, &app.0))?.team)
+}
+
+/// The app for which a holder keeps content in the file store.
+pub fn app_of_holder(holder: &str) -> Option<Name> {
+    let rest = HOLDERS.iter().find_map(|prefix| holder.strip_prefix(prefix))?;
+    Some(Name(rest.split_once('/')?.0.to_owned()))
+}
+
+/// Whether an object exists, or has left something behind that a new object of its name would take over.
+pub fn is_in_use(view: &dyn View, object: &Object) -> Result<bool, Fault> {
+    match object.kind {
+        Owned::App => {
+            let app = Name(object.name.clone());
+            for prefix in HOLDERS {
+                if !files::holders(view, &format!("{prefix}{app}/"))?.is_empty() {
+                    return Ok(true);
+                }
+            }
+            Ok(apps::get(view, &app)?.is_some()
+                || data::get(view, &app)?.is_some()
+                || addons::served_by(view, &app)?.is_some()
+                || !addons::of_app(view, &app)?.is_empty())
+        }
+        Owned::Secret => Ok(secrets::get(view, &object.name)?.is_some()),
+        Owned::File => {
+            if files::get(view, &object.name)?.is_some() {
+                return Ok(true);
+            }
+            // Whoever creates the file would supply the code of these apps.
+            let apps = apps::list(view, None, usize::MAX)?.items;
+            Ok(apps
+                .iter()
+                .any(|(_, app)| app.spec.source.archive() == Some(&object.name)))
+        }
+    }
+}
+
+/// Whether a team can claim a name.
+pub fn is_free(view: &dyn View, object: &Object) -> Result<bool, Fault> {
+    Ok(owner(view, object)?.team == DEFAULT && !is_in_use(view, object)?)
+}

@@ -1,0 +1,191 @@
+//! What a team uses, and whether a change fits its quota.
+//!
+//! A change is refused only if it increases a usage beyond its limit, so a team above a lowered quota can still shrink.
+
+use super::Refusal;
+use super::owners::Owners;
+use super::query::{HOLDERS, app_of_holder, owner, quota_of, team_of};
+use super::types::*;
+use crate::Event as Logged;
+use crate::core::{Fault, Stop, View};
+use crate::deployments::addons;
+use crate::deployments::apps::{self, Name, REPLICAS_MAX, Spec};
+use crate::{files, settings};
+use std::collections::BTreeSet;
+
+const MIB: u64 = 1 << 20;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Usage {
+    pub apps: u64,
+    pub replicas: u64,
+    pub memory_mib: u64,
+    pub cpu_milli: u64,
+    /// Rounded up.
+    pub storage_mib: u64,
+    replicas_without_memory: u64,
+    replicas_without_cpu: u64,
+}
+
+impl Usage {
+    /// Add-on services are declared by Onward, so they need no limits of their own.
+    fn add_app(&mut self, spec: &Spec, memory_max_mib: Option<u32>, is_service: bool) {
+        self.apps += 1;
+        if spec.site.is_some() {
+            return;
+        }
+        for name in spec.process_names() {
+            let process = spec.process(&name);
+            let count = u64::from(if process.every_node {
+                REPLICAS_MAX
+            } else {
+                process.replicas
+            });
+            let memory_mib = process.memory_mib.into_iter().chain(memory_max_mib).min();
+            self.replicas += count;
+            self.memory_mib += count * u64::from(memory_mib.unwrap_or(0));
+            self.cpu_milli += count * u64::from(process.cpu_milli.unwrap_or(0));
+            if memory_mib.is_none() && !is_service {
+                self.replicas_without_memory += count;
+            }
+            if process.cpu_milli.is_none() && !is_service {
+                self.replicas_without_cpu += count;
+            }
+        }
+    }
+}
+
+/// The usage of a team that owns these objects. Stopped apps count, and identical content counts once.
+pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
+    let limits = settings::values_in_force(view, "apps.memory_max_mib")?;
+    let memory_max_mib = limits.iter().filter_map(|json| json.parse().ok()).max();
+    let mut usage = Usage::default();
+    let mut contents = BTreeSet::new();
+    for Object { kind, name } in objects {
+        match kind {
+            Owned::App => {
+                let app = Name(name.clone());
+                if let Some(row) = apps::get(view, &app)?.filter(|row| !row.deleting) {
+                    usage.add_app(
+                        &row.spec,
+                        memory_max_mib,
+                        addons::served_by(view, &app)?.is_some(),
+                    );
+                }
+                for prefix in HOLDERS {
+                    for holder in files::holders(view, &format!("{prefix}{app}/"))? {
+                        contents.extend(files::held(view, &holder)?);
+                    }
+                }
+            }
+            Owned::File => contents.extend(files::get(view, name)?.map(|file| file.digest)),
+            Owned::Secret => {}
+        }
+    }
+    let mut bytes = 0;
+    for digest in contents {
+        bytes += files::content(view, &digest)?.map_or(0, |content| content.size);
+    }
+    usage.storage_mib = bytes.div_ceil(MIB);
+    Ok(usage)
+}
+
+/// The object whose usage an event may increase.
+fn grown(event: &Logged) -> Option<Object> {
+    match event {
+        Logged::Apps(apps::Event::Set { name, .. }) => Some(Object::new(Owned::App, &name.0)),
+        Logged::Files(files::Event::Put { name, .. }) => Some(Object::new(Owned::File, name)),
+        Logged::Files(files::Event::Held { holder, .. }) => {
+            app_of_holder(holder).map(|app| Object::new(Owned::App, &app.0))
+        }
+        _ => None,
+    }
+}
+
+/// Checks the `events` of a command, which led from `before` to `after`.
+pub(crate) fn check_quotas(
+    before: &dyn View,
+    after: &dyn View,
+    events: &[Logged],
+) -> Result<(), Stop<Refusal>> {
+    let mut teams = BTreeSet::new();
+    for event in events {
+        if let Some(object) = grown(event) {
+            teams.insert(owner(after, &object)?.team);
+        }
+        if let Logged::Apps(apps::Event::Set { name, spec }) = event {
+            check_domains(before, after, name, spec)?;
+        }
+    }
+    for team in teams {
+        let quota = quota_of(after, &team)?;
+        if quota != Quota::default() {
+            let objects = Owners::read(after)?.of_team(&team);
+            check_usage(&team, &quota, usage(before, &objects)?, usage(after, &objects)?)?;
+        }
+    }
+    Ok(())
+}
+
+fn check_usage(team: &str, quota: &Quota, old: Usage, new: Usage) -> Result<(), Stop<Refusal>> {
+    let amounts = [
+        ("apps", quota.apps, old.apps, new.apps),
+        ("replicas", quota.replicas, old.replicas, new.replicas),
+        ("memory_mib", quota.memory_mib, old.memory_mib, new.memory_mib),
+        ("cpu_milli", quota.cpu_milli, old.cpu_milli, new.cpu_milli),
+        ("storage_mib", quota.storage_mib, old.storage_mib, new.storage_mib),
+    ];
+    for (name, limit, used, needed) in amounts {
+        if let Some(limit) = limit
+            && needed > limit.max(used)
+        {
+            return Err(Stop::Refuse(Refusal::QuotaExceeded {
+                team: team.to_owned(),
+                quota: name.to_owned(),
+                used,
+                needed,
+                limit,
+            }));
+        }
+    }
+    let unlimited = [
+        (
+            "memory",
+            quota.memory_mib,
+            old.replicas_without_memory,
+            new.replicas_without_memory,
+        ),
+        (
+            "cpus",
+            quota.cpu_milli,
+            old.replicas_without_cpu,
+            new.replicas_without_cpu,
+        ),
+    ];
+    match unlimited
+        .iter()
+        .find(|(_, limit, old, new)| limit.is_some() && new > old)
+    {
+        Some((resource, ..)) => Err(Stop::Refuse(Refusal::LimitRequired {
+            team: team.to_owned(),
+            resource: (*resource).to_owned(),
+        })),
+        None => Ok(()),
+    }
+}
+
+fn check_domains(before: &dyn View, after: &dyn View, app: &Name, spec: &Spec) -> Result<(), Stop<Refusal>> {
+    let team = team_of(after, app)?;
+    let Some(domains) = quota_of(after, &team)?.domains else {
+        return Ok(());
+    };
+    let known = match apps::get(before, app)? {
+        Some(row) => apps::hosts_outside(before, &row.spec, &domains)?,
+        None => Vec::new(),
+    };
+    let hosts = apps::hosts_outside(after, spec, &domains)?;
+    match hosts.into_iter().find(|host| !known.contains(host)) {
+        Some(host) => Err(Stop::Refuse(Refusal::DomainNotAllowed { team, host, domains })),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,122 @@
+//! Two teams share a cluster.
+
+use super::Clone;
+use crate::support::command::{run, said, words};
+use crate::support::machine::refused;
+use crate::support::secure::Secure;
+use serde_json::Value;
+use std::process::Output;
+
+/// A member of a team, with a clone of an app.
+struct Member<'a> {
+    site: &'a Secure,
+    token: String,
+    clone: Clone,
+}
+
+impl<'a> Member<'a> {
+    fn of_new_team(site: &'a Secure, team: &str) -> Self {
+        site.ok(&["team", "create", team], "");
+        let token = site.ok(&["token", "create", team, "--team", team], "");
+        let mut clone = Clone::new();
+        clone
+            .environment
+            .push(("GIT_SSL_CAINFO", site.text("/ca_file").to_owned()));
+        Member {
+            site,
+            token: token.trim().to_owned(),
+            clone,
+        }
+    }
+
+    fn run(&self, line: &str) -> Output {
+        run(
+            self.site.cli(&words(line)).env("ONWARD_TOKEN", &self.token),
+            "value",
+        )
+    }
+
+    fn ok(&self, line: &str) -> String {
+        said(&self.run(line))
+    }
+
+    /// The Git arguments that push to an app.
+    fn push(&self, app: &str) -> String {
+        let server = self.site.text("/nodes/0/http");
+        let server = server.replace("https://", &format!("https://git:{}@", self.token));
+        format!("push {server}/git/{app} main")
+    }
+}
+
+#[test]
+fn a_member_needs_no_role_and_other_teams_see_nothing() {
+    let site = Secure::start(1);
+    let [red, blue] = ["red", "blue"].map(|team| Member::of_new_team(&site, team));
+    assert!(red.clone.git(&red.push("shop")).contains("is serving"));
+    blue.clone.refused(&blue.push("shop"), "other teams");
+    blue.clone.git(&blue.push("blog"));
+    red.ok("secret put key");
+    red.ok("app set shop --secret KEY=key");
+    refused(&blue.run("app set blog --secret KEY=key"), "read secret/key");
+    refused(&blue.run("logs shop"), "read app/shop");
+    for line in ["app list", "secret list", "team list -o wide", "status"] {
+        let shown = blue.ok(line);
+        assert!(
+            !shown.contains("shop") && !shown.contains("key"),
+            "{line}: {shown}"
+        );
+    }
+    assert!(red.ok("team get red").contains("secret/key"));
+
+    // Other teams get an app's address only if its owner shares it.
+    assert!(!blue.ok("run blog -- env").contains("SHOP_PORT"));
+    red.ok("team share shop --with blue");
+    assert!(blue.ok("run blog -- env").contains("SHOP_PORT"));
+    refused(&blue.run("app get shop"), "read app/shop");
+
+    // A quota stops one team and not the other.
+    site.ok(&words("team set red --apps 1 --storage 0"), "");
+    red.clone.refused(&red.push("second"), "quota");
+    refused(
+        &red.run("app set second --image nginx"),
+        "the limit is 1 (1 in use)",
+    );
+    refused(&red.run("team set red --apps 9"), "write team/red");
+    blue.ok("app set second --image nginx");
+
+    site.ok(&words("team set blue --containers-only true"), "");
+    blue.clone.commit("two");
+    let (_, pushed) = blue.clone.try_git(&blue.push("blog"));
+    assert!(pushed.contains("only in containers"), "{pushed}");
+    refused(&blue.run("run blog -- env"), "only in containers");
+}
+
+#[test]
+fn a_team_that_takes_over_a_name_does_not_see_its_history() {
+    let site = Secure::start(1);
+    let declared = site.ok(&words("app set wiki --image nginx --env OLD=hidden -o json"), "");
+    let revision = &serde_json::from_str::<Value>(&declared).expect("JSON")["revision"];
+    let red = Member::of_new_team(&site, "red");
+    site.ok(&words("app delete wiki --yes"), "");
+    let earlier = format!("app get wiki -o json --at {revision}");
+    assert!(site.ok(&words(&earlier), "").contains("hidden"));
+    refused(&red.run(&earlier), "read app/wiki");
+
+    red.ok("app set wiki --image nginx --env NEW=shown");
+    refused(&red.run(&earlier), "read app/wiki");
+    for line in [
+        "why app/wiki --all",
+        "event list",
+        &format!("diff --from {revision}"),
+        "diff --from 1",
+    ] {
+        let line = format!("{line} -o json");
+        assert!(!red.ok(&line).contains("hidden"), "{line}");
+        let is_unchanged = line.starts_with("diff --from 1 ");
+        assert!(
+            is_unchanged || site.ok(&words(&line), "").contains("hidden"),
+            "{line}"
+        );
+    }
+    assert!(red.ok("why app/wiki -o json").contains("shown"));
+}
