@@ -163,6 +163,17 @@ fn a_session_follows_the_provider_and_the_settings() {
         &site.with_token(&session, &["token", "list"]),
         "permission denied",
     );
+    let roles = r#"sso.roles={"group:devs" = ["team:lab"]}"#;
+    assert_refused(
+        &run(&mut site.cluster.cli(&["settings", "set", roles]), ""),
+        "does not exist",
+    );
+    site.cluster.ok(&["team", "create", "lab", "--apps", "3"], "");
+    site.cluster.ok(&["settings", "set", roles], "");
+    said(&site.with_token(&session, &["app", "set", "notes", "--image", "nginx"]));
+    browser.open(&format!("{}/ui/?member", site.url(0)));
+    browser.shows("1 of 3");
+    browser.shows("Apps");
     let roles = r#"sso.roles={"group:devs" = ["operator"]}"#;
     site.cluster.ok(&["settings", "set", roles], "");
     said(&site.with_token(&session, &["token", "list"]));

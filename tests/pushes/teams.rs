@@ -1,7 +1,7 @@
 //! Two teams share a cluster.
 
 use super::Clone;
-use crate::support::command::{run, said, words};
+use crate::support::command::{run, said, status_text, words};
 use crate::support::machine::refused;
 use crate::support::secure::Secure;
 use serde_json::Value;
@@ -53,7 +53,7 @@ fn a_member_needs_no_role_and_other_teams_see_nothing() {
     let site = Secure::start(1);
     let [red, blue] = ["red", "blue"].map(|team| Member::of_new_team(&site, team));
     assert!(red.clone.git(&red.push("shop")).contains("is serving"));
-    blue.clone.refused(&blue.push("shop"), "other teams");
+    blue.clone.refused(&blue.push("shop"), "choose another name");
     blue.clone.git(&blue.push("blog"));
     red.ok("secret put key");
     red.ok("app set shop --secret KEY=key");
@@ -66,7 +66,12 @@ fn a_member_needs_no_role_and_other_teams_see_nothing() {
             "{line}: {shown}"
         );
     }
-    assert!(red.ok("team get red").contains("secret/key"));
+    red.clone.git(&format!("{}:draft", red.push("shop")));
+    let owned = red.ok("team get red");
+    assert!(
+        owned.contains("secret/key") && owned.contains("app/shop-draft"),
+        "{owned}"
+    );
 
     // Other teams get an app's address only if its owner shares it.
     assert!(!blue.ok("run blog -- env").contains("SHOP_PORT"));
@@ -79,10 +84,12 @@ fn a_member_needs_no_role_and_other_teams_see_nothing() {
     red.clone.refused(&red.push("second"), "quota");
     refused(
         &red.run("app set second --image nginx"),
-        "the limit is 1 (1 in use)",
+        "the limit is 1 (2 in use)",
     );
     refused(&red.run("team set red --apps 9"), "write team/red");
     blue.ok("app set second --image nginx");
+    refused(&red.run("addon add shop redis"), "quota `apps`");
+    assert!(status_text(&red.run("status")).contains("add-on `redis` of app `shop` failed"));
 
     site.ok(&words("team set blue --containers-only true"), "");
     blue.clone.commit("two");

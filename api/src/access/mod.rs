@@ -62,6 +62,8 @@ codes!(access::Refusal {
     TeamAmbiguous => 409 "team_ambiguous",
     /// The team of a new token does not exist.
     TeamNotFound => 404 "token_team_not_found",
+    /// The settings no longer give the single sign-on session any role.
+    SessionSuspended => 401 "session_suspended",
 });
 
 pub(crate) fn routes(routes: Routes) -> Routes {

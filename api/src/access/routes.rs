@@ -69,10 +69,13 @@ async fn whoami(app: App, Params(Now { fresh }): Params<Now>) -> Answer {
             Some(name) => shown(view, now, name.to_owned())?,
             None => None,
         };
-        let rules = match view.grants() {
+        let mut rules = match view.grants() {
             Grants::All => access::built_in("admin").unwrap_or_default(),
             Grants::Rules { rules, .. } => rules.clone(),
         };
+        if !view.grants().teams().is_empty() {
+            rules.extend(access::of_members());
+        }
         let rules = rules.iter().map(Rule::to_string).collect();
         Ok(WhoAmI { token, rules })
     })

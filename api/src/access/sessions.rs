@@ -8,9 +8,9 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::Nothing;
 use crate::server::problem::{Problem, SESSION_ENDED, SESSION_NEEDS_TOKEN};
 use crate::server::request::{Fresh, Json, Params};
-use crate::server::sessions::{Claim, is_session};
+use crate::server::sessions::{Claim, is_resumed};
 use crate::wire::access::{Policy, Session, Ticket};
-use http::{HeaderMap, header};
+use http::HeaderMap;
 use onward_statemachine::Revision;
 
 endpoints! {
@@ -81,12 +81,8 @@ fn needs_token() -> Problem {
 
 /// A new session of the caller. A session opens no other, or it would never end.
 async fn claim(app: &App, headers: &HeaderMap) -> Result<ReadResult<Claim>, Problem> {
-    let proof = headers
-        .get(header::AUTHORIZATION)
-        .and_then(|value| value.to_str().ok());
-    let is_resumed = proof.is_some_and(|proof| proof.split_whitespace().any(is_session));
     let token = own_token(&app.session)
-        .filter(|_| !is_resumed)
+        .filter(|_| !is_resumed(headers))
         .ok_or_else(needs_token)?;
     // People sign in when there is no majority, too: to see why.
     let (local, now) = (

@@ -239,13 +239,14 @@ async fn move_to(app: App, Path(name): Path<String>, call: Call, Json(Move { nod
 }
 
 /// The apps whose last backup or restore failed.
-pub(crate) fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
+pub(crate) fn alarms(view: &dyn View) -> Result<Vec<(Name, String)>, Fault> {
     let alarm = |(app, backups): (Name, data::Backups)| {
         let (_, reason) = backups.failure?;
         let brief = reason.split("; its last output").next().unwrap_or_default();
-        Some(format!(
+        let text = format!(
             "app `{app}` has a data backup or restore problem: {brief}; see `onward app backups {app}`"
-        ))
+        );
+        Some((app, text))
     };
     Ok(data::all_backups(view)?.into_iter().filter_map(alarm).collect())
 }

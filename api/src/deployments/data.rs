@@ -77,17 +77,18 @@ async fn give_up(app: App, Path(name): Path<String>, call: Call) -> Answer {
 }
 
 /// The apps that cannot run because the node that has their data is out of contact, each with what to do.
-pub(crate) fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
+pub(crate) fn alarms(view: &dyn View) -> Result<Vec<(Name, String)>, Fault> {
     let data = data::list(view)?;
     let waiting = data.iter().filter(|(_, data)| data.waiting_since.is_some());
     Ok(waiting
         .map(|(app, data)| {
-            format!(
+            let text = format!(
                 "app `{app}` is waiting for node {}, which stores its data: start that node. If the node \
                  is permanently lost, restore a backup with `onward app restore {app}`, or run `onward app \
                  start {app} --without-data`",
                 data.node
-            )
+            );
+            (app.clone(), text)
         })
         .collect())
 }

@@ -8,6 +8,7 @@ use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
 use crate::subjects::{AffectedObjects, HistoryObject, Life, Secret, Subject, named};
 use crate::wire::secrets as wire;
+use onward_statemachine::deployments::{addons, apps};
 use onward_statemachine::secrets::{self, Event as Happening};
 use onward_statemachine::{Event as Logged, Fault, View};
 pub(crate) use routes::routes;
@@ -55,6 +56,11 @@ impl AffectedObjects for Happening {
                 .into_iter()
                 .map(|name| Subject::Secret(Secret(name.clone()))),
         );
+        // The name of an add-on's secret reveals its app.
+        let services = names(self)
+            .into_iter()
+            .filter_map(|name| name.strip_prefix(addons::SECRETS));
+        found.extend(services.map(|service| Subject::App(apps::Name(service.to_owned()))));
     }
 }
 

@@ -67,6 +67,14 @@ pub(crate) fn is_session(secret: &str) -> bool {
     secret.starts_with(PREFIX)
 }
 
+/// Whether a request authenticates with a session instead of the token itself.
+pub(crate) fn is_resumed(headers: &http::HeaderMap) -> bool {
+    let proof = headers
+        .get(http::header::AUTHORIZATION)
+        .and_then(|value| value.to_str().ok());
+    proof.is_some_and(|proof| proof.split_whitespace().any(is_session))
+}
+
 /// The tickets that wait, the oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Tickets(Mutex<VecDeque<(Hash, Instant, Claim)>>);

@@ -5,10 +5,11 @@ use crate::server::access::own_token;
 use crate::server::app::App;
 use crate::server::problem::{Problem, SETTINGS_CUT_OFF, SETTINGS_INVALID, ZONE_RESERVED};
 use onward_node::settings::Setting;
-use onward_statemachine::access::{Kind, Objects, Refusal, Verb};
+use onward_statemachine::access::{Kind, Objects, Refusal, Verb, role_exists};
 use onward_statemachine::dns::zones::{self, Name};
 use onward_statemachine::settings::{self, Changes, FEATURE_LEVEL_HOLD, Site};
 use onward_statemachine::{Command, Fault, View, system};
+use std::collections::BTreeMap;
 
 /// Refuses the commands of one proposal if they leave settings that no server can go by, or cut the caller off.
 pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
@@ -27,6 +28,13 @@ pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
     let values = site.with(&changes);
     (app.dependencies.check_settings)(&values).map_err(|rule| SETTINGS_INVALID.because(rule))?;
     let changes = site.changes_to(&values);
+    if let Some(Some(json)) = changes.get("sso.roles")
+        && let Some(role) = reader.read(|view| unknown_role(view, json))
+    {
+        return Err(SETTINGS_INVALID.because(format!(
+            "sso.roles: role `{role}` does not exist; use a role from `onward role list`, or `team:NAME` for an existing team"
+        )));
+    }
     let level = reader.read(system::gate).feature_level;
     if let Some(Some(hold)) = changes.get(FEATURE_LEVEL_HOLD)
         && hold.parse().is_ok_and(|hold: u32| hold < level)
@@ -55,6 +63,17 @@ pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
              this change; connect to a server by IP address and retry"
         ))),
     }
+}
+
+/// A role in a value of `sso.roles` that does not exist.
+fn unknown_role(view: &dyn View, json: &str) -> Result<Option<String>, Fault> {
+    let mapping: BTreeMap<String, Vec<String>> = serde_json::from_str(json).unwrap_or_default();
+    for role in mapping.into_values().flatten() {
+        if !role_exists(view, &role)? {
+            return Ok(Some(role));
+        }
+    }
+    Ok(None)
 }
 
 /// The `acme.*` settings decide which CA certifies which hosts, so they require the permission to manage certificates.

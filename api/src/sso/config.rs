@@ -1,6 +1,6 @@
 //! The `sso.*` settings.
 
-use onward_statemachine::{check_label, settings};
+use onward_statemachine::{check_label, settings, teams};
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -108,7 +108,7 @@ impl SsoConfig {
             }
         }
         if self.issuer.is_some() && (self.url.is_none() || self.client_id.is_none()) {
-            return Err("sso.issuer: also set sso.url and sso.client_id".to_owned());
+            return Err("sso.issuer: requires both sso.url and sso.client_id".to_owned());
         }
         if self.session_s < SESSION_S_MIN {
             return Err(format!("sso.session_s: must be at least {SESSION_S_MIN}"));
@@ -116,7 +116,8 @@ impl SsoConfig {
         for (key, roles) in &self.roles {
             check_role_key(key)?;
             for role in roles {
-                check_label("role", role).map_err(|error| format!("sso.roles: {error}"))?;
+                check_label("role", role.strip_prefix(teams::ROLE_PREFIX).unwrap_or(role))
+                    .map_err(|error| format!("sso.roles: {error}"))?;
             }
         }
         if let Some(ca) = &self.ca {
@@ -156,7 +157,7 @@ mod tests {
                 json!({"issuer": "https://a:b@id.example"}),
                 "username or password",
             ),
-            (json!({"issuer": "https://id.example"}), "also set sso.url"),
+            (json!({"issuer": "https://id.example"}), "requires both sso.url"),
             (json!({"url": "https://onward.example/#/apps"}), "fragment"),
             (json!({"roles": {"staff": ["admin"]}}), "invalid key `staff`"),
             (

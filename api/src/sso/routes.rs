@@ -12,7 +12,9 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::Nothing;
 use crate::server::problem::{Problem, SECRET_UNREADABLE, SSO_DISABLED, SSO_NO_ROLE, SSO_REJECTED};
 use crate::server::request::{Call, Json, Params};
+use crate::server::sessions::is_resumed;
 use crate::wire::sso::{Finish, Finished, Poll, Polled, Start, Started, Status, confirmation_code};
+use http::HeaderMap;
 use onward_access::{Vault, VaultError, hash_digits, new_secret};
 use onward_statemachine::access::{self, Command, Hash, Identity};
 use onward_statemachine::{Actor, Command as AnyCommand, Revision, settings};
@@ -76,7 +78,15 @@ async fn status(app: App, Params(Nothing): Params<Nothing>) -> Answer {
 async fn start(app: App, Json(start): Json<Start>) -> Answer {
     let (config, vault) = enabled(&app)?;
     if let Some(digits) = &start.hash {
-        hash("hash", digits)?;
+        let hash = hash("hash", digits)?;
+        if app
+            .dependencies
+            .reader
+            .read(|view| access::token_of(view, &hash))
+            .is_some()
+        {
+            return Err(SSO_REJECTED.because("this link was already used; run `onward login --sso` again"));
+        }
         let normalized = |code: &str| code.replace([' ', '-'], "").to_uppercase();
         if normalized(&start.code.unwrap_or_default()) != normalized(&confirmation_code(digits)) {
             return Err(SSO_REJECTED.because("wrong code; enter the code that `onward login --sso` shows"));
@@ -110,13 +120,28 @@ async fn finish(app: App, Json(finish): Json<Finish>) -> Answer {
                 "the sign-in took more than ten minutes or was started in another browser tab; sign in again",
             )
         })?;
+    let finished = redeem(app, config, &vault, flow, &finish.code).await;
+    answer(
+        finished.inspect_err(|problem| tracing::info!(reason = problem.0.detail, "single sign-on failed"))?,
+    )
+}
+
+/// Asks the provider who has signed in, and creates their session.
+async fn redeem(
+    app: App,
+    config: SsoConfig,
+    vault: &Vault,
+    flow: Flow,
+    code: &str,
+) -> Result<Finished, Problem> {
+    let now = app.dependencies.proposer.now();
     let secret_name = config.credentials_secret.as_deref();
     let client_secret = secret_name
-        .map(|name| client_secret(&app, &vault, name))
+        .map(|name| client_secret(&app, vault, name))
         .transpose()?;
     let (provider, _permit) = PROVIDERS.get(config).await?;
     let person = provider
-        .redeem(&flow, &finish.code, client_secret.as_deref(), now)
+        .redeem(&flow, code, client_secret.as_deref(), now)
         .await?;
 
     let (digits, secret) = match flow.client_hash {
@@ -127,7 +152,7 @@ async fn finish(app: App, Json(finish): Json<Finish>) -> Answer {
         }
     };
     let name = sign_in(app, &provider.config, &person, hash("hash", &digits)?).await?;
-    answer(Finished { name, secret })
+    Ok(Finished { name, secret })
 }
 
 /// A name that no ordinary token can have, and that is safe in an actor and in a URL.
@@ -195,7 +220,12 @@ fn no_role(config: &SsoConfig, person: &Person) -> Problem {
         )
     } else {
         let shown = Vec::from_iter(attributes.iter().take(GROUPS_SHOWN_MAX).map(|it| quoted(it)));
-        format!("The provider reported: {}", shown.join(", "))
+        let hint = if person.groups.is_empty() {
+            ", and no groups (see `sso.scopes` and `sso.groups_claim`)"
+        } else {
+            ""
+        };
+        format!("The provider reported: {}{hint}", shown.join(", "))
     };
     SSO_NO_ROLE.because(format!(
         "{} has no role in this cluster; an administrator can add one to `sso.roles`. {reported}",
@@ -216,7 +246,11 @@ async fn poll(app: App, Json(poll): Json<Poll>) -> Answer {
     answer(Polled { approved })
 }
 
-async fn sign_out(app: App, call: Call) -> Answer {
+async fn sign_out(app: App, headers: HeaderMap, call: Call) -> Answer {
+    // A console that `onward console` opened must not end the session of the CLI.
+    if is_resumed(&headers) {
+        return answer(serde_json::Map::new());
+    }
     app.propose(call, AnyCommand::Access(Command::SignOut))
         .await?
         .answer()

@@ -95,15 +95,19 @@ fn count_apps(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
         every(|after| apps::list(view, after, PAGE)).try_fold(0, |count, app| app.map(|_| count + 1))?;
     let failing = conditions.iter().filter(|app| app.trouble.is_some()).count() as u64;
     summary.apps = Tally { count, failing };
-    summary.raise("apps", data::alarms(view)?);
+    let texts = |alarms: Vec<(apps::Name, String)>| Vec::from_iter(alarms.into_iter().map(|(_, text)| text));
+    summary.raise("apps", texts(data::alarms(view)?));
     summary.raise_few(
         "apps",
-        crate::deployments::backups::alarms(view)?,
+        texts(crate::deployments::backups::alarms(view)?),
         "onward app list",
     );
     summary.raise("apps", condition::alarms(view, conditions)?);
     summary.raise("apps", jobs::alarms(view)?);
-    summary.raise("apps", onward_statemachine::deployments::addons::alarms(view)?);
+    summary.raise(
+        "apps",
+        texts(onward_statemachine::deployments::addons::alarms(view)?),
+    );
     summary.raise("apps", apps::alarms(view)?);
     Ok(())
 }

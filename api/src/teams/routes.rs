@@ -2,6 +2,7 @@
 
 use crate::convert::Convert;
 use crate::deployments::apps::condition;
+use crate::deployments::{backups, data, jobs};
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
@@ -13,7 +14,7 @@ use crate::server::request::{Call, Conditional, Json, Params, Path};
 use crate::wire::teams::{Assign, Defaults, Quota, Team};
 use onward_access::AuthorizedView;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::instances;
+use onward_statemachine::deployments::{addons, instances};
 use onward_statemachine::teams::{self, Command, Object, Owned, Owners};
 use onward_statemachine::{Command as AnyCommand, Fault};
 use std::convert::identity;
@@ -64,14 +65,20 @@ endpoints! {
 fn described(view: &AuthorizedView<'_>, rows: Vec<(String, teams::Team)>) -> Result<Vec<Team>, Fault> {
     let owners = Owners::read(view)?;
     let conditions = instances::conditions(view)?;
+    let alarms = [
+        data::alarms(view)?,
+        backups::alarms(view)?,
+        jobs::alarms_by_app(view)?,
+        addons::alarms(view)?,
+    ]
+    .concat();
     let mut described = Vec::new();
     for (name, row) in rows {
         let mut objects = owners.of_team(&name);
         let usage = teams::usage(view, &objects)?.convert();
         objects.retain(|object| view.may_read(object.kind.kind(), object.name.as_bytes()));
-        let own = conditions
-            .iter()
-            .filter(|it| objects.contains(&Object::new(Owned::App, &it.app.0)));
+        let is_own = |app: &Name| objects.contains(&Object::new(Owned::App, &app.0));
+        let own = conditions.iter().filter(|it| is_own(&it.app));
         let mut team = Team {
             effective_quota: teams::quota_of(view, &name)?.convert(),
             name,
@@ -83,8 +90,14 @@ fn described(view: &AuthorizedView<'_>, rows: Vec<(String, teams::Team)>) -> Res
             alarms: condition::alarms(view, own.cloned().collect())?,
             modified: row.modified.0,
         };
+        team.alarms.extend(
+            alarms
+                .iter()
+                .filter(|(app, _)| is_own(app))
+                .map(|(_, text)| text.clone()),
+        );
         for object in objects {
-            let list = if teams::is_in_use(view, &object)? {
+            let list = if teams::object_exists(view, &object)? {
                 &mut team.objects
             } else {
                 &mut team.reserved

@@ -35,7 +35,7 @@ pub(crate) async fn login(
     let trust = match (&arguments.authority, &global.ca) {
         (Some(fingerprint), _) => Trust::Authority(fetch(&servers, fingerprint).await?),
         (None, Some(file)) => authority(file)?,
-        (None, None) => Trust::System,
+        (None, None) => saved_ca(environment, &servers).map_or(Trust::System, Trust::Authority),
     };
     let client = output.telling(global.patient(Client::trusting(servers.clone(), trust.clone())?));
     let token = if arguments.sso {
@@ -77,6 +77,17 @@ pub(crate) async fn login(
             file.display()
         )
     })
+}
+
+/// The CA of the saved login, if that login covers these servers.
+fn saved_ca(environment: &Environment, servers: &[Url]) -> Option<String> {
+    let login = environment.login().ok()??;
+    let known = urls(&login.servers).ok()?;
+    if servers.iter().all(|server| known.contains(server)) {
+        login.ca
+    } else {
+        None
+    }
 }
 
 /// The certificate of the authority with this fingerprint, from the first server that answers.

@@ -56,7 +56,9 @@ pub(super) async fn sign_out(global: &Global, login: Login) -> Result {
     let client = Client::trusting(urls(&login.servers)?, trust)?.with_token(login.token)?;
     match global.patient(client).sso_sign_out().await {
         // The session has already ended.
-        Err(Error::Refused(problem)) if problem.status == 401 => Ok(()),
+        Err(Error::Refused(problem)) if problem.status == 401 && problem.code != "session_suspended" => {
+            Ok(())
+        }
         result => Ok(result.map(drop)?),
     }
 }

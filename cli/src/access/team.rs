@@ -39,11 +39,21 @@ commands! {
         Unshare(Share) => unshare,
         /// Delete a team that has no objects and no tokens
         #[command(visible_alias = "rm", alias = "remove", after_help = examples!["team delete physics"])]
-        Delete(Named) => delete,
+        Delete(Delete) => delete,
     }
 }
 
-/// Arguments of `team get` and `team delete`.
+/// Arguments of `team delete`.
+#[derive(Debug, Args)]
+pub struct Delete {
+    /// The name of the team
+    name: String,
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    yes: bool,
+}
+
+/// Arguments of `team get`.
 #[derive(Debug, Args)]
 pub struct Named {
     /// The name of the team
@@ -322,10 +332,17 @@ async fn get(session: &mut Session<'_>, Named { name }: Named) -> Result {
 
 async fn assign(session: &mut Session<'_>, Assign { team, objects }: Assign) -> Result {
     let listed = objects.join(", ");
-    let done = session.client.team_assign(&team, objects).await?;
+    let done = session.client.team_assign(&team, objects.clone()).await?;
+    if let Ok(after) = session.client.team_get(&team).await {
+        for object in objects.iter().filter(|it| after.value.reserved.contains(it)) {
+            session
+                .output
+                .message(&format!("note: {object} does not exist; its name is reserved"));
+        }
+    }
     session
         .output
-        .done(&done, |_| format!("team `{team}` now owns {listed}"))
+        .done(&done, |_| format!("assigned {listed} to team `{team}`"))
 }
 
 async fn share(session: &mut Session<'_>, Share { app, with }: Share) -> Result {
@@ -342,7 +359,8 @@ async fn unshare(session: &mut Session<'_>, Share { app, with }: Share) -> Resul
     })
 }
 
-async fn delete(session: &mut Session<'_>, Named { name }: Named) -> Result {
+async fn delete(session: &mut Session<'_>, Delete { name, yes }: Delete) -> Result {
+    session.output.confirm(&format!("delete team `{name}`"), yes)?;
     let done = session.client.team_delete(&name).await?;
     session.output.done(&done, |done| {
         format!("deleted team `{name}` at revision {}", done.revision)

@@ -63,7 +63,7 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
     }
     if let Some(failure) = &found.value.failure {
         session.output.message(&format!(
-            "{app}: the last attempt to back up or restore the app's data failed at {}",
+            "{app}: the last attempt to back up or restore the app's data did not succeed: {}",
             with_quoted(failure)
         ));
     }
@@ -229,7 +229,7 @@ async fn follow(session: &mut Session<'_>, app: &str, asked: u64) -> Result<Stam
         let Some(step) = step(&found.value) else {
             return match &found.value.failure {
                 Some(failure) => Err(Failure::Refused(format!(
-                    "the requested operation on the data of app `{app}` failed at {}",
+                    "the requested operation on the data of app `{app}` did not succeed: {}",
                     with_quoted(failure)
                 ))),
                 None => Ok(found),

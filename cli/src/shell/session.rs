@@ -162,6 +162,7 @@ fn remedy(problem: &Problem) -> &'static str {
     match (problem.status, problem.code.as_str()) {
         // This error's message already has a hint.
         (_, "not_signed_in") => "",
+        (_, "session_suspended") => "; run `onward login URL --sso` to sign in again",
         (401, _) => "; set ONWARD_TOKEN to a valid token, or run `onward login`",
         (_, "forbidden") => "; run `onward whoami` to see your permissions",
         _ => "",

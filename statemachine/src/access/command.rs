@@ -165,11 +165,7 @@ pub enum Refusal {
     )]
     OnlyLocally { missing: String },
     /// As `Forbidden`, for a member of a team.
-    #[error(
-        "permission denied: token `{token}` lacks the permission `{missing}`; it can use only the apps, secrets and files of team `{}`, \
-         and cannot use names that other teams have taken",
-        .teams.join("`, `")
-    )]
+    #[error("permission denied: token `{token}` lacks the permission `{missing}`; {}", hint_for_members(.missing, .teams))]
     OutsideTeam {
         token: String,
         missing: String,
@@ -185,6 +181,21 @@ pub enum Refusal {
     },
     #[error("team `{name}` not found; create it with `onward team create {name}`")]
     TeamNotFound { name: String },
+    #[error("the session `{token}` has no role any more, because `sso.roles` or `sso.issuer` has changed")]
+    SessionSuspended { token: String },
+}
+
+fn hint_for_members(missing: &str, teams: &[String]) -> String {
+    let teams = teams.join("`, `");
+    let object = missing.strip_prefix("read ").or(missing.strip_prefix("write "));
+    match object.and_then(|object| object.parse::<teams::Object>().ok()) {
+        Some(object) if !object.name.ends_with('*') => {
+            format!(
+                "`{object}` does not belong to team `{teams}`; if you meant to create it, choose another name, because this one is taken"
+            )
+        }
+        _ => format!("membership in team `{teams}` does not include it"),
+    }
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {

@@ -33,10 +33,10 @@ pub(crate) use grants::Needs;
 pub use grants::{Grants, Objects};
 pub(crate) use query::grants_of_actor;
 pub use query::{
-    grants_of, grants_with, invitation, is_required, is_unnoted, last_used, role, roles, roles_of, token,
-    token_of, tokens,
+    grants_of, grants_with, invitation, is_required, is_unnoted, last_used, role, role_exists, roles,
+    roles_of, token, token_of, tokens,
 };
-pub use rules::{BUILT_IN, Kind, Rule, RuleError, Verb, built_in};
+pub use rules::{BUILT_IN, Kind, Rule, RuleError, Verb, built_in, of_members};
 pub use sso::{identity, roles_of_identity, sessions_of};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -9,6 +9,7 @@ use crate::areas::Command;
 use crate::core::{Fault, View};
 use crate::deployments::apps::{self, Name, Spec};
 use crate::deployments::pushes;
+use crate::teams::{Object, Owned};
 
 /// The feature level from which the log enforces these rules. Servers check them at every level before they propose.
 pub(super) const FEATURE_LEVEL: u32 = 11;
@@ -39,8 +40,17 @@ fn to_push(
     repository: &Name,
     reference: &str,
 ) -> Result<Option<String>, Fault> {
-    for pushes::Follower { app, preview_secrets } in pushes::followers(view, repository, reference)? {
-        if !grants.allow(Verb::Write, Kind::App, Objects::named(&app.0)) {
+    let may_write = |app: &Name| grants.allow(Verb::Write, Kind::App, Objects::named(&app.0));
+    for pushes::Follower {
+        app,
+        preview_of,
+        preview_secrets,
+    } in pushes::followers(view, repository, reference)?
+    {
+        // A team gets the name of a preview only when the preview is created.
+        let is_new_preview = preview_of.is_some_and(|parent| may_write(&parent))
+            && grants.may_claim(view, &Object::new(Owned::App, &app.0))?;
+        if !is_new_preview && !may_write(&app) {
             return Ok(Some(format!("write app/{app}")));
         }
         let withheld = grants.withheld(view, app.0.as_bytes())?;

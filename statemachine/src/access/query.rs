@@ -1,6 +1,6 @@
 use super::command::Refusal;
 use super::grants::Grants;
-use super::rules::{Kind, Rule, Verb, built_in_at};
+use super::rules::{BUILT_IN, Kind, Rule, Verb, built_in_at};
 use super::sso::{identity, roles_of_identity};
 use super::types::*;
 use crate::core::{Fault, Millis, Order, Page, Range, View};
@@ -87,6 +87,14 @@ pub(crate) fn grants_of_actor(view: &dyn View, ctx: &crate::core::Context) -> Re
     }
 }
 
+/// Whether a name is a built-in role, a stored role or the role of a team's members.
+pub fn role_exists(view: &dyn View, name: &str) -> Result<bool, Fault> {
+    match name.strip_prefix(teams::ROLE_PREFIX) {
+        Some(team) => teams::exists(view, team),
+        None => Ok(BUILT_IN.contains(&name) || role(view, name)?.is_some()),
+    }
+}
+
 /// The current roles of a token. A session has none of its own.
 pub fn roles_of(view: &dyn View, name: &str, token: &Token) -> Result<Vec<String>, Fault> {
     if token.roles.is_empty()
@@ -115,10 +123,13 @@ pub(super) fn permissions_of(
         return Ok(Err(Refusal::TokenUnknown { token }));
     };
     let roles = roles_of(view, name, &found)?;
-    let is_withdrawn = roles.is_empty() && identity(view, name)?.is_some();
-    if is_withdrawn || found.expires.is_some_and(|expires| expires <= now) {
+    if found.expires.is_some_and(|expires| expires <= now) {
         let token = name.to_owned();
         return Ok(Err(Refusal::TokenExpired { token }));
+    }
+    if roles.is_empty() && identity(view, name)?.is_some() {
+        let token = name.to_owned();
+        return Ok(Err(Refusal::SessionSuspended { token }));
     }
     let level = system::gate(view)?.feature_level;
     let mut permissions = Permissions::default();

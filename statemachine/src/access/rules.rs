@@ -159,7 +159,7 @@ const SITE: [Kind; 12] = [
 ];
 
 /// What the members of a team may do with the team's objects.
-pub(super) fn of_members() -> [Rule; 3] {
+pub fn of_members() -> [Rule; 3] {
     [Kind::App, Kind::AppSecret, Kind::AppFile].map(|kind| Rule::new(WRITE, Some(kind)))
 }
 

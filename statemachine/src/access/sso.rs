@@ -5,7 +5,7 @@
 
 use super::Event;
 use super::command::{Refusal, check_count};
-use super::query::{token, token_of};
+use super::query::{role_exists, token, token_of};
 use super::types::*;
 use crate::core::{Accepted, Context, Decision, Fault, Millis, Range, Stop, View, check_length};
 use crate::settings;
@@ -23,13 +23,19 @@ fn setting<T: DeserializeOwned + Default>(values: &settings::Values, name: &str)
 /// The roles that the settings give to a person. There are none once the site uses another provider.
 pub fn roles_of_identity(view: &dyn View, identity: &Identity) -> Result<Vec<String>, Fault> {
     let values = settings::site(view)?.values;
-    if setting::<String>(&values, "sso.issuer") != identity.issuer {
+    if setting::<String>(&values, "sso.issuer").trim_end_matches('/') != identity.issuer.trim_end_matches('/')
+    {
         return Ok(Vec::new());
     }
     let mapping: BTreeMap<String, Vec<String>> = setting(&values, "sso.roles");
     let roles = identity.attributes.iter().filter_map(|it| mapping.get(it));
-    let roles: BTreeSet<&String> = roles.flatten().collect();
-    Ok(roles.into_iter().cloned().collect())
+    let mut existing = Vec::new();
+    for role in BTreeSet::from_iter(roles.flatten()) {
+        if role_exists(view, role)? {
+            existing.push(role.clone());
+        }
+    }
+    Ok(existing)
 }
 
 /// The person behind a token, if the token is a session.

@@ -1,7 +1,7 @@
 use super::Event;
 use super::inheritance::{family, parent_of};
 use super::owners::Owners;
-use super::query::{defaults, exists, get, is_free, is_in_use, owner};
+use super::query::{defaults, exists, get, is_free, is_in_use, object_exists, owner};
 use super::types::*;
 use crate::access::{self, Grants, Kind, Needs, Objects, Verb};
 use crate::core::{
@@ -82,7 +82,7 @@ pub enum Refusal {
     #[error("too many {what}: {count} (maximum {max})")]
     TooMany { what: String, count: usize, max: usize },
     #[error(
-        "team `{name}` still owns `{object}`; delete it with its data, or move it with `onward team assign`"
+        "team `{name}` still owns `{object}`; delete the objects that `onward team get {name}` lists, or move them with `onward team assign`"
     )]
     NotEmpty { name: String, object: Object },
     #[error("token `{token}` is a member of team `{name}`; revoke the token first")]
@@ -207,7 +207,7 @@ fn set(view: &dyn View, name: &str, quota: &Quota, expect: Option<Revision>) -> 
     Ok(Accepted::event(Event::Set { name, quota }))
 }
 
-/// The team's reserved names become free. Their history stays hidden from the next owner.
+/// The team's reserved names become free, unless their objects have left data behind. Their history stays hidden from the next owner.
 fn delete(view: &dyn View, name: &str) -> Decision<Event, Refusal> {
     check_exists(view, name)?;
     let name = name.to_owned();
@@ -217,10 +217,15 @@ fn delete(view: &dyn View, name: &str) -> Decision<Event, Refusal> {
     let mut events = Vec::new();
     for (object, owner) in Owners::read(view)?.all() {
         if owner.team == name {
-            if is_in_use(view, &object)? {
+            if object_exists(view, &object)? {
                 return refuse(Refusal::NotEmpty { name, object });
             }
-            let team = DEFAULT.to_owned();
+            let team = if is_in_use(view, &object)? {
+                DELETED
+            } else {
+                DEFAULT
+            }
+            .to_owned();
             events.push(Event::Assigned { object, team });
         } else if owner.shared_with.contains(&name) {
             events.push(Event::Shared {

@@ -23,7 +23,9 @@ pub(crate) use event::evolve;
 pub(crate) use inheritance::inherited;
 pub use owners::Owners;
 pub(crate) use query::any;
-pub use query::{app_of_holder, defaults, exists, get, is_free, is_in_use, list, owner, quota_of, team_of};
+pub use query::{
+    app_of_holder, defaults, exists, get, is_free, list, object_exists, owner, quota_of, team_of,
+};
 pub(crate) use quota::check_quotas;
 pub use quota::{Usage, usage};
 pub(crate) use types::TABLES;

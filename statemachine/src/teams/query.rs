@@ -57,8 +57,25 @@ pub fn app_of_holder(holder: &str) -> Option<Name> {
     Some(Name(rest.split_once('/')?.0.to_owned()))
 }
 
+/// Whether an object exists. An app also exists while it has add-ons.
+pub fn object_exists(view: &dyn View, object: &Object) -> Result<bool, Fault> {
+    Ok(match object.kind {
+        Owned::App => {
+            let app = Name(object.name.clone());
+            apps::get(view, &app)?.is_some()
+                || addons::served_by(view, &app)?.is_some()
+                || !addons::of_app(view, &app)?.is_empty()
+        }
+        Owned::Secret => secrets::get(view, &object.name)?.is_some(),
+        Owned::File => files::get(view, &object.name)?.is_some(),
+    })
+}
+
 /// Whether an object exists, or has left something behind that a new object of its name would take over.
-pub fn is_in_use(view: &dyn View, object: &Object) -> Result<bool, Fault> {
+pub(super) fn is_in_use(view: &dyn View, object: &Object) -> Result<bool, Fault> {
+    if object_exists(view, object)? {
+        return Ok(true);
+    }
     match object.kind {
         Owned::App => {
             let app = Name(object.name.clone());
@@ -67,16 +84,10 @@ pub fn is_in_use(view: &dyn View, object: &Object) -> Result<bool, Fault> {
                     return Ok(true);
                 }
             }
-            Ok(apps::get(view, &app)?.is_some()
-                || data::get(view, &app)?.is_some()
-                || addons::served_by(view, &app)?.is_some()
-                || !addons::of_app(view, &app)?.is_empty())
+            Ok(data::get(view, &app)?.is_some())
         }
-        Owned::Secret => Ok(secrets::get(view, &object.name)?.is_some()),
+        Owned::Secret => Ok(false),
         Owned::File => {
-            if files::get(view, &object.name)?.is_some() {
-                return Ok(true);
-            }
             // Whoever creates the file would supply the code of these apps.
             let apps = apps::list(view, None, usize::MAX)?.items;
             Ok(apps

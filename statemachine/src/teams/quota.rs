@@ -48,7 +48,7 @@ impl Usage {
             if memory_mib.is_none() && !is_service {
                 self.replicas_without_memory += count;
             }
-            if process.cpu_milli.is_none() && !is_service {
+            if process.cpu_milli.is_none() && spec.may_be_contained() && !is_service {
                 self.replicas_without_cpu += count;
             }
         }

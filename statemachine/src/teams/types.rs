@@ -10,6 +10,8 @@ use std::str::FromStr;
 pub const FEATURE_LEVEL: u32 = 11;
 /// The team that owns everything that no other team owns. It always exists and has no quota.
 pub const DEFAULT: &str = "default";
+/// The owner of what deleted teams have left behind, such as data directories. No team can have this name.
+pub const DELETED: &str = "(deleted)";
 /// The prefix of the roles that make a token a member of a team.
 pub const ROLE_PREFIX: &str = "team:";
 /// The maximum number of teams.

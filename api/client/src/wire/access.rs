@@ -99,7 +99,7 @@ pub struct WhoAmI {
     /// The token that authenticated the request. Omitted if the caller has full access without a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<Token>,
-    /// The caller's permissions.
+    /// The caller's permissions. Rules for apps, secrets and files apply only within the caller's teams.
     pub rules: Vec<String>,
 }
 

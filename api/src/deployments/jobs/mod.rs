@@ -98,12 +98,19 @@ impl ConvertFrom<jobs::Event> for Event {
 }
 
 /// The alarms for scheduled jobs that failed, since no user watches them.
-pub(crate) fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
-    let failing = jobs::failing(view)?;
-    let more = failing.len().saturating_sub(ALARMS_MAX);
-    let each = failing.into_iter().take(ALARMS_MAX).map(|(app, job, run)| {
-        format!("job `{job}` of app `{app}` failed: see `onward logs {app} --run {run}`")
+pub(crate) fn alarms_by_app(view: &dyn View) -> Result<Vec<(Name, String)>, Fault> {
+    let alarms = jobs::failing(view)?.into_iter().map(|(app, job, run)| {
+        let text = format!("job `{job}` of app `{app}` failed: see `onward logs {app} --run {run}`");
+        (app, text)
     });
+    Ok(alarms.collect())
+}
+
+/// The first few of [`alarms_by_app`], and one for the rest.
+pub(crate) fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
+    let failing = alarms_by_app(view)?;
+    let more = failing.len().saturating_sub(ALARMS_MAX);
+    let each = failing.into_iter().take(ALARMS_MAX).map(|(_, text)| text);
     let rest = (more > 0).then(|| format!("{more} more jobs failed: see `onward job list APP`"));
     Ok(each.chain(rest).collect())
 }

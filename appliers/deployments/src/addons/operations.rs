@@ -15,7 +15,7 @@ use onward_runner_host::processes::exit;
 use onward_statemachine::deployments::addons::{self, Addon, Report, Service};
 use onward_statemachine::deployments::{apps, data, instances, nodes};
 use onward_statemachine::files::Digest;
-use onward_statemachine::{Command, NodeId, Outcome, Revision, files, secrets};
+use onward_statemachine::{Command, NodeId, Outcome, Refusal, Revision, files, secrets};
 use sha2::{Digest as _, Sha256};
 use std::io::Write;
 use std::sync::Arc;
@@ -56,20 +56,25 @@ impl Operations {
             task: &task,
             row,
         };
-        match operation.commands().await {
-            Ok(commands) => propose(&pass, Command::Batch(commands)).await,
-            Err(reason) => {
-                if operation.row.failure.as_ref() != Some(&reason) {
-                    propose(&pass, operation.report(Report::Failed { reason })).await?;
-                }
-                let age_ms = pass.now().since(operation.row.requested_at);
-                tokio::time::sleep(Duration::from_millis(
-                    (age_ms / 4).clamp(BACKOFF_MS_MIN, BACKOFF_MS_MAX),
-                ))
-                .await;
-                Ok(())
-            }
+        let reason = match operation.commands().await {
+            Ok(commands) => match pass.propose(Command::Batch(commands)).await? {
+                Outcome::Accepted { .. } => return Ok(()),
+                // Only the app's team can make room in its quota.
+                Outcome::Refused {
+                    refusal: Refusal::Teams(refusal),
+                    ..
+                } => refusal.to_string(),
+                Outcome::Refused { refusal, .. } => return Err(CallError::transient(refusal)),
+            },
+            Err(reason) => reason,
+        };
+        if operation.row.failure.as_ref() != Some(&reason) {
+            propose(&pass, operation.report(Report::Failed { reason })).await?;
         }
+        let age_ms = pass.now().since(operation.row.requested_at);
+        let delay_ms = (age_ms / 4).clamp(BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+        tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+        Ok(())
     }
 }
 

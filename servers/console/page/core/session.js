@@ -146,7 +146,7 @@ function allows(verb, kind, name) {
   return session.who.rules.some((rule) => {
     const [, verbs, ruleKind, pattern = "*"] = rule.match(/^(\S+) ([^/]+)(?:\/(.*))?$/s);
     const isNamed = name == null || (pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern);
-    return verbs.split(",").includes(verb) && (ruleKind === "*" || !kind || ruleKind === kind) && isNamed;
+    return verbs.split(",").includes(verb) && (!kind || ["*", kind, `app_${kind}`].includes(ruleKind)) && isNamed;
   });
 }
 

@@ -35,8 +35,9 @@ export const overview = {
   everyMs: 3000,
 
   async load() {
-    const [summary, rollouts, lately] = await Promise.all([
+    const [summary, teams, rollouts, lately] = await Promise.all([
       mayRead("cluster") && read("summary"),
+      !mayRead("cluster") && mayRead("team") && read("teams"),
       mayRead("app") && read("rollouts"),
       readBack("timeline", { limit: 100 }, 1),
     ]);
@@ -46,14 +47,16 @@ export const overview = {
     const hasAgents = Boolean(summary?.agents) && mayRead("app");
     return {
       summary,
+      teams: teams?.items ?? [],
       agents: hasAgents ? (await read("nodes")).nodes.filter((node) => node.agent) : [],
       rollouts: (rollouts?.items ?? []).filter(isDeploying),
       lately: (asked.length ? asked : lately.items).slice(0, 12),
     };
   },
 
-  view({ summary, agents, rollouts, lately }) {
+  view({ summary, teams, agents, rollouts, lately }) {
     const history = section("Recent activity", entries(lately), h("a", { href: to("timeline") }, "View timeline"));
+    if (teams.length > 0) return [heading("Overview"), teams.map(team), history];
     if (!summary) return [heading("Overview", quiet("Your token has access to only part of the site.")), history];
     const { alarms, first_steps, servers } = summary;
     return [
@@ -118,6 +121,22 @@ function figures({ machines, apps, zones, services, storages, files }, rollouts)
     counted("objects", stored.length, "storage", stored.length > 0 && quiet(size(sum(stored.map((space) => space.bytes))))),
     figure("objects", size(files.bytes), "of files"),
   );
+}
+
+/** A team's alarms and usage, for members who may not see the whole site. */
+function team({ name, alarms, usage, effective_quota: quota }) {
+  const used = (key, format) => format(usage[key]) + (quota[key] == null ? "" : ` of ${format(quota[key])}`);
+  const mib = (amount) => size(amount * 2 ** 20);
+  return section(`Team ${name}`, [
+    alarms.map((alarm) => notice("bad", prose(alarm))),
+    facts({
+      Apps: used("apps", number),
+      Replicas: used("replicas", number),
+      Memory: used("memory_mib", mib),
+      CPUs: used("cpu_milli", (milli) => `${milli / 1000}`),
+      Storage: used("storage_mib", mib),
+    }),
+  ]);
 }
 
 function nodes({ members, leader, healthy, backups }) {

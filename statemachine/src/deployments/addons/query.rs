@@ -59,14 +59,12 @@ pub(crate) fn check_deletable(view: &dyn View, app: &Name) -> Result<(), Stop<ap
 }
 
 /// One alarm for each add-on whose last operation failed.
-pub fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
+pub fn alarms(view: &dyn View) -> Result<Vec<(Name, String)>, Fault> {
     let alarm = |(id, row): (Id, Addon)| {
         let reason = row.failure?;
         let brief = reason.lines().next().unwrap_or_default();
-        Some(format!(
-            "{id} failed: {brief}; see `onward addon list {}`",
-            id.app
-        ))
+        let text = format!("{id} failed: {brief}; see `onward addon list {}`", id.app);
+        Some((id.app, text))
     };
     Ok(list(view)?.into_iter().filter_map(alarm).collect())
 }

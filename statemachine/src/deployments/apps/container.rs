@@ -70,7 +70,7 @@ impl Spec {
     }
 
     /// Whether the app may declare settings that only containers support.
-    fn may_be_contained(&self) -> bool {
+    pub(crate) fn may_be_contained(&self) -> bool {
         self.is_contained() || self.needs_detection()
     }
 

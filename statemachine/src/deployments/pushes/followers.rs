@@ -54,6 +54,8 @@ pub fn users(view: &dyn View, repository: &Name) -> Result<Vec<(Name, apps::App)
 /// An app that a push deploys, now or when the app is next started.
 pub(crate) struct Follower {
     pub(crate) app: Name,
+    /// For a preview, the app that it is derived from.
+    pub(crate) preview_of: Option<Name>,
     /// The secrets that a preview gets, which may not exist as an app yet.
     pub(crate) preview_secrets: Vec<String>,
 }
@@ -67,12 +69,14 @@ pub(crate) fn followers(view: &dyn View, repository: &Name, reference: &str) -> 
             spec.delivery.environments.clear();
             found.push(Follower {
                 app: preview_name(&app, branch),
+                preview_of: Some(app.clone()),
                 preview_secrets: spec.all_secrets().map(|(_, name)| name.to_owned()).collect(),
             });
         }
         if may_follow(&spec, reference) {
             found.push(Follower {
                 app,
+                preview_of: None,
                 preview_secrets: Vec::new(),
             });
         }
