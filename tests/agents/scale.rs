@@ -5,7 +5,8 @@ use crate::support::agents::{join, run};
 use crate::support::{Cluster, eventually};
 use std::time::Duration;
 
-const AGENTS: usize = 500;
+/// Two cores cannot run many more unoptimized agents beside other tests.
+const AGENTS: usize = 100;
 /// Twice the default of `apps.lost_after_s`.
 const IDLE: Duration = Duration::from_secs(30);
 
@@ -18,8 +19,8 @@ fn ready_agents(cluster: &Cluster) -> usize {
 }
 
 #[test]
-#[ignore = "starts 500 processes, which takes minutes"]
-fn five_hundred_idle_agents_write_nothing() {
+#[ignore = "starts 100 processes and waits for half a minute"]
+fn a_hundred_idle_agents_write_nothing() {
     let cluster = Cluster::start_with_keys(1);
     let dirs = Vec::from_iter((0..AGENTS).map(|number| cluster.agent_dir(&format!("agent-{number}"))));
     for dir in &dirs {

@@ -1,4 +1,4 @@
-# 373 objects at revision 517
+# 373 objects at revision 525
 ---
 kind: settings
 apps:
@@ -5290,7 +5290,7 @@ kind: app
 name: hello
 spec:
   source:
-    repository: /tmp/onward-format.wJZZRC/hello-site/.git
+    repository: /tmp/onward-format.QKDx0Z/hello-site/.git
     ref: main
   build: python3 build.py
   run: exec python3 serve.py
@@ -5328,7 +5328,7 @@ kind: app
 name: keeper
 spec:
   source:
-    repository: /tmp/onward-format.wJZZRC/hello-site/.git
+    repository: /tmp/onward-format.QKDx0Z/hello-site/.git
     ref: main
   before: echo prepared
   jobs:
@@ -5359,7 +5359,7 @@ kind: app
 name: never
 spec:
   source:
-    repository: /tmp/onward-format.wJZZRC/hello-site/.git
+    repository: /tmp/onward-format.QKDx0Z/hello-site/.git
     ref: main
   run: exec sleep 600
   protocol: http
