@@ -1,7 +1,7 @@
 use super::types::*;
 use crate::core::{Fault, Order, Page, Range, View};
 use crate::deployments::apps::{self, Name};
-use crate::deployments::{addons, data, pushes};
+use crate::deployments::{addons, data, pushes, releases};
 use crate::{files, secrets};
 
 /// The prefixes of the holders that keep an app's archives, backups and repository in the file store.
@@ -86,7 +86,15 @@ pub(super) fn is_in_use(view: &dyn View, object: &Object) -> Result<bool, Fault>
             }
             Ok(data::get(view, &app)?.is_some())
         }
-        Owned::Secret => Ok(false),
+        Owned::Secret => {
+            // A rollback of these apps would be given the new value.
+            for (app, _) in apps::list(view, None, usize::MAX)?.items {
+                if releases::secrets_of(view, &app)?.contains(&object.name) {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        }
         Owned::File => {
             // Whoever creates the file would supply the code of these apps.
             let apps = apps::list(view, None, usize::MAX)?.items;
