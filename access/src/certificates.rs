@@ -123,7 +123,7 @@ impl Authority {
         })
     }
 
-    /// The authority that [`Authority::to_pem`] or [`Authority::to_pem_with_key_last`] wrote.
+    /// Parses the CA that [`Authority::to_pem`] or [`Authority::to_pem_with_key_last`] wrote.
     pub(crate) fn from_pem(role: &str, text: &str) -> Result<Self, CertificateError> {
         let key_at = text.find(KEY_BEGINS).ok_or(CertificateError::Incomplete)?;
         let (certificates, key) = text.split_at(key_at);

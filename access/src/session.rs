@@ -400,7 +400,7 @@ impl Session {
         let (head, now) = (self.node.reader.stamp().applied, self.node.proposer.now());
         let found = self.node.reader.read(|view| {
             let grants = match self.grants(view, &system::clock(view)?, now)? {
-                Ok(grants) => grants.as_of(at),
+                Ok(grants) => grants.as_of(at).into_owned(),
                 Err(refusal) => return Ok(Err(refusal)),
             };
             if let Asker {

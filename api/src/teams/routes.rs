@@ -61,7 +61,7 @@ endpoints! {
         Named(Write, App), writes, done;
 }
 
-/// These teams, with those of their objects that the caller may see.
+/// Describes teams. Objects that the caller may not see are omitted.
 fn described(view: &AuthorizedView<'_>, rows: Vec<(String, teams::Team)>) -> Result<Vec<Team>, Fault> {
     let owners = Owners::read(view)?;
     let conditions = instances::conditions(view)?;
@@ -103,9 +103,10 @@ fn described(view: &AuthorizedView<'_>, rows: Vec<(String, teams::Team)>) -> Res
                 &mut team.reserved
             };
             list.push(object.to_string());
-            let shared_with = teams::owner(view, &object)?.shared_with;
-            if !shared_with.is_empty() {
-                team.shares.insert(object.name, shared_with);
+            if let Some(owner) = owners.get(object.kind, object.name.as_bytes())
+                && !owner.shared_with.is_empty()
+            {
+                team.shares.insert(object.name, owner.shared_with.clone());
             }
         }
         described.push(team);

@@ -5,7 +5,7 @@
 use super::command::{Refusal, check_count};
 use super::grants::{Grants, Objects};
 use super::pushes;
-use super::query::{Permissions, is_required, permissions_of};
+use super::query::{is_required, permissions_of};
 use super::rules::{Kind, Verb};
 use crate::areas::Command;
 use crate::core::{Context, Fault, Stop, View};
@@ -89,8 +89,7 @@ pub(crate) fn authorize(
     let grants = if needs_state {
         Grants::of(view, permissions, &mut Arc::default())?
     } else {
-        let Permissions { rules, .. } = permissions;
-        Grants::rules(rules)
+        Grants::rules(permissions.rules)
     };
     let claims = claims(view, &grants, command)?;
     let grants = grants.with_claims(claims.clone());
@@ -100,16 +99,12 @@ pub(crate) fn authorize(
         missing_for_objects(view, &grants, command)?
     };
     match missing {
-        None => assignments(view, &grants, claims),
+        None => assignments(&grants, claims),
         Some(missing) => Err(Stop::Refuse(grants.refusal(token, missing))),
     }
 }
 
-fn assignments(
-    view: &dyn View,
-    grants: &Grants,
-    claims: BTreeSet<Object>,
-) -> Result<Vec<teams::Event>, Stop<Refusal>> {
+fn assignments(grants: &Grants, claims: BTreeSet<Object>) -> Result<Vec<teams::Event>, Stop<Refusal>> {
     let Some(first) = claims.first() else {
         return Ok(Vec::new());
     };
@@ -118,7 +113,7 @@ fn assignments(
         let object = first.clone();
         return Err(Stop::Refuse(Refusal::TeamAmbiguous { object, teams }));
     };
-    let count = teams::Owners::read(view)?.of_team(team).len() + claims.len();
+    let count = grants.names_of(team) + claims.len();
     check_count("names of a team", count, NAMES_MAX)?;
     let event = |object| teams::Event::Assigned {
         object,

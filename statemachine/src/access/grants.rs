@@ -2,12 +2,10 @@
 //!
 //! Texts that this file puts into refusals or events are frozen: see `core::wording`.
 
-use super::command::Refusal;
 use super::query::Permissions;
 use super::rules::{Kind, Rule, Verb, is_above_booted, is_booted};
 use super::scope::Scope;
-
-use crate::core::{Fault, Revision, View};
+use crate::core::{Fault, View};
 use crate::deployments::addons;
 use crate::deployments::apps::Name;
 use crate::deployments::releases;
@@ -95,10 +93,7 @@ impl Grants {
         owners: &mut Arc<Owners>,
     ) -> Result<Self, Fault> {
         let Permissions { rules, member_of } = permissions;
-        let mut scope = Scope {
-            member_of,
-            ..Scope::default()
-        };
+        let mut scope = Scope::new(member_of);
         let covers_teams = |verb| {
             let mut rules = rules.iter().filter(|rule| rule.verbs.contains(&verb));
             rules.any(|rule| covers(rule, Kind::Team, Objects::Prefix(b"")))
@@ -149,71 +144,8 @@ impl Grants {
     }
 
     /// Whether these objects include secrets that servers use, or files that machines boot from.
-    fn is_infrastructure(&self, kind: Kind, objects: Objects<'_>) -> bool {
+    pub(super) fn is_infrastructure(&self, kind: Kind, objects: Objects<'_>) -> bool {
         matches!(self.narrowed(kind, objects), Kind::Secret | Kind::File)
-    }
-
-    fn scope(&self) -> Option<&Scope> {
-        match self {
-            Grants::All => None,
-            Grants::Rules { scope, .. } => Some(scope),
-        }
-    }
-
-    fn with_scope(&self, change: impl FnOnce(&mut Scope)) -> Grants {
-        let mut grants = self.clone();
-        if let Grants::Rules { scope, .. } = &mut grants {
-            change(scope);
-        }
-        grants
-    }
-
-    /// The teams that the caller is a member of.
-    pub fn teams(&self) -> Vec<String> {
-        Vec::from_iter(self.scope().into_iter().flat_map(|scope| scope.member_of.clone()))
-    }
-
-    pub(crate) fn is_member_of(&self, team: &str) -> bool {
-        self.scope().is_some_and(|scope| scope.member_of.contains(team))
-    }
-
-    /// Whether a team can have an object of this name.
-    pub(crate) fn may_own(&self, object: &Object) -> bool {
-        !self.is_infrastructure(object.kind.kind(), Objects::named(&object.name))
-    }
-
-    /// Whether a name is free, and would go to the caller's team if the caller used it.
-    pub fn may_claim(&self, view: &dyn View, object: &Object) -> Result<bool, Fault> {
-        match self.scope() {
-            Some(scope) if scope.as_of.is_none() && self.may_own(object) => scope.would_claim(view, object),
-            _ => Ok(false),
-        }
-    }
-
-    pub(super) fn with_claims(&self, claims: BTreeSet<Object>) -> Cow<'_, Grants> {
-        if claims.is_empty() {
-            return Cow::Borrowed(self);
-        }
-        Cow::Owned(self.with_scope(|scope| scope.claimed = claims))
-    }
-
-    /// These permissions for the state and the events of an earlier revision, when a name may have had another owner.
-    pub fn as_of(&self, revision: Revision) -> Grants {
-        self.with_scope(|scope| scope.as_of = Some(revision))
-    }
-
-    /// The refusal for a token with these permissions that lacks `missing`.
-    pub fn refusal(&self, token: &str, missing: String) -> Refusal {
-        let token = token.to_owned();
-        let teams = self.teams();
-        if teams.is_empty() {
-            return Refusal::Forbidden { token, missing };
-        }
-        Refusal::OutsideTeam {
-            token,
-            missing,
-            teams,
-        }
     }
 
     fn allow_by_rules(&self, verb: Verb, kind: Kind, objects: Objects<'_>) -> bool {

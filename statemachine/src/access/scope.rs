@@ -1,8 +1,10 @@
 //! The teams of a caller, and which team owns each name.
 
-use super::grants::Objects;
+use super::command::Refusal;
+use super::grants::{Grants, Objects};
 use crate::core::{Fault, Revision, View};
 use crate::teams::{self, DEFAULT, Object, Owned, Owners};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -11,12 +13,19 @@ pub struct Scope {
     pub(super) member_of: BTreeSet<String>,
     pub(super) owners: Arc<Owners>,
     /// The free names that the command at hand claims.
-    pub(super) claimed: BTreeSet<Object>,
+    claimed: BTreeSet<Object>,
     /// The revision whose state or events are being read, if that is not the present.
-    pub(super) as_of: Option<Revision>,
+    as_of: Option<Revision>,
 }
 
 impl Scope {
+    pub(super) fn new(member_of: BTreeSet<String>) -> Self {
+        Scope {
+            member_of,
+            ..Scope::default()
+        }
+    }
+
     /// The team that owns a name. `None` at revisions before its present owner got it.
     pub(super) fn team_of(&self, kind: Owned, name: &[u8]) -> Option<&str> {
         match self.owners.get(kind, name) {
@@ -58,7 +67,7 @@ impl Scope {
     }
 
     /// Whether the caller would get a name by using it.
-    pub(super) fn would_claim(&self, view: &dyn View, object: &Object) -> Result<bool, Fault> {
+    fn would_claim(&self, view: &dyn View, object: &Object) -> Result<bool, Fault> {
         let owner = self.owners.get(object.kind, object.name.as_bytes());
         if self.member_of.iter().all(|team| team == DEFAULT)
             || owner.is_some_and(|owner| self.member_of.contains(&owner.team))
@@ -66,5 +75,81 @@ impl Scope {
             return Ok(false);
         }
         teams::is_free(view, object)
+    }
+}
+
+impl Grants {
+    fn scope(&self) -> Option<&Scope> {
+        match self {
+            Grants::All => None,
+            Grants::Rules { scope, .. } => Some(scope),
+        }
+    }
+
+    fn with_scope(&self, change: impl FnOnce(&mut Scope)) -> Grants {
+        let mut grants = self.clone();
+        if let Grants::Rules { scope, .. } = &mut grants {
+            change(scope);
+        }
+        grants
+    }
+
+    /// The teams that the caller is a member of.
+    pub fn teams(&self) -> Vec<String> {
+        Vec::from_iter(self.scope().into_iter().flat_map(|scope| scope.member_of.clone()))
+    }
+
+    /// How many names a team of the caller has.
+    pub(super) fn names_of(&self, team: &str) -> usize {
+        self.scope().map_or(0, |scope| scope.owners.of_team(team).len())
+    }
+
+    pub(crate) fn is_member_of(&self, team: &str) -> bool {
+        self.scope().is_some_and(|scope| scope.member_of.contains(team))
+    }
+
+    /// Whether a team can have an object of this name.
+    pub(crate) fn may_own(&self, object: &Object) -> bool {
+        !self.is_infrastructure(object.kind.kind(), Objects::named(&object.name))
+    }
+
+    /// Whether a name is free, and would go to the caller's team if the caller used it.
+    pub fn may_claim(&self, view: &dyn View, object: &Object) -> Result<bool, Fault> {
+        match self.scope() {
+            Some(scope) if scope.as_of.is_none() && self.may_own(object) => scope.would_claim(view, object),
+            _ => Ok(false),
+        }
+    }
+
+    pub(super) fn with_claims(&self, claims: BTreeSet<Object>) -> Cow<'_, Grants> {
+        if claims.is_empty() {
+            return Cow::Borrowed(self);
+        }
+        Cow::Owned(self.with_scope(|scope| scope.claimed = claims))
+    }
+
+    /// These permissions for the state and the events of an earlier revision, when a name may have had another owner.
+    pub fn as_of(&self, revision: Revision) -> Cow<'_, Grants> {
+        if self
+            .scope()
+            .is_none_or(|scope| scope.owners.changed() <= revision)
+        {
+            return Cow::Borrowed(self);
+        }
+        Cow::Owned(self.with_scope(|scope| scope.as_of = Some(revision)))
+    }
+
+    /// The refusal for a token with these permissions that lacks `missing`.
+    pub fn refusal(&self, token: &str, missing: String) -> Refusal {
+        let token = token.to_owned();
+        let teams = self.teams();
+        if teams.is_empty() {
+            return Refusal::Forbidden { token, missing };
+        }
+        Refusal::OutsideTeam {
+            token,
+            missing,
+            teams,
+        }
     }
 }

@@ -36,6 +36,11 @@ impl Owners {
         Ok(())
     }
 
+    /// The revision at which an owner last changed.
+    pub(crate) fn changed(&self) -> Revision {
+        self.changed
+    }
+
     pub fn get(&self, kind: Owned, name: &[u8]) -> Option<&Owner> {
         self.names[kind as usize].get(name)
     }

@@ -96,7 +96,7 @@ pub(super) fn is_in_use(view: &dyn View, object: &Object) -> Result<bool, Fault>
             Ok(false)
         }
         Owned::File => {
-            // Whoever creates the file would supply the code of these apps.
+            // The team that creates the file would supply the code of these apps.
             let apps = apps::list(view, None, usize::MAX)?.items;
             Ok(apps
                 .iter()
