@@ -22,6 +22,7 @@ mod tls;
 mod trust;
 mod uses;
 mod vault;
+pub mod visitors;
 mod wrong_clock;
 
 pub use certificate_files::{CertificateFiles, CertificateStatus, FilesError};

@@ -37,6 +37,7 @@ pub struct Ingress {
 pub struct Apps {
     pub data_dir: Option<PathBuf>,
     pub user: Option<String>,
+    pub team_uids: Option<String>,
     pub driver: Option<DriverKind>,
     pub docker_host: Option<String>,
     pub hooks_dir: Option<PathBuf>,
@@ -69,6 +70,7 @@ impl Config {
         ingress.instance_address = self.ingress.instance_address;
         apps.data_dir.clone_from(&self.apps.data_dir);
         apps.user.clone_from(&self.apps.user);
+        apps.team_uids.clone_from(&self.apps.team_uids);
         apps.driver = self.apps.driver;
         apps.docker_host.clone_from(&self.apps.docker_host);
         apps.hooks_dir.clone_from(&self.apps.hooks_dir);

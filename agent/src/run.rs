@@ -235,6 +235,7 @@ impl Agent {
             let state = self.connection.state.get();
             let site = &state.site;
             let mut alarms = Vec::new();
+            host.ingress.trust(site.visitors.clone());
             match self.settings(site) {
                 Ok(settings) => {
                     host.configure(&settings, credentials(&self.connection, &settings.git));

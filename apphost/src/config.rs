@@ -19,6 +19,8 @@ const CONNECTIONS_MAX: usize = 65_536;
 const BUILDS_KEPT: u32 = 5;
 /// The default of [`Apps::hooks_dir`].
 const HOOKS_DIR: &str = "/etc/onward/hooks";
+/// The default of [`Apps::team_uids`]: above the IDs of `useradd`, and below the subordinate IDs of rootless containers.
+const TEAM_UIDS: &str = "70000-99999";
 /// The default of [`Apps::pids_max`].
 const PIDS_MAX: u32 = 4096;
 /// The keys of [`Apps::base_images`].
@@ -81,6 +83,9 @@ pub struct Apps {
     pub data_dir: Option<PathBuf>,
     /// The user that builds and apps run as: by default the server's own, or a separate user where access is required.
     pub user: Option<String>,
+    /// The user IDs of teams, as `FIRST-LAST`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub team_uids: Option<String>,
     /// The driver that runs apps on this node; all available drivers by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub driver: Option<DriverKind>,
@@ -202,6 +207,7 @@ impl Config {
         shared.git.credentials_file = None;
         shared.apps.data_dir = None;
         shared.apps.user = None;
+        shared.apps.team_uids = None;
         shared.apps.driver = None;
         shared.apps.docker_host = None;
         shared.apps.hooks_dir = None;
@@ -255,7 +261,23 @@ impl Apps {
             .join(name)
     }
 
+    pub(crate) fn team_uids(&self) -> Result<RangeInclusive<u32>, String> {
+        let (first, last) = self
+            .team_uids
+            .as_deref()
+            .unwrap_or(TEAM_UIDS)
+            .split_once('-')
+            .unwrap_or_default();
+        match (first.trim().parse(), last.trim().parse()) {
+            (Ok(first @ 1000..), Ok(last)) if first <= last && last < u32::MAX => Ok(first..=last),
+            _ => Err(format!(
+                "apps.team_uids: must be a range of user IDs from 1000 up, such as `{TEAM_UIDS}`"
+            )),
+        }
+    }
+
     fn check(&self) -> Result<(), String> {
+        self.team_uids()?;
         if self.lost_agents_max_percent() > 100 {
             return Err("apps.lost_agents_max_percent: must be between 0 and 100".to_owned());
         }

@@ -22,8 +22,10 @@ use onward_runner_drivers::process::ProcessDriver;
 use onward_runner_drivers::site::SiteDriver;
 use onward_runner_drivers::{DriverError, InstanceId, Registry};
 use onward_runner_git::{self as git, Git, HostedRepositories, Logins, Ssh};
+use onward_runner_host::cgroups::Cgroups;
 use onward_runner_host::data::Store;
 use onward_runner_host::permissions;
+use onward_runner_host::team_users::TeamUsers;
 use onward_runner_host::user::Users;
 use onward_servers_ingress::published::{Permitted, Published};
 use onward_servers_ingress::reach::Reach;
@@ -134,6 +136,11 @@ impl AppHost {
                 ingress: Arc::new(HostIngress(ingress.clone())),
                 images,
                 users,
+                teams: TeamUsers::new(
+                    config.apps.team_uids().map_err(io::Error::other)?,
+                    directory.clone(),
+                    Cgroups::new(cluster),
+                ),
                 store: store.clone(),
                 files: dependencies.files,
                 members: dependencies.peers,

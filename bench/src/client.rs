@@ -94,7 +94,7 @@ impl Client {
             kind: system.kind,
             sender: one_by_one(stream).await?,
             address,
-            token: Some(access.token.clone()),
+            token: access.token.clone(),
         })
     }
 

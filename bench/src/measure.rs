@@ -58,11 +58,13 @@ impl Bench<'_> {
             Part::Shared => report.shared = Some(begun.end(self.load(&dir, is_shared_by_many).await?)?),
             Part::Access => {
                 let plan = Plan {
+                    // The differences are small, so they need more rounds than the other parts.
+                    rounds: 3 * plan.rounds,
                     nodes: vec![3],
                     work: vec![(Work::Put, vec![64]), (Work::ReadLeader, vec![64])],
                     ..if self.quick { Plan::quick() } else { Plan::full() }
                 };
-                let kinds = &[Kind::Onward, Kind::OnwardSecure];
+                let kinds = &[Kind::Onward, Kind::OnwardTls, Kind::OnwardSecure];
                 let bench = Bench {
                     plan: &plan,
                     kinds,

@@ -6,6 +6,7 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
@@ -39,6 +40,8 @@ const SETTLE_LOOK: Duration = Duration::from_millis(500);
 pub enum Kind {
     /// Onward, through its HTTP API, with one connection for each client.
     Onward,
+    /// Onward with TLS, but without access control.
+    OnwardTls,
     /// Onward with access control: TLS and a token.
     OnwardSecure,
     /// Onward, with one connection to each node that all clients share.
@@ -54,6 +57,7 @@ impl Kind {
     pub fn name(self) -> &'static str {
         match self {
             Kind::Onward => "onward",
+            Kind::OnwardTls => "onward, TLS only",
             Kind::OnwardSecure => "onward, secured",
             Kind::OnwardShared => "onward, shared connections",
             Kind::Etcd => "etcd",
@@ -63,7 +67,7 @@ impl Kind {
 
     /// Whether the system is Onward.
     pub fn is_ours(self) -> bool {
-        matches!(self, Kind::Onward | Kind::OnwardSecure | Kind::OnwardShared)
+        !matches!(self, Kind::Etcd | Kind::EtcdShared)
     }
 
     /// Whether clients share connections.
@@ -113,7 +117,7 @@ impl System {
     pub async fn start(kind: Kind, nodes: usize, programs: &Programs, dir: &Path) -> Result<Self> {
         std::fs::create_dir_all(dir)?;
         let system = match kind {
-            Kind::Onward | Kind::OnwardSecure | Kind::OnwardShared => {
+            Kind::Onward | Kind::OnwardTls | Kind::OnwardSecure | Kind::OnwardShared => {
                 start_onward(kind, &programs.onward, nodes, dir)?
             }
             Kind::Etcd | Kind::EtcdShared => start_etcd(kind, programs.etcd()?, nodes, dir).await?,
@@ -255,16 +259,17 @@ impl Drop for Process {
     }
 }
 
-/// A client's credentials where access is required.
+/// What a client needs for a cluster that has keys.
 #[derive(Clone)]
 pub struct Access {
     pub tls: TlsConnector,
     /// The value of the `Authorization` header.
-    pub token: String,
+    pub token: Option<String>,
 }
 
 impl Access {
-    fn read(ca_file: &Path, token_file: &Path) -> Result<Self> {
+    fn read(ca_file: &Path, token_file: Option<&Path>) -> Result<Self> {
+        let token = token_file.map(std::fs::read_to_string).transpose()?;
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(ca_file)?)?;
         let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -274,7 +279,7 @@ impl Access {
             .with_no_client_auth();
         Ok(Access {
             tls: Arc::new(client).into(),
-            token: format!("Bearer {}", std::fs::read_to_string(token_file)?.trim()),
+            token: token.map(|token| format!("Bearer {}", token.trim())),
         })
     }
 }
@@ -283,7 +288,7 @@ impl Access {
 #[derive(Deserialize)]
 struct Ready {
     nodes: Vec<ReadyNode>,
-    ca_file: Option<PathBuf>,
+
     token_file: Option<PathBuf>,
 }
 
@@ -303,10 +308,10 @@ fn start_onward(kind: Kind, program: &Path, nodes: usize, dir: &Path) -> Result<
     if !dir.join("node1").exists() {
         command.args(["--nodes", &nodes.to_string(), "--base-port", "0"]);
         // With keys, the members would use TLS, which the peer is measured without.
-        command.arg(if kind == Kind::OnwardSecure {
-            "--secure"
-        } else {
-            "--no-keys"
+        command.args(match kind {
+            Kind::OnwardSecure => Some("--secure"),
+            Kind::OnwardTls => None,
+            _ => Some("--no-keys"),
         });
     }
     command
@@ -328,14 +333,16 @@ fn start_onward(kind: Kind, program: &Path, nodes: usize, dir: &Path) -> Result<
             .parse()
             .with_context(|| format!("invalid address {address:?}"))
     };
+    // `onward dev` announces its CA only for a secured cluster.
+    let ca_file = ready.nodes[0].dir.join("data/keys/api.pem");
     Ok(System {
         kind,
         endpoints: ready.nodes.iter().map(endpoint).collect::<Result<_>>()?,
         zeo: ready.nodes.iter().map(|node| node.zeo).collect(),
-        access: match (&ready.ca_file, &ready.token_file) {
-            (Some(ca), Some(token)) => Some(Access::read(ca, token)?),
-            _ => None,
-        },
+        access: ca_file
+            .exists()
+            .then(|| Access::read(&ca_file, ready.token_file.as_deref()))
+            .transpose()?,
         pids: ready.nodes.iter().map(|node| node.pid).collect(),
         peers: ready
             .nodes

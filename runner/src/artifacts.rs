@@ -6,6 +6,7 @@ use crate::environment::Environment;
 use crate::failure::Failure;
 use crate::scratch::Scratch;
 use crate::sources::{Code, Sources};
+use crate::team_limits;
 use onward_node::Live;
 use onward_runner_builds::{BuildError, Builds, Dockerfile, Exchange, ImageOrder, Images, Origin, Runtimes};
 use onward_runner_detect::Language;
@@ -163,11 +164,12 @@ impl Artifacts {
             reference,
             ..
         } = code;
-        let archive;
+        let (archive, git);
         let origin = match source {
             Source::Repository { url, .. } => {
-                self.sources.git.fetch(url, &inputs.commit, reference).await?;
-                Origin::Repository(&self.sources.git, url)
+                git = self.sources.git(code, url)?;
+                git.fetch(url, &inputs.commit, reference).await?;
+                Origin::Repository(&git, url)
             }
             Source::Archive { file, .. } => {
                 archive = self.sources.archive(app, file, &inputs.commit).await?;
@@ -183,7 +185,7 @@ impl Artifacts {
                 });
             }
         };
-        let user = self.environment.user().await?;
+        let user = self.environment.user(app).await?;
         let mut env = self
             .environment
             .unsealed(&self.build_env(inputs), format!("build of app/{}", code.of))
@@ -212,7 +214,23 @@ impl Artifacts {
                     .or_insert_with(|| format!("{}{folder}", cache.display()));
             }
         }
-        Ok(self.builds.make(app, origin, inputs, &env, &user).await?)
+        let assignment = self.sources.link.assignment();
+        let cgroups = &self.environment.teams.cgroups;
+        let team = assignment
+            .team(app)
+            .map(|team| (team, cgroups.violations(&team.name)));
+        let made = self.builds.make(app, origin, inputs, &env, &user).await;
+        made.map_err(|error| {
+            let mut failure = Failure::from(error);
+            if let Some((team, before)) = team {
+                for (_, message) in
+                    team_limits::reached(&team.name, team.limits, before, cgroups.violations(&team.name))
+                {
+                    failure.reason = format!("{message}; {}", failure.reason);
+                }
+            }
+            failure
+        })
     }
 
     /// The variables of a build. The app's override the site's, which override the detected defaults.
@@ -242,7 +260,8 @@ impl Artifacts {
     }
 
     async fn path(&self, plan: &Plan, runtimes: &[Runtime]) -> Result<Vec<PathBuf>, Failure> {
-        let user = self.environment.user().await?;
+        // All teams share the runtimes, so finding one must not depend on the limits of a team.
+        let user = self.environment.users.ready().await?;
         let may_install = self.settings.get().builds.installs_runtimes;
         let mut path = Vec::from_iter(plan.path.iter().map(PathBuf::from));
         for runtime in runtimes {
@@ -296,7 +315,7 @@ impl Artifacts {
             let tree = self.builds.tree(inputs);
             let fetched = self.exchange.tree(node, &name, &tree, &archive).await;
             fetched.map_err(BuildError::io("the download failed"))?;
-            let (user, env) = (self.environment.user().await?, BTreeMap::new());
+            let (user, env) = (self.environment.user(app).await?, BTreeMap::new());
             let made = self
                 .builds
                 .make(app, Origin::Built(&archive), inputs, &env, &user);
@@ -337,7 +356,7 @@ impl Artifacts {
         let exported = self.images.export(image, &site.folder, &archive).await;
         let made = match exported {
             Ok(()) => {
-                let (env, user) = (BTreeMap::new(), self.environment.user().await);
+                let (env, user) = (BTreeMap::new(), self.environment.user(app).await);
                 match user {
                     Ok(user) => {
                         let made = self

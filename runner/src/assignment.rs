@@ -3,6 +3,7 @@
 use crate::failure::Failure;
 use crate::{AddonReadiness, StepId};
 use onward_runner_drivers::InstanceId;
+use onward_runner_host::team_users::Team;
 use onward_statemachine::deployments::apps::{Name, Spec};
 use onward_statemachine::deployments::builds::{self, Build};
 use onward_statemachine::deployments::data::{Backup, Data};
@@ -10,7 +11,7 @@ use onward_statemachine::deployments::instances::{Instance, Ordinal, Rollout, Ro
 use onward_statemachine::deployments::jobs;
 use onward_statemachine::deployments::nodes::Offer;
 use onward_statemachine::deployments::releases::{self, Release};
-use onward_statemachine::{NodeId, Revision};
+use onward_statemachine::{NodeId, Revision, teams};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,6 +47,8 @@ pub struct CatalogEntry {
     pub shared_with: BTreeSet<String>,
     /// Whether its team may run code only in containers.
     pub is_containers_only: bool,
+    /// The user and the limits of its processes; `None` for the team `default`.
+    pub isolation: Option<Team>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,12 +122,20 @@ pub enum DataTask {
 }
 
 impl Assignment {
-    /// Whether `app` is told the private address of `other`.
-    pub(crate) fn knows(&self, app: &Name, other: &Name) -> bool {
-        let (Some(own), Some(other)) = (self.catalog.get(app), self.catalog.get(other)) else {
-            return false;
-        };
-        own.team == other.team || other.shared_with.contains(&own.team)
+    /// Whether the apps of a team are told the private address of `app`.
+    pub(crate) fn is_known_to(&self, team: &str, app: &Name) -> bool {
+        self.catalog
+            .get(app)
+            .is_some_and(|entry| entry.team == team || entry.shared_with.contains(team))
+    }
+
+    pub(crate) fn team_name(&self, app: &Name) -> &str {
+        self.catalog.get(app).map_or(teams::DEFAULT, |entry| &entry.team)
+    }
+
+    /// `None` for the team `default`.
+    pub(crate) fn team(&self, app: &Name) -> Option<&Team> {
+        self.catalog.get(app)?.isolation.as_ref()
     }
 
     /// Refuses to run an app's code outside of a container if its team is restricted to containers.

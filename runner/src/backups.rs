@@ -283,7 +283,11 @@ impl Backups {
             blocking(move || snapshot::unpack(&archive, &folder, is_uploaded)).await?;
             // The user of apps may have another number here; those of an image have the same.
             if !is_contained {
-                let user = self.environment.user().await.map_err(|failure| failure.reason)?;
+                let user = self
+                    .environment
+                    .user(app)
+                    .await
+                    .map_err(|failure| failure.reason)?;
                 user.hand_over(&new).await.map_err(|error| error.to_string())?;
             }
             self.data
@@ -322,7 +326,7 @@ impl Backups {
         let output = self.scratch.file();
         let ran = self.commands.run(
             ExecTarget::Beside(id.clone()),
-            self.environment.app_user().await?,
+            self.environment.app_user(&id.app).await?,
             ["/bin/sh", "-c", PIPEFAIL, "sh", text, option]
                 .map(str::to_owned)
                 .to_vec(),

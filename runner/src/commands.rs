@@ -50,7 +50,15 @@ impl Commands {
                     created,
                 };
                 match self.drivers.status(&id).await {
-                    Status::Running(_) => (ExecTarget::Beside(id), self.environment.app_user().await?),
+                    Status::Running(_) => {
+                        let assignment = self.environment.link.assignment();
+                        let running = assignment.apps.get(&id.app).and_then(|app| app.release(release));
+                        if running.is_some_and(|it| !it.spec.is_contained() && it.spec.site.is_none()) {
+                            assignment.check_may_run_uncontained(&id.app)?;
+                        }
+                        let user = self.environment.app_user(&id.app).await?;
+                        (ExecTarget::Beside(id), user)
+                    }
                     Status::Exited { reason } => {
                         return Err(CallError::Permanent(format!(
                             "instance {ordinal} is no longer running: {reason}"

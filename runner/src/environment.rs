@@ -5,6 +5,7 @@ use crate::failure::Failure;
 use crate::private_names::{PrivateNames, name_of, variables_of};
 use onward_node::Unsealed;
 use onward_runner_drivers::Program;
+use onward_runner_host::team_users::TeamUsers;
 use onward_runner_host::user::{User, Users};
 use onward_statemachine::deployments::apps::{Env, EnvValue, Name, ProcessName, Spec};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,18 +30,28 @@ fn detected_defaults(spec: &Spec, process: Option<&ProcessName>) -> BTreeMap<Str
 pub(crate) struct Environment {
     pub(crate) link: Arc<dyn Link>,
     pub(crate) users: Users,
+    pub(crate) teams: TeamUsers,
     pub(crate) names: Arc<PrivateNames>,
 }
 
 impl Environment {
-    pub(crate) async fn user(&self) -> Result<User, Failure> {
-        Ok(self.users.ready().await?)
+    /// The user of an app's builds and files.
+    pub(crate) async fn user(&self, app: &Name) -> Result<User, Failure> {
+        let default = self.users.ready().await?;
+        let assignment = self.link.assignment();
+        // An app that was just deleted must not get the user of another team.
+        let entry = assignment.catalog.get(app);
+        let entry = entry.ok_or_else(|| Failure::transient(format!("app `{app}` not found")))?;
+        match &entry.isolation {
+            Some(team) => Ok(self.teams.ready(team, default).await?),
+            None => Ok(default),
+        }
     }
 
     /// The same user, with the private names.
-    pub(crate) async fn app_user(&self) -> Result<User, Failure> {
-        let user = self.user().await?;
-        Ok(self.names.show_to(&self.link.assignment(), user).await)
+    pub(crate) async fn app_user(&self, app: &Name) -> Result<User, Failure> {
+        let user = self.user(app).await?;
+        Ok(self.names.show_to(&self.link.assignment(), app, user).await)
     }
 
     /// The environment and the user of one process of an app, or of a one-off command. The log records that `reader` got the
@@ -53,7 +64,7 @@ impl Environment {
         program: &Program,
         reader: String,
     ) -> Result<(BTreeMap<String, String>, User), Failure> {
-        let user = self.app_user().await?;
+        let user = self.app_user(app).await?;
         let sees_names = user.sees_names() || matches!(program, Program::Image(_));
         let address = (!sees_names).then(|| self.names.address.to_string());
         let mut env = detected_defaults(spec, process);

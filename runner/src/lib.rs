@@ -18,6 +18,7 @@ mod data;
 mod detection;
 mod disk_space;
 mod environment;
+mod exposure;
 mod failure;
 mod health;
 mod in_flight;
@@ -36,6 +37,7 @@ mod scratch;
 mod sources;
 mod steps;
 mod stop;
+mod team_limits;
 #[cfg(test)]
 mod tests;
 

@@ -71,8 +71,7 @@ pub enum InstanceRecord {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Retention {
     pub apps: BTreeSet<Name>,
-    /// The URLs of repositories.
-    pub repositories: BTreeSet<String>,
+    pub repositories: BTreeSet<onward_runner_git::Upstream>,
     /// Job runs, each with the revision that created it.
     pub runs: Vec<(Name, jobs::Number, Revision)>,
     pub builds: NeededBuilds,

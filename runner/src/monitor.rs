@@ -4,8 +4,10 @@
 //! apps with `health.http_path` are probed: others may treat an empty connection as an attack.
 
 use crate::backups::Frozen;
+use crate::environment::Environment;
+use crate::exposure::Exposure;
 use crate::failure::show_error;
-use crate::private_names::PrivateNames;
+use crate::team_limits::TeamLimits;
 use crate::{Assignment, Link, LocalIngress, Report, Settings, health};
 use onward_node::{CallError, Live, Task, Tasks};
 use onward_runner_drivers::{Handle, InstanceId, Registry, Stats};
@@ -95,7 +97,7 @@ pub(crate) struct Monitor {
     pub(crate) link: Arc<dyn Link>,
     pub(crate) drivers: Arc<Registry>,
     pub(crate) ingress: Arc<dyn LocalIngress>,
-    pub(crate) names: Arc<PrivateNames>,
+    pub(crate) environment: Arc<Environment>,
     pub(crate) settings: Live<Settings>,
     pub(crate) frozen: Frozen,
     pub(crate) usage: Live<BTreeMap<Name, Usage>>,
@@ -105,7 +107,18 @@ impl Monitor {
     pub(crate) async fn run(&self, tasks: &Tasks) {
         let task = tasks.add(NAME, Vec::new());
         let mut histories = BTreeMap::new();
+        let mut limits = TeamLimits::default();
+        let mut exposure = Exposure::default();
         loop {
+            let assignment = self.link.assignment();
+            let mut alarms = limits
+                .pass(&assignment, &self.environment.teams.cgroups, &self.drivers)
+                .await;
+            // Without access control, the ingress protects nothing.
+            if self.environment.users.requires_access() {
+                alarms.extend(exposure.pass(&assignment, &self.drivers).await);
+            }
+            task.set_alarms("apps", alarms.into_iter());
             match self.pass(&task, &mut histories).await {
                 Ok(()) if histories.is_empty() => task.set("no replicas to monitor"),
                 Ok(()) if histories.len() == 1 => task.set("monitoring 1 replica"),
@@ -130,7 +143,7 @@ impl Monitor {
             self.account(&assignment, &BTreeMap::new(), histories);
             return Ok(());
         }
-        if let Err(error) = self.names.refresh(&assignment) {
+        if let Err(error) = self.refresh_names(&assignment).await {
             show_error(
                 task,
                 NAME,
@@ -190,6 +203,18 @@ impl Monitor {
                 }
                 Some(_) => {}
             }
+        }
+        Ok(())
+    }
+
+    /// Shows new apps, and changes to the machine's own names, to running processes.
+    async fn refresh_names(&self, assignment: &Assignment) -> Result<(), CallError> {
+        let names = &self.environment.names;
+        for app in names.outdated(assignment) {
+            let user = self.environment.user(app).await?;
+            names
+                .write(assignment, app, &user)
+                .map_err(CallError::transient)?;
         }
         Ok(())
     }

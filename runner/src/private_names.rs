@@ -1,17 +1,18 @@
 //! Private names: apps find each other as `NAME.internal`, and by `NAME_HOST` and `NAME_PORT` in their environment.
 //!
-//! Plain processes see a `hosts` file of the node's in the place of the machine's, in a namespace of mounts of their own. Where
+//! Plain processes see their team's `hosts` file in the place of the machine's, in a namespace of mounts of their own. Where
 //! the system allows none, the variables have the address. Containers get the names from their engine.
 
 use crate::Assignment;
-use onward_runner_host::user::User;
+use onward_runner_host::files::write_in_place;
+use onward_runner_host::team_users::Team;
+use onward_runner_host::user::{HOSTS, User};
 use onward_statemachine::deployments::apps::{Name, Spec};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
-use std::fs::{self, File, Permissions};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::net::Ipv4Addr;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use tokio::sync::Mutex;
 
@@ -19,7 +20,8 @@ use tokio::sync::Mutex;
 pub(crate) struct PrivateNames {
     /// Of loopback, and another for each node: several may share a machine.
     pub(crate) address: Ipv4Addr,
-    hosts: PathBuf,
+    /// The directory with the `hosts` file of each team.
+    instances: PathBuf,
     /// The zone of the site, whose names are not an app's.
     zone: String,
     /// Whether the system lets a user see `hosts`, by the user's name.
@@ -32,7 +34,7 @@ impl PrivateNames {
         let digest = Sha256::digest(scope);
         PrivateNames {
             address: Ipv4Addr::new(127, digest[0] | 128, digest[1], digest[2].clamp(1, 254)),
-            hosts: instances.join(".hosts"),
+            instances: instances.to_owned(),
             zone: zone.trim_end_matches('.').to_owned(),
             allowed: Mutex::default(),
         }
@@ -56,42 +58,60 @@ impl PrivateNames {
             let is_valid_name = !app.0.starts_with(|first: char| first.is_ascii_digit());
             is_valid_name
                 && !assignment.serves_addon(app)
-                && assignment.knows(own, app)
+                && assignment.is_known_to(assignment.team_name(own), app)
                 && spec.uses.as_ref().is_none_or(|uses| uses.contains(app))
         });
         apps
     }
 
-    /// The names that the containers of the app `own` can resolve.
-    pub(crate) fn known_to(&self, assignment: &Assignment, own: &Name) -> Vec<String> {
+    /// The names that the apps of a team can resolve.
+    pub(crate) fn known_to(&self, assignment: &Assignment, team: &str) -> Vec<String> {
         let apps = self.ports(assignment).into_iter();
-        apps.filter(|(app, _)| assignment.knows(own, app))
+        apps.filter(|(app, _)| assignment.is_known_to(team, app))
             .map(|(app, _)| name_of(&app))
             .collect()
     }
 
-    fn all(&self, assignment: &Assignment) -> Vec<String> {
-        self.ports(assignment)
-            .iter()
-            .map(|(app, _)| name_of(app))
-            .collect()
+    fn hosts_file(&self, team: Option<&Team>) -> PathBuf {
+        self.instances
+            .join(team.map_or(".hosts".to_owned(), |team| format!(".hosts-{}", team.number)))
     }
 
-    /// Shows new apps, and changes to the machine's own names, to running processes.
-    pub(crate) fn refresh(&self, assignment: &Assignment) -> io::Result<()> {
-        if self.hosts.exists() {
-            self.write(&self.all(assignment))?;
-        }
-        Ok(())
+    /// The apps on this node whose team's `hosts` file is out of date: one app for each team.
+    pub(crate) fn outdated<'a>(&self, assignment: &'a Assignment) -> Vec<&'a Name> {
+        let teams = BTreeMap::from_iter(assignment.apps.keys().map(|app| (assignment.team_name(app), app)));
+        let is_outdated = |app: &&Name| {
+            let written = fs::read_to_string(self.hosts_file(assignment.team(app)));
+            written.is_ok_and(|written| written != self.hosts_text(assignment, app))
+        };
+        teams.into_values().filter(is_outdated).collect()
     }
 
-    /// The same user, who sees the private names if the system allows that.
-    pub(crate) async fn show_to(&self, assignment: &Assignment, user: User) -> User {
-        let names = self.all(assignment);
-        if names.is_empty() || self.write(&names).is_err() {
+    /// The machine's names, and the private names that an app may know.
+    fn hosts_text(&self, assignment: &Assignment, app: &Name) -> String {
+        let own = fs::read_to_string(HOSTS).unwrap_or_default();
+        let names = self.known_to(assignment, assignment.team_name(app));
+        let lines = names.iter().map(|name| format!("{} {name}\n", self.address));
+        format!("{own}\n{}", lines.collect::<String>())
+    }
+
+    /// Updates the `hosts` file of an app's team, which its running processes see too.
+    pub(crate) fn write(&self, assignment: &Assignment, app: &Name, user: &User) -> io::Result<PathBuf> {
+        let file = self.hosts_file(assignment.team(app));
+        fs::create_dir_all(&self.instances)?;
+        write_in_place(&file, &self.hosts_text(assignment, app), user)?;
+        Ok(file)
+    }
+
+    /// The same user, who sees the app's private names if the system allows that.
+    pub(crate) async fn show_to(&self, assignment: &Assignment, app: &Name, user: User) -> User {
+        if self.ports(assignment).is_empty() {
             return user;
         }
-        let seeing = user.seeing(self.hosts.clone());
+        let Ok(file) = self.write(assignment, app, &user) else {
+            return user;
+        };
+        let seeing = user.clone().seeing(file, HOSTS);
         let mut allowed = self.allowed.lock().await;
         if !allowed.contains_key(user.name()) {
             let tried = seeing.try_out().await;
@@ -105,25 +125,6 @@ impl PrivateNames {
             allowed.insert(user.name().to_owned(), tried.is_ok());
         }
         if allowed[user.name()] { seeing } else { user }
-    }
-
-    /// Writes the names of the machine and these. The file stays the same one, since processes have it mounted.
-    fn write(&self, names: &[String]) -> io::Result<()> {
-        let own = fs::read_to_string("/etc/hosts").unwrap_or_default();
-        let lines = names.iter().map(|name| format!("{} {name}\n", self.address));
-        let text = format!("{own}\n{}", lines.collect::<String>());
-        if fs::read_to_string(&self.hosts).is_ok_and(|written| written == text) {
-            return Ok(());
-        }
-        self.hosts.parent().map_or(Ok(()), fs::create_dir_all)?;
-        let mut file = File::options()
-            .create(true)
-            .write(true)
-            .truncate(false)
-            .open(&self.hosts)?;
-        file.set_permissions(Permissions::from_mode(0o644))?;
-        file.write_all(text.as_bytes())?;
-        file.set_len(text.len() as u64)
     }
 }
 

@@ -6,7 +6,7 @@ use crate::private_names::PrivateNames;
 use crate::sources::Code;
 use crate::{AssignedRelease, Link, Settings};
 use onward_node::Live;
-use onward_runner_builds::Builds;
+use onward_runner_builds::{BuildError, Builds};
 use onward_runner_drivers::Program;
 use onward_runner_drivers::container::Contained;
 use onward_runner_drivers::site::folder_in;
@@ -74,8 +74,16 @@ impl Programs {
     ) -> Result<Program, Failure> {
         let run = spec.run.clone();
         let address = self.local_address(app, spec.protocol);
-        if spec.site.is_none() && matches!(made, Artifact::Tree(_)) {
-            self.link.assignment().check_may_run_uncontained(app)?;
+        let assignment = self.link.assignment();
+        if let Artifact::Tree(tree) = &made
+            && spec.site.is_none()
+        {
+            assignment.check_may_run_uncontained(app)?;
+            // The app may have moved to another team since it was built.
+            let user = self.artifacts.environment.user(app).await?;
+            user.hand_over(tree)
+                .await
+                .map_err(BuildError::io("cannot give the build to the app's user"))?;
         }
         Ok(match (&spec.site, made) {
             (Some(site), Artifact::Tree(tree)) => self.site(app, (spec, site), inputs, tree, &site.folder)?,
@@ -94,7 +102,7 @@ impl Programs {
                 image: id,
                 run,
                 container: spec.container.clone(),
-                hosts: self.names.known_to(&self.link.assignment(), app),
+                hosts: self.names.known_to(&assignment, assignment.team_name(app)),
                 heeds_image: spec.lineage.heeds_source,
                 fills_data: spec.lineage.findings.fills_data,
                 limits: self.settings.get().limits,

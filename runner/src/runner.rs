@@ -28,6 +28,7 @@ use onward_runner_git::Git;
 use onward_runner_host::data::Store;
 use onward_runner_host::limits::AppLimits;
 use onward_runner_host::permissions::{CACHES, RUNTIMES};
+use onward_runner_host::team_users::TeamUsers;
 use onward_runner_host::user::Users;
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
@@ -85,6 +86,7 @@ pub struct Dependencies {
     pub git: Arc<Git>,
     pub images: Images,
     pub users: Users,
+    pub teams: TeamUsers,
     /// The data directories of apps.
     pub store: Store,
     pub ingress: Arc<dyn LocalIngress>,
@@ -118,6 +120,7 @@ impl Runner {
             git,
             images,
             users,
+            teams,
             store,
             ingress,
             files,
@@ -139,6 +142,7 @@ impl Runner {
             link: link.clone(),
             names: names.clone(),
             users,
+            teams,
         });
         let sources = Arc::new(Sources {
             link: link.clone(),
@@ -204,7 +208,7 @@ impl Runner {
             link: link.clone(),
             drivers: drivers.clone(),
             programs: programs.clone(),
-            environment,
+            environment: environment.clone(),
             offline,
             kept: Default::default(),
         });
@@ -269,7 +273,7 @@ impl Runner {
                 settings: settings.clone(),
                 usage: Live::default(),
                 ingress,
-                names,
+                environment,
                 frozen,
             },
             cleanup: Cleanup {
@@ -336,7 +340,7 @@ impl Runner {
 
     /// The loopback address to which private names resolve on this node.
     pub fn private_address(&self) -> Ipv4Addr {
-        self.monitor.names.address
+        self.monitor.environment.names.address
     }
 }
 

@@ -4,7 +4,7 @@ use crate::failure::Failure;
 use crate::{AssignedRelease, Link, Report};
 use onward_node::Files;
 use onward_runner_builds::{BuildError, Images};
-use onward_runner_git::Git;
+use onward_runner_git::{Git, is_local};
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::{self, Name, Source, SourceId, Spec};
 use onward_statemachine::files::Digest;
@@ -19,6 +19,7 @@ pub(crate) struct Code<'a> {
     pub(crate) of: &'a Name,
     pub(crate) source: &'a Source,
     pub(crate) reference: &'a str,
+    pub(crate) login_secret: Option<&'a str>,
     /// Whether its build ignores all caches.
     pub(crate) no_cache: bool,
     /// Another node that has the build.
@@ -33,6 +34,7 @@ impl<'a> Code<'a> {
             of,
             source: spec.origin(),
             reference,
+            login_secret: spec.login_secret.as_deref(),
             no_cache: false,
             built_on: &[],
         }
@@ -54,6 +56,20 @@ pub(crate) struct Sources {
 }
 
 impl Sources {
+    /// Git with the app's login.
+    pub(crate) fn git(&self, code: Code<'_>, url: &str) -> Result<Arc<Git>, Failure> {
+        // Local repositories are read as the user of the team `default`, who can also read that team's data.
+        if let Some(team) = self.link.assignment().team(code.app)
+            && is_local(url)
+        {
+            return Err(Failure::permanent(format!(
+                "team `{}` cannot deploy from a path on the node; push the repository to the cluster, or use an https:// or SSH URL",
+                team.name
+            )));
+        }
+        Ok(self.git.logged_in(url, code.login_secret))
+    }
+
     /// The commit or digest that the reference means now.
     pub(crate) async fn resolve(&self, code: Code<'_>) -> Result<SourceId, Failure> {
         match code.source {
@@ -62,7 +78,7 @@ impl Sources {
                 let (digest, _) = self.find_archive(&[code.app], file, code.reference).await?;
                 Ok(apps::archive_id(digest))
             }
-            Source::Repository { url, .. } => Ok(self.git.resolve(url, code.reference).await?),
+            Source::Repository { url, .. } => Ok(self.git(code, url)?.resolve(url, code.reference).await?),
         }
     }
 
@@ -71,7 +87,9 @@ impl Sources {
         match code.source {
             Source::Image { .. } => Ok(()),
             Source::Archive { file, .. } => self.retain_archive(code, file, commit).await,
-            Source::Repository { url, .. } => Ok(self.git.fetch(url, commit, code.reference).await?),
+            Source::Repository { url, .. } => {
+                Ok(self.git(code, url)?.fetch(url, commit, code.reference).await?)
+            }
         }
     }
 

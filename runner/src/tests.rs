@@ -14,9 +14,11 @@ use onward_runner_drivers::process::ProcessDriver;
 use onward_runner_drivers::{InstanceId, Registry};
 use onward_runner_git::Git;
 use onward_runner_git::testing::Repository;
+use onward_runner_host::cgroups::Cgroups;
 use onward_runner_host::data::Store;
 use onward_runner_host::limits::AppLimits;
 use onward_runner_host::processes;
+use onward_runner_host::team_users::TeamUsers;
 use onward_runner_host::user::Users;
 use onward_statemachine::deployments::apps::{EnvValue, Name, ProcessName, Source, Spec};
 use onward_statemachine::deployments::instances::{
@@ -261,6 +263,7 @@ impl Fixture {
             git: Arc::new(Git::new(directory.join("git"))),
             images: Images::new(Engine::none(), cluster),
             users: Users::new(None, directory.clone(), || false),
+            teams: TeamUsers::new(1..=1, directory.clone(), Cgroups::new(cluster)),
             store,
             ingress: host.clone(),
             files: host.clone(),

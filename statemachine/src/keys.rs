@@ -215,6 +215,8 @@ pub const TEAM_DEFAULTS: u8 = 0x7a;
 pub const OWNERS: u8 = 0x7b;
 /// When an owner last changed, one row.
 pub const OWNERS_CHANGED: u8 = 0x7c;
+/// How many teams were ever created, one row.
+pub const TEAMS_CREATED: u8 = 0x7d;
 
 /// Files by name.
 pub const FILES: u8 = 0x60;

@@ -1,7 +1,7 @@
 //! Single sign-on through npm's `oidc-provider`.
 
 use super::browser::{Browser, ENTER, npm_package};
-use crate::support::command::{run, said};
+use crate::support::command::{run, said, words};
 use crate::support::secure::Secure;
 use crate::support::{ONWARD, Process, eventually, free_ports, http_client};
 use serde_json::{Value, json};
@@ -29,6 +29,18 @@ const provider = new Provider(`http://${address}`, {
   }),
 });
 provider.listen(Number(address.split(":")[1]), "127.0.0.1");
+"#;
+/// An app that shows what it learns about its visitor.
+const APP: &str = r#"
+require("node:http").createServer(({ url, headers }, response) => {
+  response.end(`${url} for ${headers["x-onward-user"]} in ${headers["x-onward-groups"]}\n${headers["x-onward-token"]}`);
+}).listen(process.env.PORT, process.env.HOST);
+"#;
+/// Verifies a token as an app would, with the `jose` library that the provider depends on. Prints the subject.
+const VERIFY: &str = r#"
+const [directory, keys, token, issuer, audience] = process.argv.slice(1);
+const { createLocalJWKSet, jwtVerify } = await import(`${directory}/../jose/dist/webapi/index.js`);
+console.log((await jwtVerify(token, createLocalJWKSet(JSON.parse(keys)), { issuer, audience })).payload.sub);
 "#;
 const BUTTON: &str = "Sign in with single sign-on";
 
@@ -284,4 +296,76 @@ fn the_cli_and_git_sign_in_with_a_code() {
 
     onward(&["logout"], "");
     assert!(!site.cluster.ok(&["token", "list"], "").contains("ann@"));
+}
+
+#[test]
+fn a_visitor_signs_in_to_an_app() {
+    let site = Site::start(2);
+    let ok = |line: &str| site.cluster.ok(&words(line), "");
+    let source = site.cluster.dir.path().join("wiki");
+    std::fs::create_dir(&source).expect("writable");
+    std::fs::write(source.join("app.js"), APP).expect("writable");
+    site.cluster.ok(
+        &["app", "set", "wiki", "--archive", "wiki", "--run", "node app.js"],
+        "",
+    );
+    ok("app set wiki --auth hard --public /health");
+    ok(&format!("deploy wiki --from {}", source.display()));
+    let host = "wiki.apps.onward.internal";
+    let app = |node, path: &str| format!("https://{host}:{}{path}", site.cluster.port(node, "ingress_tls"));
+
+    let browser = Browser::start();
+    browser.open(&app(0, "/health"));
+    browser.shows("/health for undefined");
+    browser.open(&format!(
+        "http://{host}:{}/page?a=1&b=%23",
+        site.cluster.port(0, "ingress")
+    ));
+    pass_provider(&browser, "/page?a=1&b=%23 for ann@north.example in choir,devs");
+    assert!(!ok("token list").contains("ann@"));
+    let token = browser.text().lines().last().expect("a token").to_owned();
+    browser.open(&app(0, "/.onward/jwks.json"));
+    let keys = browser.run("return document.querySelector('pre').textContent", &[]);
+    let mut verify = Command::new("node");
+    verify.args([
+        "--input-type=module",
+        "--eval",
+        VERIFY,
+        &npm_package("oidc-provider"),
+    ]);
+    verify.args([
+        keys.as_str().expect("text"),
+        &token,
+        site.url(0),
+        &format!("https://{host}"),
+    ]);
+    assert_eq!(said(&run(&mut verify, "")).trim(), "ann");
+
+    // The session works on the other node, and new rules apply to it.
+    let opens = |node, text: &str| {
+        eventually(text, || {
+            browser.open(&app(node, "/"));
+            browser.text().contains(text)
+        });
+    };
+    opens(1, &token);
+    ok("app set wiki --allow group:admins");
+    opens(1, "ann@north.example is not allowed to open this page");
+    browser.open(&app(1, "/.onward/sign-out"));
+    browser.open(&app(1, "/health"));
+    ok("app set wiki --auth soft");
+    opens(1, "/ for undefined");
+
+    // A person without a role needs the app's permission. Too many groups do not overflow the cookie.
+    let many = Vec::from_iter((0..300).map(|number| format!("department-of-studies-{number}")));
+    site.set_groups(&Vec::from_iter(many.iter().map(String::as_str)));
+    browser.open(&app(1, "/.onward/sign-in?next=/later"));
+    pass_provider(&browser, "ann@north.example is not allowed to open wiki");
+    assert_eq!(browser.barriers(), Vec::<String>::new());
+    ok("app set wiki --allow group:department-of-studies-299");
+    browser.press("Try again");
+    pass_provider(
+        &browser,
+        "/later for ann@north.example in department-of-studies-299\n",
+    );
 }

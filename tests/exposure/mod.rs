@@ -2,6 +2,7 @@
 //! routes, roles, sockets or files it has, and fails for any without a row here.
 
 mod files;
+mod isolation;
 mod routes;
 mod sockets;
 mod teams;

@@ -1,10 +1,11 @@
 //! Everything that an agent knows about its site, and the updates that keep it current.
 
 use crate::tls::Fingerprint;
+use onward_access::visitors::Issuer;
 use onward_runner::{AssignedApp, Assignment, CatalogEntry};
 use onward_servers_ingress::routes::Exposure;
 use onward_statemachine::deployments::agents::Roles;
-use onward_statemachine::deployments::apps::{Name, Route, RouteOptions};
+use onward_statemachine::deployments::apps::{Auth, Name, Route, RouteOptions};
 use onward_statemachine::deployments::instances::{Active, Routing, Target};
 use onward_statemachine::deployments::nodes::Offer;
 use onward_statemachine::{NodeId, Revision};
@@ -42,6 +43,8 @@ pub struct Site {
     pub requires_access: bool,
     /// The last change to HTTPS certificates.
     pub certificates: Revision,
+    /// `None` if the site has no single sign-on.
+    pub visitors: Option<Issuer>,
 }
 
 /// One app's part of a [`Routing`], with its ports.
@@ -51,6 +54,7 @@ pub struct AppRoutes {
     pub exposure: Exposure,
     routes: BTreeMap<Route, Target>,
     options: BTreeMap<Route, RouteOptions>,
+    auth: BTreeMap<Route, Auth>,
     is_replaced: bool,
     is_unavailable: bool,
 }
@@ -72,6 +76,9 @@ impl AppRoutes {
         }
         for (app, options) in routing.options {
             all.entry(app).or_default().options = options;
+        }
+        for (app, rules) in routing.auth {
+            all.entry(app).or_default().auth = rules;
         }
         for app in routing.replaced {
             all.entry(app).or_default().is_replaced = true;
@@ -116,6 +123,9 @@ impl State {
             }
             if !app.options.is_empty() {
                 routing.options.insert(name.clone(), app.options.clone());
+            }
+            if !app.auth.is_empty() {
+                routing.auth.insert(name.clone(), app.auth.clone());
             }
             if app.is_replaced {
                 routing.replaced.insert(name.clone());

@@ -53,6 +53,7 @@ declare! {
     SSO_GET = GET "/v1/sso";
     SSO_START = POST "/v1/sso/start";
     SSO_FINISH = POST "/v1/sso/finish";
+    SSO_VISIT = POST "/v1/sso/visit";
     SSO_POLL = POST "/v1/sso/poll";
     SSO_SIGN_OUT = DELETE "/v1/sso/session";
 

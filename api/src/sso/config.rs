@@ -1,5 +1,7 @@
 //! The `sso.*` settings.
 
+use onward_access::visitors::site_url;
+use onward_statemachine::deployments::apps::is_attribute;
 use onward_statemachine::{check_label, settings, teams};
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
@@ -64,14 +66,7 @@ pub(super) fn secure_url(text: &str) -> Result<Url, &'static str> {
 }
 
 fn check_role_key(key: &str) -> Result<(), String> {
-    let is_valid = match key.split_once(':') {
-        Some(("group", group)) => !group.is_empty(),
-        Some((kind @ ("email" | "domain"), name)) => {
-            !name.is_empty() && name.contains('@') == (kind == "email") && name == name.to_ascii_lowercase()
-        }
-        _ => false,
-    };
-    if is_valid {
+    if is_attribute(key) {
         return Ok(());
     }
     Err(format!(
@@ -136,8 +131,7 @@ impl SsoConfig {
 
     /// The redirect URI.
     pub(super) fn console_url(&self) -> String {
-        let url = self.url.as_deref().unwrap_or_default().trim_end_matches('/');
-        format!("{}/ui/", url.strip_suffix("/ui").unwrap_or(url))
+        format!("{}/ui/", site_url(self.url.as_deref().unwrap_or_default()))
     }
 }
 

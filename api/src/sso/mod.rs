@@ -11,10 +11,17 @@ mod id_token;
 mod oidc;
 mod provider;
 mod routes;
+mod visit;
 
 pub use config::SsoConfig;
 
 pub(crate) use routes::routes;
+
+use self::http::quoted;
+use onward_access::visitors;
+
+/// The most groups that a refusal lists.
+const GROUPS_SHOWN_MAX: usize = 20;
 
 /// A person as the provider describes them.
 #[derive(Debug, PartialEq, Eq)]
@@ -31,12 +38,27 @@ struct Person {
 impl Person {
     /// The keys of `sso.roles` that would apply to this person.
     fn attributes(&self) -> Vec<String> {
-        let mut attributes = Vec::from_iter(self.groups.iter().map(|group| format!("group:{group}")));
-        if let Some(email) = self.verified_email.as_deref().map(str::to_ascii_lowercase)
-            && let Some((_, domain)) = email.rsplit_once('@')
-        {
-            attributes.extend([format!("email:{email}"), format!("domain:{domain}")]);
+        visitors::attributes(self.verified_email.as_deref(), &self.groups)
+    }
+
+    /// What the provider has reported, for a person who is refused.
+    fn reported(&self, config: &SsoConfig) -> String {
+        let attributes = self.attributes();
+        if self.are_groups_omitted {
+            "The provider left out your groups because there are too many; use app roles with `sso.groups_claim=roles`".to_owned()
+        } else if attributes.is_empty() {
+            format!(
+                "The provider reported no verified email address and no `{}`; check `sso.scopes` and `sso.groups_claim`",
+                config.groups_claim
+            )
+        } else {
+            let shown = Vec::from_iter(attributes.iter().take(GROUPS_SHOWN_MAX).map(|it| quoted(it)));
+            let hint = if self.groups.is_empty() {
+                ", and no groups (see `sso.scopes` and `sso.groups_claim`)"
+            } else {
+                ""
+            };
+            format!("The provider reported: {}{hint}", shown.join(", "))
         }
-        attributes
     }
 }

@@ -5,6 +5,7 @@ use super::config::SsoConfig;
 use super::flow::Flow;
 use super::http::quoted;
 use super::provider::PROVIDERS;
+use super::visit::Destination;
 use crate::access::convert::hash;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
@@ -13,7 +14,9 @@ use crate::server::params::Nothing;
 use crate::server::problem::{Problem, SECRET_UNREADABLE, SSO_DISABLED, SSO_NO_ROLE, SSO_REJECTED};
 use crate::server::request::{Call, Json, Params};
 use crate::server::sessions::is_resumed;
-use crate::wire::sso::{Finish, Finished, Poll, Polled, Start, Started, Status, confirmation_code};
+use crate::wire::sso::{
+    Finish, Finished, Poll, Polled, Start, Started, Status, Visit, Visited, confirmation_code,
+};
 use http::HeaderMap;
 use onward_access::{Vault, VaultError, hash_digits, new_secret};
 use onward_statemachine::access::{self, Command, Hash, Identity};
@@ -22,8 +25,6 @@ use serde::Serialize;
 
 /// The most characters of a person's name in the name of a session.
 const NAME_CHARS_MAX: usize = 80;
-/// The most groups that a refusal lists.
-const GROUPS_SHOWN_MAX: usize = 20;
 
 endpoints! {
     tag "access";
@@ -39,6 +40,10 @@ endpoints! {
     /// Exchange the identity provider's response for a session
     SSO_FINISH => finish,
         Anybody, body<Finish>, answer<Finished>;
+
+    /// Exchange the identity provider's response for access to an app
+    SSO_VISIT => visit,
+        Anybody, body<Visit>, answer<Visited>;
 
     /// Check whether a person has approved a client's sign-in
     SSO_POLL => poll,
@@ -110,40 +115,37 @@ fn client_secret(app: &App, vault: &Vault, name: &str) -> Result<String, Problem
     Ok(String::from_utf8_lossy(&secret).trim().to_owned())
 }
 
-async fn finish(app: App, Json(finish): Json<Finish>) -> Answer {
-    let (config, vault) = enabled(&app)?;
+/// Asks the provider who has signed in.
+async fn confirm(app: &App, response: &Finish) -> Result<(Person, Flow), Problem> {
+    let (config, vault) = enabled(app)?;
     let now = app.dependencies.proposer.now();
-    let flow = Flow::resume(&vault, now, &finish.flow)
-        .filter(|flow| flow.state() == finish.state)
+    let flow = Flow::resume(&vault, now, &response.flow)
+        .filter(|flow| flow.state() == response.state)
         .ok_or_else(|| {
             SSO_REJECTED.because(
                 "the sign-in took more than ten minutes or was started in another browser tab; sign in again",
             )
         })?;
-    let finished = redeem(app, config, &vault, flow, &finish.code).await;
-    answer(
-        finished.inspect_err(|problem| tracing::info!(reason = problem.0.detail, "single sign-on failed"))?,
-    )
+    let redeem = async {
+        let secret_name = config.credentials_secret.as_deref();
+        let client_secret = secret_name
+            .map(|name| client_secret(app, &vault, name))
+            .transpose()?;
+        let (provider, _permit) = PROVIDERS.get(config).await?;
+        provider
+            .redeem(&flow, &response.code, client_secret.as_deref(), now)
+            .await
+    };
+    Ok((redeem.await.inspect_err(log_failure)?, flow))
 }
 
-/// Asks the provider who has signed in, and creates their session.
-async fn redeem(
-    app: App,
-    config: SsoConfig,
-    vault: &Vault,
-    flow: Flow,
-    code: &str,
-) -> Result<Finished, Problem> {
-    let now = app.dependencies.proposer.now();
-    let secret_name = config.credentials_secret.as_deref();
-    let client_secret = secret_name
-        .map(|name| client_secret(&app, vault, name))
-        .transpose()?;
-    let (provider, _permit) = PROVIDERS.get(config).await?;
-    let person = provider
-        .redeem(&flow, code, client_secret.as_deref(), now)
-        .await?;
+fn log_failure(problem: &Problem) {
+    tracing::info!(reason = problem.0.detail, "single sign-on failed");
+}
 
+async fn finish(app: App, Json(response): Json<Finish>) -> Answer {
+    let (config, _) = enabled(&app)?;
+    let (person, flow) = confirm(&app, &response).await?;
     let (digits, secret) = match flow.client_hash {
         Some(digits) => (digits, None),
         None => {
@@ -151,8 +153,22 @@ async fn redeem(
             (hash_digits(&secret), Some(secret))
         }
     };
-    let name = sign_in(app, &provider.config, &person, hash("hash", &digits)?).await?;
-    Ok(Finished { name, secret })
+    let name = sign_in(app, &config, &person, hash("hash", &digits)?).await;
+    answer(Finished {
+        name: name.inspect_err(log_failure)?,
+        secret,
+    })
+}
+
+async fn visit(app: App, Json(visit): Json<Visit>) -> Answer {
+    let (config, vault) = enabled(&app)?;
+    hash("browser", &visit.browser)?;
+    // Only a person whom the provider knows may learn which hosts use sign-in.
+    let (person, _) = confirm(&app, &visit.response).await?;
+    let url = Destination::find(&app, &visit.app)?.callback(&app, (&config, &vault), person, visit.browser);
+    answer(Visited {
+        url: url.inspect_err(log_failure)?,
+    })
 }
 
 /// A name that no ordinary token can have, and that is safe in an actor and in a URL.
@@ -210,23 +226,7 @@ async fn sign_in(app: App, config: &SsoConfig, person: &Person, hash: Hash) -> R
 }
 
 fn no_role(config: &SsoConfig, person: &Person) -> Problem {
-    let attributes = person.attributes();
-    let reported = if person.are_groups_omitted {
-        "The provider left out your groups because there are too many; use app roles with `sso.groups_claim=roles`".to_owned()
-    } else if attributes.is_empty() {
-        format!(
-            "The provider reported no verified email address and no `{}`; check `sso.scopes` and `sso.groups_claim`",
-            config.groups_claim
-        )
-    } else {
-        let shown = Vec::from_iter(attributes.iter().take(GROUPS_SHOWN_MAX).map(|it| quoted(it)));
-        let hint = if person.groups.is_empty() {
-            ", and no groups (see `sso.scopes` and `sso.groups_claim`)"
-        } else {
-            ""
-        };
-        format!("The provider reported: {}{hint}", shown.join(", "))
-    };
+    let reported = person.reported(config);
     SSO_NO_ROLE.because(format!(
         "{} has no role in this cluster; an administrator can add one to `sso.roles`. {reported}",
         quoted(&person.name)

@@ -13,6 +13,7 @@ impl ConvertFrom<teams::Quota> for Quota {
             memory_mib: quota.memory_mib,
             cpu_milli: quota.cpu_milli,
             storage_mib: quota.storage_mib,
+            processes: quota.processes,
             domains: quota.domains,
             containers_only: quota.containers_only,
         }
@@ -28,6 +29,7 @@ impl ConvertFrom<Quota> for teams::Quota {
             memory_mib: quota.memory_mib,
             cpu_milli: quota.cpu_milli,
             storage_mib: quota.storage_mib,
+            processes: quota.processes,
             domains: quota
                 .domains
                 .map(|domains| domains.into_iter().map(normalized).collect()),

@@ -24,8 +24,8 @@ const REJOIN_P99_RATIO: f64 = 3.0;
 const CLIFF: f64 = 0.5;
 /// The same for keys, which make no write any larger.
 const KEYS_CLIFF: f64 = 0.8;
-/// The part of the rate that has to remain with access.
-const WITH_ACCESS: f64 = 0.9;
+/// The most server CPU that authentication may add to a request over TLS.
+const AUTHENTICATION_PERCENT: f64 = 10.0;
 /// A commit is two entries of the log; it may take as long as so many puts.
 const COMMIT_PUTS: f64 = 2.5;
 
@@ -74,13 +74,18 @@ pub(super) fn of(report: &Report) -> Vec<Bar> {
     for part in report.load.iter().chain(&report.shared) {
         bars.extend(load(&part.found, &part.run.etcd_name()));
     }
-    let pairs = report.access.iter().flat_map(|part| part.found.as_chunks().0);
-    bars.extend(pairs.map(|[without, with]| {
-        let what = format!(
-            "{} on a secured cluster: at least {WITH_ACCESS}x the rate of an open cluster",
-            with.work.unit()
-        );
-        Bar::of_rates(what, &with.load, &without.load, WITH_ACCESS)
+    let triples = report.access.iter().flat_map(|part| part.found.as_chunks().0);
+    bars.extend(triples.map(|[_, tls, secured]| {
+        let (without, with) = (tls.load.cpu_us, secured.load.cpu_us);
+        let percent = 100.0 * (with / without - 1.0);
+        Bar::new(
+            format!(
+                "{} with a token: at most {AUTHENTICATION_PERCENT} % more server CPU than with TLS only",
+                secured.work.unit()
+            ),
+            format!("{with:.1} vs. {without:.1} µs ({percent:+.0} %)"),
+            percent <= AUTHENTICATION_PERCENT,
+        )
     }));
     bars.extend(report.objects.iter().flat_map(|part| &part.found).map(commits));
     if let Some(part) = &report.keys {

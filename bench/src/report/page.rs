@@ -117,22 +117,23 @@ impl Page {
         self.head("Access control overhead (TLS and a token)", &part.run);
         let columns = [
             "64 clients",
-            ">Open cluster (requests/s)",
-            ">Secured cluster (requests/s)",
+            "Cluster",
+            ">Requests/s",
             ">Ratio",
-            ">Open p99 (ms)",
-            ">Secured p99 (ms)",
+            ">p99 (ms)",
+            ">Server CPU per request (µs)",
         ];
-        let rows = part.found.chunks(2).filter_map(|pair| {
-            let [without, with] = pair else { return None };
-            Some(vec![
-                with.work.unit().to_owned(),
-                without.load.rate().to_string(),
-                with.load.rate().to_string(),
-                format!("{:.2}x", with.load.times(&without.load)),
-                format!("{:.2}", without.load.p99_ms),
-                format!("{:.2}", with.load.p99_ms),
-            ])
+        let rows = part.found.chunks(3).flat_map(|cells| {
+            cells.iter().map(|cell| {
+                vec![
+                    cell.work.unit().to_owned(),
+                    cell.kind.name().to_owned(),
+                    cell.load.rate().to_string(),
+                    format!("{:.2}x", cell.load.times(&cells[0].load)),
+                    format!("{:.2}", cell.load.p99_ms),
+                    format!("{:.1}", cell.load.cpu_us),
+                ]
+            })
         });
         self.table(&columns, rows);
     }

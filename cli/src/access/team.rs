@@ -87,6 +87,9 @@ pub struct Limits {
     /// The maximum size of all files, repositories and backups, in MiB
     #[arg(long, value_name = "MIB")]
     storage: Option<u64>,
+    /// The maximum number of processes and threads outside containers, on each machine
+    #[arg(long, value_name = "COUNT")]
+    processes: Option<u64>,
     /// The domains that routes may use, separated by commas; '' allows only the built-in addresses of apps
     #[arg(long, value_name = "DOMAINS", value_delimiter = ',')]
     domains: Option<Vec<String>>,
@@ -105,6 +108,7 @@ enum Limit {
     Memory,
     Cpus,
     Storage,
+    Processes,
     Domains,
     ContainersOnly,
 }
@@ -147,6 +151,7 @@ impl Limits {
                 Limit::Memory => quota.memory_mib = None,
                 Limit::Cpus => quota.cpu_milli = None,
                 Limit::Storage => quota.storage_mib = None,
+                Limit::Processes => quota.processes = None,
                 Limit::Domains => quota.domains = None,
                 Limit::ContainersOnly => quota.containers_only = None,
             }
@@ -159,6 +164,7 @@ impl Limits {
         quota.memory_mib = self.memory.or(quota.memory_mib);
         quota.cpu_milli = self.cpus.or(quota.cpu_milli);
         quota.storage_mib = self.storage.or(quota.storage_mib);
+        quota.processes = self.processes.or(quota.processes);
         quota.domains = domains.or(quota.domains);
         quota.containers_only = self.containers_only.or(quota.containers_only);
         quota
@@ -258,7 +264,11 @@ fn with_restrictions(details: Details, quota: &Quota) -> Details {
     } else {
         "no"
     };
+    let processes = quota
+        .processes
+        .map_or("unlimited".to_owned(), |count| format!("{count} per machine"));
     details
+        .field("processes", processes)
         .field("domains", domains)
         .field("containers only", containers_only)
 }

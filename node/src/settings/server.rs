@@ -103,6 +103,9 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     /// User that builds and apps run as. To use an account other than its own, the server must be allowed to switch
     /// users, for example by running as root or from the packaged systemd unit.
     "apps.user": Text, or "the server's user; in a secured cluster, `onward-apps` if it exists, otherwise `nobody`";
+    /// Unused user and group IDs for the [users of teams](../guides/teams.md#isolation-outside-containers), as
+    /// `FIRST-LAST`. Each team that was ever created needs one ID.
+    "apps.team_uids": Text = "70000-99999";
     /// How this server runs apps: `process` (plain processes only), `docker` (containers only) or `auto` (both, if a
     /// container runtime is available). Run `onward node drain` before you change this setting.
     "apps.driver": Text = "auto";

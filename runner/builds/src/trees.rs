@@ -288,6 +288,10 @@ impl Builds {
                 return Err(BuildError::Command { how });
             }
             ran?;
+            // The command may have opened the tree to other users.
+            user.hand_over(work)
+                .await
+                .map_err(BuildError::io("cannot restrict access to the build"))?;
         }
         Ok(())
     }

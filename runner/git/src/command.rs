@@ -122,6 +122,15 @@ impl GitCli {
         }
     }
 
+    pub(super) fn without_credentials(&self) -> Self {
+        GitCli {
+            home: self.home.clone(),
+            credentials: Live::default(),
+            ssh: Live::default(),
+            environment: self.environment.clone(),
+        }
+    }
+
     /// Makes the folder, the configuration and the file of known hosts.
     pub async fn prepare(&self) -> Result<(), GitError> {
         ensure_file(&self.home, ".gitconfig", CONFIGURATION, 0o600).await?;

@@ -26,6 +26,7 @@ mod submodules;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod upstream;
 
 pub use command::{GitCli, ensure_file};
 pub use credentials::{Login, LoginIssuer, Logins, check as check_credentials};
@@ -35,6 +36,8 @@ pub use locks::Locks;
 pub use mirror::{MIRRORS, MirrorContents, mirror_error};
 pub use size::TreeSize;
 pub use ssh::Ssh;
+pub use submodules::is_local;
+pub use upstream::Upstream;
 
 use onward_runner_host::user::Users;
 use onward_statemachine::deployments::apps::{SourceId, pushed_to};
@@ -44,6 +47,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use upstream::cache_key;
 
 /// The directory of the caches, within the node's directory for apps.
 pub const DIRECTORY: &str = "git";
@@ -70,7 +74,9 @@ pub struct Git {
     users: Option<Users>,
     hosted: Option<Arc<dyn HostedRepositories>>,
     /// Held by the task that works on a cache.
-    locks: Locks,
+    locks: Arc<Locks>,
+    /// Set by [`Git::logged_in`].
+    login_secret: Option<String>,
 }
 
 /// A tree to be written out: a commit of a repository, and where in the app's tree it belongs.
@@ -90,7 +96,8 @@ impl Git {
             folder,
             users: None,
             hosted: None,
-            locks: Locks::default(),
+            locks: Arc::default(),
+            login_secret: None,
         }
     }
 
@@ -134,11 +141,14 @@ impl Git {
     }
 
     /// Removes the caches of all other repositories, and the mirrors of deleted hosted repositories.
-    pub async fn keep_only(&self, repositories: &BTreeSet<String>) {
+    pub async fn keep_only(&self, repositories: &BTreeSet<Upstream>) {
         if let Some(hosted) = &self.hosted {
             hosted.prune().await;
         }
-        let kept: BTreeSet<String> = repositories.iter().map(|repository| name(repository)).collect();
+        let kept: BTreeSet<String> = repositories
+            .iter()
+            .map(|it| name(&cache_key(&it.url, it.login_secret.as_deref())))
+            .collect();
         let mut entries = match tokio::fs::read_dir(&self.folder).await {
             Ok(entries) => entries,
             Err(_) => return,
@@ -165,14 +175,14 @@ impl Git {
 
     /// Brings a commit into the cache. `reference` is where it was found, for servers that hand out nothing else.
     pub async fn fetch(&self, repository: &str, commit: &SourceId, reference: &str) -> Result<(), GitError> {
-        let _alone = self.alone(&name(repository)).await;
+        let _alone = self.alone(&name(&self.cache_key(repository))).await;
         self.fetch_into(&self.cache(repository, commit), repository, commit, reference)
             .await
     }
 
     /// Writes the tree of a fetched commit into `folder`, which must be empty, with its submodules and Git LFS files.
     pub async fn export(&self, repository: &str, commit: &SourceId, folder: &Path) -> Result<(), GitError> {
-        let _alone = self.alone(&name(repository)).await;
+        let _alone = self.alone(&name(&self.cache_key(repository))).await;
         let index = folder.with_extension("index");
         let result = self.export_all(repository, commit, folder, &index).await;
         let _ = tokio::fs::remove_file(&index).await;
@@ -400,7 +410,11 @@ impl Git {
     }
 
     fn cache(&self, repository: &str, commit: &SourceId) -> PathBuf {
-        self.folder.join(cache_name(repository, commit))
+        self.folder.join(cache_name(&self.cache_key(repository), commit))
+    }
+
+    fn cache_key(&self, repository: &str) -> String {
+        cache_key(repository, self.login_secret.as_deref())
     }
 
     async fn has(&self, cache: &Path, commit: &SourceId) -> bool {

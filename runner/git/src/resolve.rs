@@ -96,7 +96,7 @@ impl Git {
     /// The ids of the commits that this node has of a repository.
     async fn fetched(&self, repository: &str) -> Vec<String> {
         let mut ids = Vec::new();
-        for cache in cache_names(repository).map(|name| self.folder.join(name)) {
+        for cache in cache_names(&self.cache_key(repository)).map(|name| self.folder.join(name)) {
             if !cache.join("HEAD").exists() {
                 continue;
             }

@@ -58,7 +58,8 @@ impl Ssh {
         let Some(name) = self.secret_for(repository) else {
             return Ok(None);
         };
-        let failed = |why: &str| GitError::Credentials(format!("git.ssh_keys: secret `{name}`: {why}"));
+        let failed =
+            |why: &str| GitError::Credentials(format!("cannot read the SSH key in secret `{name}`: {why}"));
         let Some(secrets) = &self.secrets else {
             return Err(failed("this server has no sealing key to decrypt secrets"));
         };
@@ -120,6 +121,11 @@ fn place(repository: &str) -> Option<String> {
         None => repository.replacen(':', "/", 1),
     };
     Some(tidy(&address))
+}
+
+/// The host and port of an SSH URL; `None` for other URLs.
+pub(super) fn host(repository: &str) -> Option<String> {
+    Some(place(repository)?.split('/').next()?.to_owned())
 }
 
 fn tidy(place: &str) -> String {

@@ -91,7 +91,7 @@ fn shown(url: &str) -> &str {
 }
 
 /// Whether a repository lies on this machine.
-pub(super) fn is_local(repository: &str) -> bool {
+pub fn is_local(repository: &str) -> bool {
     repository.starts_with('/') || repository.starts_with("file://")
 }
 

@@ -3,6 +3,7 @@
 //! They lie in one folder, beside an id that stays with the machine when it joins the cluster anew as another member.
 
 use crate::files::write_durably;
+use crate::permissions::close_to_others;
 use crate::user::User;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
@@ -61,6 +62,7 @@ impl Store {
     /// As [`Store::make`], for an app that reaches the folder by its path.
     pub fn make_reachable(&self, app: &Name, user: &User) -> io::Result<PathBuf> {
         let folder = self.make(app, user)?;
+        close_to_others(&folder)?;
         user.let_pass(&self.folder)?;
         Ok(folder)
     }

@@ -6,9 +6,10 @@
 //! five seconds to copy and one to link.
 
 use crate::limits::check_depth;
+use crate::user::User;
 use nix::fcntl::OFlag;
 use std::fs::{self, File, FileTimes, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, Seek, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,23 @@ pub fn write_durably(path: &Path, bytes: &[u8]) -> io::Result<()> {
         Some(folder) => File::open(folder)?.sync_all(),
         None => Ok(()),
     }
+}
+
+/// Writes a file that only the node and `reader` can read. The inode stays the same, because processes may have it mounted.
+pub fn write_in_place(path: &Path, text: &str, reader: &User) -> io::Result<()> {
+    let mut file = File::options()
+        .create(true)
+        .read(true)
+        .write(true)
+        .truncate(false)
+        .open(path)?;
+    reader.let_read(&file)?;
+    if io::read_to_string(&file).is_ok_and(|written| written == text) {
+        return Ok(());
+    }
+    file.rewind()?;
+    file.write_all(text.as_bytes())?;
+    file.set_len(text.len() as u64)
 }
 
 /// Makes `to` a copy of the tree `from`, whole or not at all.

@@ -4,6 +4,7 @@
 //! replicated state.
 
 pub mod archive;
+pub mod cgroups;
 pub mod data;
 pub mod diagnosis;
 pub mod environment;
@@ -18,5 +19,6 @@ pub mod pipe;
 pub mod processes;
 pub mod snapshot;
 pub mod sockets;
+pub mod team_users;
 pub mod usage;
 pub mod user;

@@ -14,7 +14,7 @@ use std::fs::{self};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::Once;
+use std::sync::{Mutex, Once, PoisonError};
 
 /// The subfolders of the deployments folder that the user of apps can reach.
 const OPEN: [&str; 5] = ["builds", "instances", CACHES, READERS_HOME, RUNTIMES];
@@ -46,6 +46,7 @@ pub fn close(node: &Path, folder: &Path, data: &Path) -> io::Result<()> {
     if folder.exists() {
         only(folder, &users)?;
         shut_but(folder, if users.is_empty() { &[] } else { &OPEN })?;
+        close_trees(folder);
     }
     match fs::metadata(data) {
         Ok(found) if found.uid() == Uid::effective().as_raw() => only(data, &users),
@@ -55,6 +56,27 @@ pub fn close(node: &Path, folder: &Path, data: &Path) -> io::Result<()> {
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(error),
+    }
+}
+
+/// Closes a directory to all users but its owner. The users of all teams can reach the directories of builds and instances.
+pub(crate) fn close_to_others(folder: &Path) -> io::Result<()> {
+    change_mode(folder, |mode| mode & !OF_OTHERS)
+}
+
+/// Closes the builds, and their copies, that a release without teams has left open.
+fn close_trees(folder: &Path) {
+    let instances = folder.join("instances");
+    let copies = instances_in(&instances)
+        .into_iter()
+        .map(|id| id.home(&instances).join("app"));
+    let builds = fs::read_dir(folder.join("builds"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    for tree in builds.map(|entry| entry.path()).chain(copies) {
+        // Static sites and containers have no copy.
+        let _ = close_to_others(&tree);
     }
 }
 
@@ -73,6 +95,8 @@ pub(crate) fn open(folder: &Path, user: Uid) -> io::Result<()> {
 
 /// Lets a user traverse a folder, in addition to those who already may.
 pub(crate) fn let_pass(folder: &Path, user: Uid) -> io::Result<()> {
+    static UPDATING: Mutex<()> = Mutex::new(());
+    let _alone = UPDATING.lock().unwrap_or_else(PoisonError::into_inner);
     let mut users = listed(folder)?;
     users.insert(user.as_raw());
     only(folder, &users)

@@ -4,6 +4,7 @@
 //! The server hands over the trees that they work in, and reads there what they may change meanwhile: so it follows no links.
 
 use crate::limits::check_depth;
+use crate::permissions::close_to_others;
 use crate::{environment, permissions};
 use nix::dir::Dir;
 use nix::errno::Errno;
@@ -16,7 +17,7 @@ use std::ffi::CString;
 use std::fmt;
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -26,8 +27,14 @@ use std::sync::Arc;
 const DEFAULTS: [&str; 2] = ["onward-apps", "nobody"];
 /// The capability to listen on ports below 1024, which apps keep where the server has it.
 const NET_BIND_SERVICE: u64 = 1 << 10;
-/// Puts the file `$0` in the place of the machine's names, and runs a program.
-const MOUNT: &str = r#"PATH=/usr/bin:/bin mount -n --bind "$0" /etc/hosts && exec "$@""#;
+/// Mounts each file over the path that follows it, and runs the command after `--`.
+const MOUNT: &str = r#"while [ "$1" != -- ]; do PATH=/usr/bin:/bin mount -n --bind "$1" "$2" || exit; shift 2; done; shift; exec "$@""#;
+/// Joins the control group of each `cgroup.procs` file, and runs the command after `--`.
+const JOIN: &str = r#"while [ "$1" != -- ]; do echo 0 >"$1" || exit; shift; done; shift; exec "$@""#;
+pub const HOSTS: &str = "/etc/hosts";
+
+/// A file, and the path at which a program sees it.
+pub(crate) type Mount = (PathBuf, &'static str);
 
 /// Why builds and apps cannot run.
 #[derive(Debug, thiserror::Error)]
@@ -42,6 +49,14 @@ pub enum UserError {
     NotSwitched { user: String, reason: String },
     #[error("the app user `{user}` cannot access {}; run `chmod o+x` on its parent directories", .folder.display())]
     Shut { user: String, folder: PathBuf },
+    #[error(
+        "cannot run the apps of team `{team}`: its user ID {uid} belongs to `{name}`; set `apps.team_uids` to an unused range"
+    )]
+    IdTaken { team: String, uid: u32, name: String },
+    #[error(
+        "cannot run the apps of team `{team}`: `apps.team_uids` is too small; it needs at least {needed} user IDs"
+    )]
+    RangeExhausted { team: String, needed: u64 },
     #[error("cannot look up the app user: {0}")]
     Io(#[from] io::Error),
 }
@@ -52,8 +67,12 @@ pub struct User {
     name: String,
     uid: Uid,
     gid: Gid,
-    /// The file that its programs see as `/etc/hosts`.
-    hosts: Option<PathBuf>,
+    /// Whether the machine's user database determines its groups.
+    has_account: bool,
+    /// The files that its programs see in place of the machine's.
+    mounts: Vec<Mount>,
+    /// The `cgroup.procs` files of its control groups.
+    cgroups: Vec<PathBuf>,
 }
 
 impl User {
@@ -65,7 +84,9 @@ impl User {
             name: entry.map_or_else(|| uid.to_string(), |entry| entry.name),
             uid,
             gid: Gid::effective(),
-            hosts: None,
+            mounts: Vec::new(),
+            cgroups: Vec::new(),
+            has_account: true,
         }
     }
 
@@ -75,7 +96,9 @@ impl User {
             name: name.to_owned(),
             uid: Uid::from_raw(uid),
             gid: Gid::from_raw(gid),
-            hosts: None,
+            mounts: Vec::new(),
+            cgroups: Vec::new(),
+            has_account: false,
         }
     }
 
@@ -87,7 +110,9 @@ impl User {
                 name: entry.name,
                 uid: entry.uid,
                 gid: entry.gid,
-                hosts: None,
+                mounts: Vec::new(),
+                cgroups: Vec::new(),
+                has_account: true,
             }))
         };
         match set {
@@ -108,10 +133,15 @@ impl User {
     pub fn ready(set: Option<&str>, apart: bool, folder: &Path) -> Result<User, UserError> {
         let user = User::choose(set, apart)?;
         if !user.is_own() {
-            permissions::open(folder, user.uid)?;
-            user.check(folder)?;
+            user.admit(folder)?;
         }
         Ok(user)
+    }
+
+    /// Lets this user reach the builds and instances in `folder`.
+    pub(crate) fn admit(&self, folder: &Path) -> Result<(), UserError> {
+        permissions::open(folder, self.uid)?;
+        self.check(folder)
     }
 
     pub fn name(&self) -> &str {
@@ -142,16 +172,19 @@ impl User {
         self.uid == Uid::effective()
     }
 
-    /// The same user, whose programs see this file as `/etc/hosts`.
-    pub fn seeing(&self, hosts: PathBuf) -> User {
-        User {
-            hosts: Some(hosts),
-            ..self.clone()
-        }
+    /// The same user, whose programs see `file` at the path `target`.
+    pub fn seeing(mut self, file: PathBuf, target: &'static str) -> User {
+        self.mounts.push((file, target));
+        self
     }
 
     pub fn sees_names(&self) -> bool {
-        self.hosts.is_some()
+        self.mounts.iter().any(|(_, target)| *target == HOSTS)
+    }
+
+    /// The same user, whose programs run in the control groups of these `cgroup.procs` files.
+    pub(crate) fn joining(self, cgroups: Vec<PathBuf>) -> User {
+        User { cgroups, ..self }
     }
 
     /// Whether programs run as this user is described; if not, why.
@@ -164,7 +197,7 @@ impl User {
         let mut command = environment::program("env");
         command
             .env("PATH", environment::path())
-            .args(self.words())
+            .args(self.mount_and_switch())
             .arg("true");
         match command.stdin(Stdio::null()).output().await {
             Ok(output) if output.status.success() => Ok(()),
@@ -175,12 +208,29 @@ impl User {
 
     /// The command prefix that runs a command as this user.
     pub fn words(&self) -> Vec<String> {
-        let Some(hosts) = &self.hosts else {
+        let mut words = Vec::new();
+        if !self.cgroups.is_empty() {
+            words = shell(
+                JOIN,
+                self.cgroups
+                    .iter()
+                    .map(|file| file.to_string_lossy().into_owned()),
+            );
+        }
+        words.extend(self.mount_and_switch());
+        words
+    }
+
+    fn mount_and_switch(&self) -> Vec<String> {
+        if self.mounts.is_empty() {
             return self.switch();
-        };
+        }
         let words = |words: &[&str]| Vec::from_iter(words.iter().map(|word| (*word).to_owned()));
-        let hosts = hosts.to_string_lossy();
-        let mount = words(&["--mount", "--propagation=slave", "/bin/sh", "-c", MOUNT, &hosts]);
+        let pairs = self
+            .mounts
+            .iter()
+            .flat_map(|(file, target)| [file.to_string_lossy().into_owned(), (*target).to_owned()]);
+        let mount = [words(&["--mount", "--propagation=slave"]), shell(MOUNT, pairs)].concat();
         match Uid::effective().is_root() {
             true => [words(&["unshare"]), mount, self.switch()].concat(),
             // Others may mount only in a namespace of users of their own.
@@ -198,7 +248,12 @@ impl User {
     fn switch(&self) -> Vec<String> {
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
         if !self.is_own() {
-            let mut all: Vec<String> = words(&["setpriv", "--init-groups", "--no-new-privs"]);
+            let groups = if self.has_account {
+                "--init-groups"
+            } else {
+                "--clear-groups"
+            };
+            let mut all: Vec<String> = words(&["setpriv", groups, "--no-new-privs"]);
             all.push(format!("--reuid={}", self.uid));
             all.push(format!("--regid={}", self.gid));
             all.extend(words(&["--inh-caps=-all", "--ambient-caps=-all"]));
@@ -235,10 +290,11 @@ impl User {
         }
     }
 
-    /// As [`User::give`], for a tree that may be large.
+    /// Gives this user a tree that may be large, and closes it to other users.
     pub async fn hand_over(&self, folder: &Path) -> io::Result<()> {
         let (user, folder) = (self.clone(), folder.to_owned());
-        let given = tokio::task::spawn_blocking(move || user.give(&folder));
+        let given =
+            tokio::task::spawn_blocking(move || close_to_others(&folder).and_then(|()| user.give(&folder)));
         given.await.unwrap_or_else(|error| Err(io::Error::other(error)))
     }
 
@@ -271,6 +327,12 @@ impl User {
         }
         // Last, so that a folder which has its owner is done.
         Ok(fchown(&folder, uid, gid)?)
+    }
+
+    /// Lets this user read a file of the node, and no other user.
+    pub(crate) fn let_read(&self, file: &fs::File) -> io::Result<()> {
+        fchown(file, None, Some(self.gid))?;
+        file.set_permissions(fs::Permissions::from_mode(0o640))
     }
 
     /// Lets this user reopen the file behind a descriptor, as programs do with `/dev/stderr`.
@@ -314,6 +376,10 @@ impl Users {
         }
     }
 
+    pub fn requires_access(&self) -> bool {
+        (self.requires_access)()
+    }
+
     /// The user as of now, once programs can run as that.
     pub async fn ready(&self) -> Result<User, UserError> {
         // A new cluster requires access before its log says so.
@@ -338,6 +404,16 @@ impl Users {
         // For a path that does not exist, the path itself decides.
         path.starts_with(&own) || found.iter().flatten().any(|path| path.starts_with(&own))
     }
+}
+
+/// The command prefix that runs a script with these arguments and `--`.
+fn shell(script: &str, arguments: impl Iterator<Item = String>) -> Vec<String> {
+    let start = ["/bin/sh", "-c", script, "sh"].map(str::to_owned);
+    start
+        .into_iter()
+        .chain(arguments)
+        .chain(["--".to_owned()])
+        .collect()
 }
 
 /// Opens a folder, and no link to one.

@@ -142,6 +142,8 @@ impl Acceptor {
         let follow_site = config.with(async |config| {
             loop {
                 let site = read_site(&self.context, &self.keys, &config);
+                // This server's ingress trusts the same key as those of the agents.
+                self.deployments.host.ingress.trust(site.visitors.clone());
                 if site != *self.site.get() {
                     self.site.set(site);
                     self.changes.send_replace(());

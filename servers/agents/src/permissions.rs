@@ -112,6 +112,7 @@ impl Permissions {
         );
         for (_, spec) in self.builds() {
             names.extend(secrets_in(&spec.build_env));
+            names.extend(spec.login_secret.clone());
             names.extend(
                 spec.lineage
                     .taken

@@ -1,6 +1,7 @@
 //! The parts of the agents' state that all sessions share. They are read once per change.
 
 use onward_access::KeyRing;
+use onward_access::visitors::Signer;
 use onward_agent_protocol::{AppRoutes, Peer, Site};
 use onward_appliers_deployments::Config;
 use onward_node::NodeContext;
@@ -74,6 +75,7 @@ pub(crate) fn read_site(context: &NodeContext, keys: &KeyRing, config: &Config) 
             ingress_port_tls: port("ingress.port_tls"),
             requires_access: access::is_required(view)?,
             certificates: certificates::issuers(view)?.changed,
+            visitors: Signer::read(view, &keys.vault())?.map(|signer| signer.issuer),
         })
     })
 }

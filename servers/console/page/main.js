@@ -19,7 +19,7 @@ import { objects } from "./pages/objects.js";
 import { overview } from "./pages/overview.js";
 import { settings } from "./pages/settings.js";
 import { difference, story, timeline } from "./pages/timeline.js";
-import { approvalPage, frame, signInPage } from "./parts/frame.js";
+import { approvalPage, frame, signInPage, visitPage } from "./parts/frame.js";
 import { readTime } from "./parts/time.js";
 import { heading, notice, prose } from "./parts/widgets.js";
 
@@ -42,6 +42,7 @@ let isDrawDue = false;
 function draw() {
   isDrawDue = false;
   if (session.cli) return render(root, approvalPage(session.cli));
+  if (session.visit) return render(root, visitPage());
   if (!session.who) return render(root, signInPage());
   const { page, at, data, problem } = shown ?? {};
   const content = problem ? [heading(page.title(at)), notice("bad", prose(problem.message))] : page?.view(data, at);
@@ -57,7 +58,7 @@ function show() {
   visit.abort();
   visit = new AbortController();
   const { signal } = visit;
-  if (!session.who || session.cli) {
+  if (!session.who || session.cli || session.visit) {
     shown = null;
     document.querySelector("dialog")?.close();
     return draw();
@@ -124,4 +125,6 @@ async function start() {
 
 await start();
 session.onchange = show;
-addEventListener("hashchange", () => (session.cli || /^#(ticket=|login=|sso$)/.test(location.hash) ? start() : show()));
+addEventListener("hashchange", () =>
+  session.cli || session.visit || /^#(ticket=|login=|app=|sso$)/.test(location.hash) ? start() : show(),
+);

@@ -28,6 +28,7 @@ mod rates;
 pub mod reach;
 mod respond;
 pub mod routes;
+mod sign_in;
 mod table;
 pub mod traffic;
 mod upload;
@@ -83,6 +84,8 @@ struct Shared {
     traffic: Traffic,
     rates: rates::Rates,
     https: OnceLock<https::Https>,
+    /// `None` if the site has no single sign-on.
+    verifier: Live<Option<sign_in::Verifier>>,
     /// Cancelled when the node is about to stop: from then on each answer closes its connection.
     draining: CancellationToken,
 }
@@ -130,6 +133,7 @@ impl Ingress {
             traffic: Traffic::default(),
             rates: rates::Rates::default(),
             https: OnceLock::new(),
+            verifier: Live::default(),
             draining: CancellationToken::new(),
         };
         Ingress {

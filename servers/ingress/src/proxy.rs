@@ -7,6 +7,7 @@ use crate::headers::{self, Sender};
 use crate::hints::Hints;
 use crate::https::CHALLENGES;
 use crate::respond::{Refusal, allowed, problem};
+use crate::sign_in::{self, Cookies};
 use crate::table::{Options, RouteMatch};
 use crate::traffic::Visit;
 use crate::upload::Upload;
@@ -133,10 +134,15 @@ impl Ingress {
             let chunked = HeaderValue::from_static("chunked");
             parts.headers.insert(header::TRANSFER_ENCODING, chunked);
         }
-        match self
-            .send(&host, Request::from_parts(parts, body), hints, app)
-            .await?
+        let cookies = sign_in::take_credentials(&mut parts.headers);
+        let request = Request::from_parts(parts, body);
+        if request.uri().path().starts_with(sign_in::PATHS)
+            && self.shared.table.borrow().has_host(&host)
+            && let Some(response) = self.serve_sign_in(&host, &request, &cookies)?
         {
+            return Ok(response);
+        }
+        match self.send(&host, request, &cookies, hints, app).await? {
             Outcome::Redirected(response) => Ok(response),
             Outcome::Answered((response, link), counted) => relay(
                 response,
@@ -167,7 +173,7 @@ impl Ingress {
     }
 
     /// Holds a request to the limits of its route.
-    fn admit(&self, app: &Name, options: Options, request: &mut Request<Upload>) -> Result<(), Refusal> {
+    fn admit(&self, app: &Name, options: &Options, request: &mut Request<Upload>) -> Result<(), Refusal> {
         if let Some(rate) = options.rate
             && let Some(client) = headers::client(request.headers())
             && !self.shared.rates.admit(app, rate, client)
@@ -197,6 +203,7 @@ impl Ingress {
         &self,
         host: &str,
         mut request: Request<Upload>,
+        cookies: &Cookies,
         hints: Option<&Hints>,
         app: &mut Option<Name>,
     ) -> Result<Outcome, Refusal> {
@@ -234,7 +241,14 @@ impl Ingress {
                 return Ok(Outcome::Redirected(response));
             }
             if !std::mem::replace(&mut is_admitted, true) {
-                self.admit(upstream.app(), options, &mut request)?;
+                self.admit(upstream.app(), &options, &mut request)?;
+            }
+            // A retry may find another app at this route, so every attempt is checked.
+            if let Some(rules) = &options.auth
+                && let Some(response) =
+                    self.authenticate((upstream.app(), rules), host, &mut request, cookies)?
+            {
+                return Ok(Outcome::Redirected(response));
             }
             let (counted, (name, copy, _)) = (upstream.enter(), upstream.key());
             let is_new = options.is_sticky && headers::earlier_copy(request.headers(), name) != Some(*copy);

@@ -2,6 +2,7 @@
 
 use crate::headers;
 use crate::rates::Rate;
+use crate::sign_in::Rules;
 use crate::upstream::Upstream;
 use http::HeaderMap;
 use onward_statemachine::Revision;
@@ -33,6 +34,7 @@ pub(crate) struct Table {
     unavailable: BTreeSet<Name>,
     /// By app, the narrowest first.
     options: HashMap<Name, Vec<(Route, RouteOptions)>>,
+    auth: HashMap<Name, Arc<Rules>>,
     /// The domain below which every app has a name.
     domain: Option<String>,
 }
@@ -44,8 +46,9 @@ struct Target {
 }
 
 /// How a request is treated.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(crate) struct Options {
+    pub(crate) auth: Option<Arc<Rules>>,
     pub(crate) is_sticky: bool,
     pub(crate) http2: Option<bool>,
     pub(crate) body_mib: Option<u32>,
@@ -84,6 +87,7 @@ impl Table {
             replaced,
             unavailable,
             options,
+            auth,
         } = routing;
         let options = options.into_iter().map(|(app, all)| {
             let mut all = Vec::from_iter(all);
@@ -120,6 +124,10 @@ impl Table {
             replaced,
             unavailable,
             options: options.collect(),
+            auth: auth
+                .into_iter()
+                .map(|(app, rules)| (app, Arc::new(Rules::new(rules))))
+                .collect(),
             domain,
         }
     }
@@ -183,6 +191,7 @@ impl Table {
             .find_map(|(option, it)| Some((option, it.requests_per_s?)));
         let needs_one_copy = || copies > 1 && STICKY.iter().any(|prefix| covers(prefix, path));
         Options {
+            auth: self.auth.get(app).cloned(),
             is_sticky: all
                 .clone()
                 .find_map(|(_, it)| it.sticky)
@@ -242,7 +251,7 @@ pub(crate) fn key(app: &Name, active: &Active) -> Key {
 }
 
 /// Whether a path prefix of whole segments covers a path.
-fn covers(prefix: &str, path: &str) -> bool {
+pub(crate) fn covers(prefix: &str, path: &str) -> bool {
     match path.strip_prefix(prefix) {
         Some(rest) => prefix.ends_with('/') || rest.is_empty() || rest.starts_with('/'),
         None => false,

@@ -1,5 +1,6 @@
 mod framing;
 mod options;
+mod sign_in;
 
 use super::*;
 use bytes::Bytes;

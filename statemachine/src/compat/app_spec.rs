@@ -82,6 +82,8 @@ enum Field {
     /// This and the next complete `Delivery`, which comes first.
     EnvironmentProcesses(BTreeMap<String, BTreeMap<ProcessName, u32>>),
     EnvironmentJobs(BTreeMap<String, BTreeSet<String>>),
+    Auth(Vec<(Route, apps::Auth)>),
+    LoginSecret(String),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -175,6 +177,15 @@ fn detection_fields(spec: &apps::Spec) -> Vec<Field> {
     fields.into_iter().flatten().collect()
 }
 
+/// The fields of [`apps::AUTH_FEATURE_LEVEL`] that are set.
+fn auth_fields(spec: &apps::Spec) -> Vec<Field> {
+    let fields = [
+        (!spec.auth.is_empty()).then(|| Field::Auth(Vec::from_iter(spec.auth.clone()))),
+        spec.login_secret.clone().map(Field::LoginSecret),
+    ];
+    fields.into_iter().flatten().collect()
+}
+
 /// The fields of [`pushes::FEATURE_LEVEL`] that are set.
 fn delivery_fields(spec: &apps::Spec) -> Vec<Field> {
     let https = spec
@@ -215,7 +226,9 @@ fn later_fields(spec: &apps::Spec) -> Vec<Field> {
 /// The lowest feature level whose members all understand this declaration.
 pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
     let has_fields = matches!(Spec::from(spec.clone()).protocol, Protocol::With(..));
-    if !detection_fields(spec).is_empty() {
+    if !auth_fields(spec).is_empty() {
+        apps::AUTH_FEATURE_LEVEL
+    } else if !detection_fields(spec).is_empty() {
         deployments::DETECTION_FEATURE_LEVEL
     } else if !isolation_fields(spec).is_empty() {
         apps::ISOLATION_FEATURE_LEVEL
@@ -238,7 +251,8 @@ impl From<apps::Spec> for Spec {
             .into_iter()
             .chain(delivery_fields(&spec))
             .chain(isolation_fields(&spec))
-            .chain(detection_fields(&spec));
+            .chain(detection_fields(&spec))
+            .chain(auth_fields(&spec));
         let Container {
             dockerfile,
             base_image,
@@ -341,6 +355,8 @@ impl From<Spec> for apps::Spec {
                 Field::Uses(uses) => spec.uses = Some(uses),
                 Field::BuildOwner(app) => spec.lineage.build_owner = Some(app),
                 Field::WebOnly => spec.web_only = true,
+                Field::Auth(rules) => spec.auth = rules.into_iter().collect(),
+                Field::LoginSecret(secret) => spec.login_secret = Some(secret),
                 Field::Detect => spec.detect = true,
                 Field::Directory(directory) => spec.directory = Some(directory),
                 Field::SystemPackages(packages) => spec.system_packages = packages,

@@ -33,9 +33,18 @@ pub enum Event {
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
     match event {
         Event::Set { name, quota } => {
+            let (number, created) = match TEAMS.get(txn, name)? {
+                Some(team) => (team.number, team.created),
+                None => {
+                    let number = CREATED.get(txn, &())?.unwrap_or(0);
+                    CREATED.put(txn, &(), &(number + 1));
+                    (number, ctx.revision)
+                }
+            };
             let team = Team {
                 quota: quota.clone(),
-                created: TEAMS.get(txn, name)?.map_or(ctx.revision, |team| team.created),
+                number,
+                created,
                 modified: ctx.revision,
             };
             TEAMS.put(txn, name, &team);
@@ -61,7 +70,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             put_owner(txn, ctx, &object, &owner);
         }
     }
-    // Nodes need the team of each app, and whether that team is restricted to containers.
+    // Nodes need the team of each app, and that team's limits.
     crate::deployments::touch(txn, ctx);
     Ok(())
 }

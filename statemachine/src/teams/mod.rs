@@ -4,7 +4,7 @@
 //! reserved after its object is deleted. A name without an owner belongs to the team [`DEFAULT`]. A member is a token with
 //! the role `team:NAME`; [`crate::access`] turns membership and ownership into permissions.
 //!
-//! Owns the tables `teams`, `team defaults`, `owners` and `owners changed`. Limits: [`TEAMS_MAX`], [`NAMES_MAX`],
+//! Owns the tables `teams`, `teams created`, `team defaults`, `owners` and `owners changed`. Limits: [`TEAMS_MAX`], [`NAMES_MAX`],
 //! [`DOMAINS_MAX`].
 
 mod check;

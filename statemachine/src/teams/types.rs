@@ -29,6 +29,8 @@ pub struct Quota {
     pub memory_mib: Option<u64>,
     pub cpu_milli: Option<u64>,
     pub storage_mib: Option<u64>,
+    /// The processes and threads outside containers, on each machine.
+    pub processes: Option<u64>,
     /// The domains that the team's routes may use, besides the built-in addresses of its apps.
     pub domains: Option<BTreeSet<String>>,
     /// Whether the team's builds and apps must run in containers.
@@ -43,6 +45,7 @@ impl Quota {
             memory_mib: self.memory_mib.or(defaults.memory_mib),
             cpu_milli: self.cpu_milli.or(defaults.cpu_milli),
             storage_mib: self.storage_mib.or(defaults.storage_mib),
+            processes: self.processes.or(defaults.processes),
             domains: self.domains.or(defaults.domains),
             containers_only: self.containers_only.or(defaults.containers_only),
         }
@@ -52,6 +55,8 @@ impl Quota {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Team {
     pub quota: Quota,
+    /// Selects the team's Unix user. Numbers are never reused, because a deleted team may have left files and processes.
+    pub number: u32,
     pub created: Revision,
     pub modified: Revision,
 }
@@ -144,9 +149,11 @@ impl Default for Owner {
 
 pub(super) const TEAMS: Table<String, Team> = Table::new(keys::TEAMS, "teams");
 pub(super) const DEFAULTS: Table<(), Quota> = Table::new(keys::TEAM_DEFAULTS, "team defaults");
+/// How many teams were ever created.
+pub(super) const CREATED: Table<(), u32> = Table::new(keys::TEAMS_CREATED, "teams created");
 /// By `KIND/NAME`.
 pub(super) const OWNERS: Table<String, Owner> = Table::new(keys::OWNERS, "owners");
 /// The revision of the last change to [`OWNERS`].
 pub(super) const CHANGED: Table<(), Revision> = Table::new(keys::OWNERS_CHANGED, "owners changed");
 
-pub(crate) const TABLES: Tables = &[&TEAMS, &DEFAULTS, &OWNERS, &CHANGED];
+pub(crate) const TABLES: Tables = &[&TEAMS, &DEFAULTS, &OWNERS, &CHANGED, &CREATED];

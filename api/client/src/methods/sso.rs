@@ -1,8 +1,8 @@
 //! Single sign-on, for clients.
 
-use crate::endpoints::{SSO_FINISH, SSO_GET, SSO_POLL, SSO_SIGN_OUT, SSO_START};
+use crate::endpoints::{SSO_FINISH, SSO_GET, SSO_POLL, SSO_SIGN_OUT, SSO_START, SSO_VISIT};
 use crate::transport::{Answer, Client, Done};
-use crate::wire::sso::{Finish, Finished, Poll, Polled, Start, Started, Status};
+use crate::wire::sso::{Finish, Finished, Poll, Polled, Start, Started, Status, Visit, Visited};
 
 /// Single sign-on.
 impl Client {
@@ -19,6 +19,11 @@ impl Client {
     /// Exchanges the identity provider's response for a session.
     pub async fn sso_finish(&self, finish: &Finish) -> Answer<Finished> {
         self.call(SSO_FINISH.call().read_only().json(finish)).await
+    }
+
+    /// Exchanges the identity provider's response for a visitor's token for an app.
+    pub async fn sso_visit(&self, visit: &Visit) -> Answer<Visited> {
+        self.call(SSO_VISIT.call().read_only().json(visit)).await
     }
 
     /// Checks whether a person has approved this client's sign-in.

@@ -60,6 +60,27 @@ pub struct Finished {
     pub secret: Option<String>,
 }
 
+/// Finishes a sign-in to an app.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = SsoVisit)]
+pub struct Visit {
+    /// The identity provider's response.
+    pub response: Finish,
+    /// The page of the app, from the `app` parameter of the ingress's redirect.
+    pub app: String,
+    /// The `browser` parameter of the ingress's redirect.
+    pub browser: String,
+}
+
+/// A finished sign-in to an app.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = SsoVisited)]
+pub struct Visited {
+    /// The URL on the app's host that the browser must open next. Its fragment contains the visitor's token.
+    pub url: String,
+}
+
 /// Asks whether a sign-in has finished.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

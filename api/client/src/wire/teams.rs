@@ -25,6 +25,9 @@ pub struct Quota {
     /// The maximum size of all files, repositories and backups, in MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_mib: Option<u64>,
+    /// The maximum number of processes and threads outside containers, on each machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub processes: Option<u64>,
     /// The domains, including their subdomains, that routes may use. Built-in app addresses are always allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domains: Option<BTreeSet<String>>,

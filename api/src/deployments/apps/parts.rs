@@ -2,7 +2,7 @@
 
 use crate::convert::ConvertFrom;
 use crate::wire::Invalid;
-use crate::wire::latest::apps::{Backup, Instruction, Process, Resources, RouteOptions};
+use crate::wire::latest::apps::{Auth, AuthMode, Backup, Instruction, Process, Resources, RouteOptions};
 use ipnet::IpNet;
 use onward_statemachine::deployments::apps;
 use std::net::IpAddr;
@@ -77,15 +77,39 @@ pub(super) fn network(text: &str) -> Result<IpNet, Invalid> {
     }
 }
 
-/// The options of `HOST`, `HOST/PATH` or `/PATH`, as the log has them.
-pub(super) fn options_to_log((place, it): (String, RouteOptions)) -> (apps::Route, apps::RouteOptions) {
+/// The route of a key `HOST`, `HOST/PATH` or `/PATH`.
+fn route_of(place: &str) -> apps::Route {
     let (host, path) = place
         .find('/')
-        .map_or((&*place, "/"), |slash| place.split_at(slash));
-    let route = apps::Route {
+        .map_or((place, "/"), |slash| place.split_at(slash));
+    apps::Route {
         host: host.to_owned(),
         path: path.to_owned(),
+    }
+}
+
+pub(super) fn auth_to_log((place, Auth { mode, allow }): (String, Auth)) -> (apps::Route, apps::Auth) {
+    let mode = match mode {
+        AuthMode::Off => apps::AuthMode::Off,
+        AuthMode::Soft => apps::AuthMode::Soft,
+        AuthMode::Hard => apps::AuthMode::Hard,
     };
+    (route_of(&place), apps::Auth { mode, allow })
+}
+
+pub(super) fn auth_from_log(
+    (route, apps::Auth { mode, allow }): (apps::Route, apps::Auth),
+) -> (String, Auth) {
+    let mode = match mode {
+        apps::AuthMode::Off => AuthMode::Off,
+        apps::AuthMode::Soft => AuthMode::Soft,
+        apps::AuthMode::Hard => AuthMode::Hard,
+    };
+    (route.to_string(), Auth { mode, allow })
+}
+
+pub(super) fn options_to_log((place, it): (String, RouteOptions)) -> (apps::Route, apps::RouteOptions) {
+    let route = route_of(&place);
     let RouteOptions {
         sticky,
         http2,

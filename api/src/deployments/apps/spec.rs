@@ -198,6 +198,8 @@ impl TryConvertFrom<Spec> for apps::Spec {
             system_packages: spec.system_packages,
             needs: spec.needs,
             repository_manifest: None,
+            auth: spec.auth.into_iter().map(parts::auth_to_log).collect(),
+            login_secret: spec.login_secret,
         })
     }
 }
@@ -225,6 +227,8 @@ impl ConvertFrom<apps::Spec> for Spec {
             directory: spec.directory,
             system_packages: spec.system_packages,
             needs: spec.needs,
+            auth: spec.auth.into_iter().map(parts::auth_from_log).collect(),
+            login_secret: spec.login_secret,
             uses: spec.uses.map(|uses| uses.into_iter().map(|app| app.0).collect()),
             image: spec.source.full_image(),
             archive: spec.source.archive().map(str::to_owned),

@@ -6,6 +6,8 @@ use onward_runner::{
     AssignedApp, AssignedRelease, AssignedStep, Assignment, CatalogEntry, DataLocation, DataTask,
 };
 use onward_runner_drivers::InstanceId;
+use onward_runner_host::cgroups::Limits;
+use onward_runner_host::team_users::Team;
 use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::apps::{self, Name, Spec};
 use onward_statemachine::deployments::builds::{self, Inputs};
@@ -137,8 +139,19 @@ impl Snapshot {
                 }
             }
             let owner = teams::owner(view, &teams::Object::new(teams::Owned::App, &name.0))?;
+            let quota = teams::quota_of(view, &owner.team)?;
             let entry = CatalogEntry {
-                is_containers_only: teams::quota_of(view, &owner.team)?.containers_only == Some(true),
+                is_containers_only: quota.containers_only == Some(true),
+                isolation: teams::get(view, &owner.team)?.map(|team| Team {
+                    name: owner.team.clone(),
+                    number: team.number,
+                    limits: Limits {
+                        cpu_milli: quota.cpu_milli,
+                        // Old and new replicas overlap during a rollout, and builds need memory too.
+                        memory_mib: quota.memory_mib.map(|mib| mib.saturating_mul(2)),
+                        processes: quota.processes,
+                    },
+                }),
                 team: owner.team,
                 shared_with: owner.shared_with,
                 private_port: ports.get(&name).map(|ports| ports.port),

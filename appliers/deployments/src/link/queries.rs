@@ -3,6 +3,7 @@
 use onward_runner::{BackupQuota, InstanceRecord, Retention, source_inputs};
 use onward_runner_builds::{Builds, NeededBuilds};
 use onward_runner_drivers::InstanceId;
+use onward_runner_git::Upstream;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{builds, data, instances, jobs, releases};
 use onward_statemachine::files::{self, Digest};
@@ -68,9 +69,7 @@ pub(super) fn retention(view: &dyn View, builds_kept: usize) -> Result<Retention
         ..Retention::default()
     };
     for (app, row) in apps::list(view, None, usize::MAX)?.items {
-        if let apps::Source::Repository { url, .. } = row.spec.source {
-            retention.repositories.insert(url);
-        }
+        retention.repositories.extend(Upstream::of(&row.spec));
         for (number, run) in jobs::list(view, &app, None, usize::MAX)?.items {
             retention.runs.push((app.clone(), number, run.created));
         }

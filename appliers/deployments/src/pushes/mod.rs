@@ -8,7 +8,7 @@ mod tests;
 
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_node::{Proposer, Reader};
-use onward_runner_git::Git;
+use onward_runner_git::{Git, Upstream};
 use onward_servers_ingress::deployments_changed;
 use onward_statemachine::deployments::apps::{self, App, Name};
 use onward_statemachine::deployments::instances::{self, Kind, RolloutNumber};
@@ -60,7 +60,7 @@ struct Snapshot {
     watchers: Vec<Watcher>,
     /// The refs of the repositories that the cluster keeps.
     kept: BTreeMap<Name, Refs>,
-    demands: BTreeMap<String, Demand>,
+    demands: BTreeMap<Upstream, Demand>,
     /// The last deploys of the apps that report them, oldest first, each with the time of its last step.
     statuses: Vec<(RolloutNumber, Status, Millis)>,
     /// Removes what no app needs any more.
@@ -76,12 +76,12 @@ impl Snapshot {
         let (mut snapshot, mut watches) = (Snapshot::default(), pushes::watches(view)?);
         for (app, row) in &apps {
             snapshot.add_statuses(view, app, row)?;
-            let Some(url) = row.spec.source.repository().filter(|_| row.spec.watches()) else {
+            let Some(upstream) = Upstream::of(&row.spec).filter(|_| row.spec.watches()) else {
                 continue;
             };
             let watch = watches.remove(app).unwrap_or_default();
             if row.spec.source.pushed_to().is_none() {
-                let demand = snapshot.demands.entry(url.to_owned()).or_default();
+                let demand = snapshot.demands.entry(upstream).or_default();
                 let own =
                     Some(row.spec.delivery.push.poll_s.unwrap_or(POLL_S)).filter(|seconds| *seconds > 0);
                 demand.pause = own
@@ -166,6 +166,7 @@ impl Snapshot {
                     app: app.clone(),
                     forge,
                     repository: repository.to_owned(),
+                    login_secret: spec.login_secret.clone(),
                     commit,
                     state: rollout.step.into(),
                 };
@@ -247,7 +248,9 @@ impl Pushes {
         if let Some((number, status, _)) = due.cloned()
             && reports_in_flight.is_empty()
         {
-            let git = Arc::clone(&self.git);
+            let git = self
+                .git
+                .logged_in(&status.repository, status.login_secret.as_deref());
             reports_in_flight.spawn(async move {
                 let sent = status.send(&git).await;
                 (number, status, sent)
@@ -271,11 +274,7 @@ impl Applier for Pushes {
         for watcher in &snapshot.watchers {
             let refs = match watcher.spec.source.pushed_to() {
                 Some(app) => Some(snapshot.kept.get(&app).unwrap_or(&none)),
-                None => watcher
-                    .spec
-                    .source
-                    .repository()
-                    .and_then(|url| self.term.polls.refs(url)),
+                None => Upstream::of(&watcher.spec).and_then(|upstream| self.term.polls.refs(&upstream)),
             };
             steps.extend(refs.into_iter().flat_map(|refs| plan::plan(watcher, refs, now)));
             missing_refs.extend(refs.and_then(|refs| plan::missing_ref(watcher, refs)));

@@ -1,6 +1,6 @@
 //! Looks at repositories elsewhere: at once after a hook, and otherwise less often the longer nothing changes.
 
-use onward_runner_git::Git;
+use onward_runner_git::{Git, Upstream};
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::pushes::Refs;
 use std::collections::{BTreeMap, HashMap};
@@ -19,7 +19,7 @@ const BACKOFF_MAX: u32 = 10;
 /// The shortest pause after a failure where hooks alone count.
 const RETRY: Duration = Duration::from_secs(30);
 
-type Listing = (String, Result<Refs, String>);
+type Listing = (Upstream, Result<Refs, String>);
 
 /// When a repository is to be looked at.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -30,10 +30,9 @@ pub(super) struct Demand {
     pub(super) hinted: Revision,
 }
 
-/// By the URLs of the repositories.
 #[derive(Default)]
 pub(super) struct Polls {
-    known: HashMap<String, Poll>,
+    known: HashMap<Upstream, Poll>,
     tasks: JoinSet<Listing>,
 }
 
@@ -65,35 +64,40 @@ impl Poll {
 
 impl Polls {
     /// Begins the looks that are due, and forgets all other repositories than these.
-    pub(super) fn start(&mut self, git: &Arc<Git>, demands: &BTreeMap<String, Demand>) {
-        for url in self.take_due(demands, AT_ONCE.saturating_sub(self.tasks.len())) {
-            let git = Arc::clone(git);
+    pub(super) fn start(&mut self, git: &Arc<Git>, demands: &BTreeMap<Upstream, Demand>) {
+        for upstream in self.take_due(demands, AT_ONCE.saturating_sub(self.tasks.len())) {
+            let git = git.logged_in(&upstream.url, upstream.login_secret.as_deref());
             self.tasks.spawn(async move {
-                let refs = git.refs(&url).await.map_err(|error| error.to_string());
-                (url, refs)
+                let refs = git.refs(&upstream.url).await.map_err(|error| error.to_string());
+                (upstream, refs)
             });
         }
     }
 
     /// Chooses at most `count` repositories and marks them as being polled: those with a hook first, then those that have
     /// waited longest.
-    fn take_due(&mut self, demands: &BTreeMap<String, Demand>, count: usize) -> Vec<String> {
-        self.known.retain(|url, _| demands.contains_key(url));
+    fn take_due(&mut self, demands: &BTreeMap<Upstream, Demand>, count: usize) -> Vec<Upstream> {
+        self.known.retain(|upstream, _| demands.contains_key(upstream));
         let now = Instant::now();
         let mut queue = Vec::new();
-        for (url, demand) in demands {
-            let poll = self.known.entry(url.clone()).or_default();
+        for (upstream, demand) in demands {
+            let poll = self.known.entry(upstream.clone()).or_default();
             if poll.is_due(*demand) {
                 let has_no_hook = demand.hinted <= poll.hinted;
-                queue.push((has_no_hook, *poll.queued.get_or_insert(now), url, demand.hinted));
+                queue.push((
+                    has_no_hook,
+                    *poll.queued.get_or_insert(now),
+                    upstream,
+                    demand.hinted,
+                ));
             }
         }
         queue.sort();
         let in_progress = self.known.values().filter(|poll| poll.started.is_some());
         let mut slow = in_progress.filter(|poll| poll.was_slow).count();
         let mut chosen = Vec::new();
-        for (_, _, url, hinted) in queue {
-            let poll = self.known.get_mut(url).expect("it was added above");
+        for (_, _, upstream, hinted) in queue {
+            let poll = self.known.get_mut(upstream).expect("it was added above");
             if chosen.len() == count || (poll.was_slow && slow >= SLOW_AT_ONCE) {
                 continue;
             }
@@ -104,7 +108,7 @@ impl Polls {
             slow += usize::from(poll.was_slow);
             poll.queued = None;
             poll.started = Some(now);
-            chosen.push(url.clone());
+            chosen.push(upstream.clone());
         }
         chosen
     }
@@ -114,13 +118,13 @@ impl Polls {
         let Some(ended) = self.tasks.join_next().await else {
             return std::future::pending().await;
         };
-        if let Ok((url, listed)) = ended {
-            self.finish(&url, listed);
+        if let Ok((upstream, listed)) = ended {
+            self.finish(&upstream, listed);
         }
     }
 
-    fn finish(&mut self, url: &str, listed: Result<Refs, String>) {
-        let Some(poll) = self.known.get_mut(url) else {
+    fn finish(&mut self, upstream: &Upstream, listed: Result<Refs, String>) {
+        let Some(poll) = self.known.get_mut(upstream) else {
             return;
         };
         let is_new = listed.as_ref().is_ok_and(|refs| poll.refs.as_ref() != Some(refs));
@@ -136,15 +140,15 @@ impl Polls {
         }
     }
 
-    pub(super) fn refs(&self, url: &str) -> Option<&Refs> {
-        self.known.get(url)?.refs.as_ref()
+    pub(super) fn refs(&self, upstream: &Upstream) -> Option<&Refs> {
+        self.known.get(upstream)?.refs.as_ref()
     }
 
     pub(super) fn alarms(&self) -> impl Iterator<Item = String> {
         let failed = self
             .known
             .iter()
-            .filter_map(|(url, poll)| Some((url, poll.error.as_ref()?)));
+            .filter_map(|(upstream, poll)| Some((&upstream.url, poll.error.as_ref()?)));
         failed.map(|(url, error)| format!("cannot check {url} for new commits to deploy: {error}"))
     }
 }
@@ -153,6 +157,13 @@ impl Polls {
 mod tests {
     use super::*;
 
+    fn upstream(url: &str) -> Upstream {
+        Upstream {
+            url: url.to_owned(),
+            login_secret: None,
+        }
+    }
+
     const EVERY_SECOND: Demand = Demand {
         pause: Some(Duration::from_secs(1)),
         hinted: Revision(0),
@@ -160,16 +171,16 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn hooks_come_first_and_then_the_longest_waiting() {
-        let mut demands = BTreeMap::from(["a", "b", "c", "z"].map(|url| (url.to_owned(), EVERY_SECOND)));
+        let mut demands = BTreeMap::from(["a", "b", "c", "z"].map(|url| (upstream(url), EVERY_SECOND)));
         let mut polls = Polls::default();
         let mut order = Vec::new();
         for round in 0..5 {
             if round == 1 {
-                demands.get_mut("z").unwrap().hinted = Revision(1);
+                demands.get_mut(&upstream("z")).unwrap().hinted = Revision(1);
             }
             let url = polls.take_due(&demands, 1).remove(0);
             polls.finish(&url, Ok(Refs::new()));
-            order.push(url);
+            order.push(url.url);
             tokio::time::sleep(Duration::from_secs(5)).await;
         }
         assert_eq!(order, ["a", "z", "b", "c", "a"]);
@@ -178,7 +189,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn unresponsive_repositories_leave_capacity_for_the_others() {
         let mut demands =
-            BTreeMap::from_iter((0..16).map(|number| (format!("hangs-{number}"), EVERY_SECOND)));
+            BTreeMap::from_iter((0..16).map(|number| (upstream(&format!("hangs-{number}")), EVERY_SECOND)));
         let mut polls = Polls::default();
         let first = polls.take_due(&demands, 16);
         tokio::time::sleep(Duration::from_secs(30)).await;
@@ -187,8 +198,11 @@ mod tests {
         }
         tokio::time::sleep(Duration::from_secs(5)).await;
         assert_eq!(polls.take_due(&demands, AT_ONCE).len(), SLOW_AT_ONCE);
-        demands.insert("responds".to_owned(), EVERY_SECOND);
-        assert_eq!(polls.take_due(&demands, AT_ONCE - SLOW_AT_ONCE), ["responds"]);
+        demands.insert(upstream("responds"), EVERY_SECOND);
+        assert_eq!(
+            polls.take_due(&demands, AT_ONCE - SLOW_AT_ONCE),
+            [upstream("responds")]
+        );
     }
 
     #[tokio::test(start_paused = true)]

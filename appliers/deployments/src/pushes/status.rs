@@ -40,6 +40,7 @@ pub(super) struct Status {
     pub(super) app: Name,
     pub(super) forge: Forge,
     pub(super) repository: String,
+    pub(super) login_secret: Option<String>,
     pub(super) commit: SourceId,
     pub(super) state: State,
 }
@@ -115,7 +116,7 @@ impl Status {
             .login(&self.repository)
             .await
             .map_err(|error| error.to_string())?;
-        let login = login.ok_or("`git.credentials_secret` has no credentials for the app's repository")?;
+        let login = login.ok_or("neither the app's `login_secret` nor `git.credentials_secret` has credentials for the app's repository")?;
         onward_access::use_ring();
         let client = reqwest::Client::builder()
             .timeout(TIMEOUT)
@@ -194,6 +195,7 @@ mod tests {
 
     fn status(forge: Forge, repository: &str, state: State) -> Status {
         Status {
+            login_secret: None,
             app: Name("shop".to_owned()),
             forge,
             repository: format!("https://{repository}"),

@@ -110,6 +110,20 @@ pub struct Set {
     /// The HSTS max-age: how long browsers must use only HTTPS; 0 clears the policy
     #[arg(long, value_name = "SECONDS")]
     pub(super) hsts: Option<u32>,
+    /// Require visitors to sign in (hard), identify those who have signed in (soft), or neither (off); for per-path
+    /// rules, use `auth` in a manifest
+    #[arg(long, value_name = "MODE", value_parser = ["off", "soft", "hard"])]
+    pub(super) auth: Option<String>,
+    /// Who may sign in, as group:NAME, email:ADDRESS or domain:DOMAIN; replaces the list; may be repeated; '' allows
+    /// everybody in `sso.roles`
+    #[arg(long, value_name = "WHO")]
+    pub(super) allow: Option<Vec<String>>,
+    /// Let everybody open this path prefix without signing in; a trailing `-` removes the path; may be repeated
+    #[arg(long, value_name = "PATH")]
+    pub(super) public: Vec<String>,
+    /// The secret with the login for a private repository: a line https://USER:TOKEN@HOST, or an SSH private key
+    #[arg(long, value_name = "SECRET")]
+    pub(super) login_secret: Option<String>,
     /// Deploy new commits on the ref automatically: immediately with a webhook (see `onward app webhook`), otherwise
     /// within minutes
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]

@@ -3,7 +3,7 @@
 use super::OF_CODE;
 use super::arguments::{CRLF_ADVICE, Set};
 use crate::shell::{Failure, LabelChange, Result, unique};
-use onward_api_client::wire::latest::apps::{Route, Spec};
+use onward_api_client::wire::latest::apps::{Auth, Route, Spec};
 use serde_json::{Value, json};
 
 /// Sets the field at a path such as `resources.memory_mib`, or removes it for `null`; returns what was there.
@@ -53,7 +53,7 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
     for names in [&mut set.uses, &mut set.needs].into_iter().flatten() {
         names.retain(|name| !name.is_empty());
     }
-    let named: [(&str, Value, &[&str]); 38] = [
+    let named: [(&str, Value, &[&str]); 40] = [
         (
             "image",
             json!(set.image),
@@ -71,7 +71,7 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
         (
             "protocol",
             json!(set.tcp.then_some("tcp")),
-            &["routes", "route_options", "health.http_path"],
+            &["routes", "route_options", "auth", "health.http_path"],
         ),
         ("detect", json!(set.detect), &[]),
         ("directory", json!(set.directory), &[]),
@@ -96,6 +96,8 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
         ("route_options./.requests_per_s", json!(set.max_rate), &[]),
         ("route_options./.https_only", json!(set.https_only), &[]),
         ("route_options./.hsts_s", json!(set.hsts), &[]),
+        ("auth./.mode", json!(set.auth), &[]),
+        ("login_secret", json!(set.login_secret), &[]),
         ("push.deploy", json!(set.deploy_on_push), &[]),
         ("push.refuse_failed", json!(set.refuse_failed), &[]),
         ("push.report", json!(set.report), &[]),
@@ -150,7 +152,29 @@ fn by_name(
     unique(what, changes.into_iter().map(pair).collect())
 }
 
+fn change_auth(spec: &mut Spec, allow: Option<Vec<String>>, public: Vec<String>) -> Result {
+    if let Some(allow) = allow {
+        let rule = spec.auth.get_mut("/");
+        let rule = rule.ok_or_else(|| Failure::usage("`--allow` requires `--auth hard` or `--auth soft`"))?;
+        rule.allow = allow.into_iter().filter(|entry| !entry.is_empty()).collect();
+    }
+    for path in public {
+        if !path.starts_with('/') {
+            return Err(Failure::usage(format!(
+                "invalid public path `{path}`: it must start with `/`"
+            )));
+        }
+        let key = |path: &str| format!("/{}", path.trim_matches('/'));
+        match path.strip_suffix('-') {
+            Some(removed) => spec.auth.remove(&key(removed)),
+            None => spec.auth.insert(key(&path), Auth::default()),
+        };
+    }
+    Ok(())
+}
+
 fn change_lists(spec: &mut Spec, set: Set) -> Result {
+    change_auth(spec, set.allow, set.public)?;
     let variable = "environment variable";
     let (env, secrets) = (by_name(variable, set.env)?, by_name(variable, set.secret)?);
     // A variable is one of the two.

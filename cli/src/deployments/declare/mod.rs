@@ -30,7 +30,7 @@ const OF_CODE: [&str; 10] = [
     "system_packages",
 ];
 /// The fields that take effect without a release.
-const WITHOUT_RELEASE: [&str; 14] = [
+const WITHOUT_RELEASE: [&str; 15] = [
     "replicas",
     "single",
     "paused",
@@ -42,6 +42,7 @@ const WITHOUT_RELEASE: [&str; 14] = [
     "log_requests",
     "backup",
     "route_options",
+    "auth",
     "push",
     "environments",
     "previews",

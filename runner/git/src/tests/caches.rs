@@ -76,7 +76,12 @@ async fn a_cache_is_begun_anew_and_goes_with_its_app() {
     bed.git.export(&url, &first, &tree).await.unwrap();
     assert_eq!(read(&tree, "a"), "1");
 
-    bed.git.keep_only(&BTreeSet::from([url.clone()])).await;
+    bed.git
+        .keep_only(&BTreeSet::from([crate::Upstream {
+            url: url.clone(),
+            login_secret: None,
+        }]))
+        .await;
     assert!(cache.exists());
     bed.git.keep_only(&BTreeSet::new()).await;
     assert!(!cache.exists());

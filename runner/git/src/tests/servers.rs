@@ -94,6 +94,36 @@ async fn older_commits_of_a_server_that_hands_out_refs_only() {
 }
 
 #[tokio::test]
+async fn an_apps_own_login_does_not_serve_other_apps() {
+    let mut bed = Bed::new();
+    let commit = bed.repository("app.git").commit(&[("a", "1")]);
+    let server = Server::start(&mut bed);
+    Server::trust(&mut bed);
+    let login = |password| server.url.replace("https://", &format!("https://me:{password}@"));
+    let secrets = [
+        ("red".to_owned(), login("to%40ken") + "\r\n"),
+        ("blue".to_owned(), login("guess")),
+    ];
+    let secrets = Arc::new(ssh::FixedSecrets(secrets.into()));
+    bed.git.log_in_with(
+        None,
+        Ssh {
+            secrets: Some(secrets),
+            ..Ssh::default()
+        },
+    );
+    let (git, url) = (Arc::new(bed.git), format!("{}/private/app.git", server.url));
+
+    let red = git.logged_in(&url, Some("red"));
+    assert_eq!(red.resolve(&url, "main").await.unwrap(), commit);
+    red.fetch(&url, &commit, "main").await.unwrap();
+    for secret in [None, Some("blue")] {
+        let other = git.logged_in(&url, secret);
+        assert!(other.fetch(&url, &commit, "main").await.is_err(), "{secret:?}");
+    }
+}
+
+#[tokio::test]
 async fn private_repositories_over_https() {
     let mut bed = Bed::new();
     let repository = bed.repository("app.git");

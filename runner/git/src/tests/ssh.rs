@@ -43,7 +43,7 @@ impl Drop for Server {
 }
 
 /// Secrets of a cluster, by their names.
-struct FixedSecrets(BTreeMap<String, String>);
+pub(super) struct FixedSecrets(pub(super) BTreeMap<String, String>);
 
 impl Secrets for FixedSecrets {
     fn read(

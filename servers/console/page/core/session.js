@@ -17,6 +17,8 @@ export const session = {
   ssoUrl: null,
   /** A sign-in of the CLI: the `hash` that awaits approval, or the `name` of the approved session. */
   cli: null,
+  /** A sign-in to an app: the URL of the `app`, and the hash that identifies the `browser` there. */
+  visit: null,
   /** Called when another tab signs in or out, and when the session ends. */
   onchange() {},
 };
@@ -75,8 +77,9 @@ export async function startSso(approval = {}) {
   try {
     const { url, flow } = await send("POST", "sso/start", { body: approval, secret: null });
     const page = approval.hash ? `#login=${approval.hash}` : location.hash;
-    sessionStorage.setItem(FLOW, JSON.stringify({ flow, page }));
-    location.assign(url);
+    sessionStorage.setItem(FLOW, JSON.stringify({ flow, page, visit: session.visit }));
+    // The Back button must skip a page that redirects immediately.
+    location[session.visit ? "replace" : "assign"](url);
   } catch (problem) {
     session.trouble = problem.message;
     session.onchange();
@@ -85,16 +88,26 @@ export async function startSso(approval = {}) {
 
 /** Passes the identity provider's response to the server. */
 async function finishSso(response) {
-  const { flow, page = "#/" } = JSON.parse(sessionStorage.getItem(FLOW)) ?? {};
+  const { flow, page = "#/", visit = null } = JSON.parse(sessionStorage.getItem(FLOW)) ?? {};
   sessionStorage.removeItem(FLOW);
   history.replaceState(null, "", location.pathname + page);
+  session.visit = visit;
   if (!flow) {
     session.trouble = "This sign-in was started in another tab. Sign in again.";
   } else if (response.has("error")) {
     session.trouble = `The identity provider refused the sign-in: ${response.get("error_description") ?? response.get("error")}`;
   } else {
     const body = { flow, code: response.get("code") ?? "", state: response.get("state") };
-    await begin(send("POST", "sso/finish", { body, secret: null }));
+    await (visit ? returnToApp(body) : begin(send("POST", "sso/finish", { body, secret: null })));
+  }
+}
+
+async function returnToApp(response) {
+  try {
+    const { url } = await send("POST", "sso/visit", { body: { response, ...session.visit }, secret: null });
+    location.replace(url);
+  } catch (problem) {
+    session.trouble = problem.message;
   }
 }
 
@@ -102,10 +115,14 @@ async function finishSso(response) {
 export async function resume() {
   const ticket = location.hash.match(/^#ticket=(.+)/)?.[1];
   connection.secret = sessionStorage.getItem(STORED);
-  session.cli = null;
+  session.cli = session.visit = null;
   const response = new URLSearchParams(location.search);
   if (response.has("state")) {
     await finishSso(response);
+  } else if (location.hash.startsWith("#app=")) {
+    const parameters = new URLSearchParams(location.hash.slice(1));
+    session.visit = { app: parameters.get("app"), browser: parameters.get("browser") ?? "" };
+    await startSso();
   } else if (location.hash === "#sso") {
     history.replaceState(null, "", "#/");
     if (!connection.secret) await startSso();

@@ -103,6 +103,15 @@ export function approvalPage({ hash, name }) {
   );
 }
 
+/** Shown while a visitor of an app passes through the console, and if their sign-in fails. */
+export function visitPage() {
+  return h(
+    "main.gate",
+    h("h1", "onward"),
+    session.trouble ? [signInTrouble(), button("Try again", () => startSso(), { class: "primary" })] : h("p", "Signing in…"),
+  );
+}
+
 export function signInPage() {
   const onsubmit = (event) => {
     event.preventDefault();

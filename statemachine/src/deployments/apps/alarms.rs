@@ -1,11 +1,11 @@
 //! Stored declarations that would be refused today. They keep serving until somebody changes them.
 
 use super::hosts::{Hosts, Restriction, claimed_routes, replaced_address};
-use super::{Name, Spec, claims, enforces_isolation, family, query};
-use crate::access;
+use super::{AuthMode, Name, Spec, claims, enforces_isolation, family, query};
 use crate::core::{Fault, View};
 use crate::deployments::instances::{self, PRIVATE_PORTS};
 use crate::deployments::releases;
+use crate::{access, settings};
 
 /// The maximum number of these alarms that are listed at a time.
 const LISTED_MAX: usize = 20;
@@ -18,6 +18,7 @@ pub fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
     }
     let hosts = Hosts::read(view)?;
     let private = instances::private_ports(view)?;
+    let has_sso = access::is_required(view)? && settings::site(view)?.values.contains_key("sso.issuer");
     for (app, row) in query::list(view, None, usize::MAX)?.items {
         if row.deleting {
             continue;
@@ -25,6 +26,11 @@ pub fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
         let spec = &row.spec;
         alarms.extend(of_routes(view, &hosts, &app, spec)?);
         alarms.extend(of_inheritance(view, &app, spec)?);
+        if !has_sso && spec.auth.values().any(|auth| auth.mode != AuthMode::Off) {
+            alarms.push(format!(
+                "nobody can sign in to app `{app}`, because the site has no single sign-on: configure the `sso.*` settings, or run `onward app set {app} --unset auth`"
+            ));
+        }
         for &port in spec.ports.keys() {
             let problem = match claims::private_owner(&private, &app, port) {
                 Some(owner) => format!("other apps use to connect to app `{owner}`"),

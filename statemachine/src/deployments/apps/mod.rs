@@ -12,6 +12,7 @@
 
 mod alarms;
 mod archive;
+mod auth;
 mod backup;
 mod check;
 mod claims;
@@ -36,6 +37,7 @@ mod validate;
 
 pub use alarms::alarms;
 pub use archive::{ARCHIVE_HOLDERS, archive_holder, archive_id, archived};
+pub use auth::{AUTH_FEATURE_LEVEL, Auth, AuthMode, is_attribute};
 pub use backup::{BACKUPS_KEPT_DEFAULT, Backup};
 pub(crate) use check::check;
 pub use command::{Command, decide};

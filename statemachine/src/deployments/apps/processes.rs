@@ -184,6 +184,7 @@ impl Spec {
             hung_after_s: declared.hung_after_s,
             log_requests: declared.log_requests,
             route_options: declared.route_options.clone(),
+            auth: declared.auth.clone(),
             delivery: declared.delivery.clone(),
             approved_hosts: declared.approved_hosts.clone(),
             repository_manifest: declared.repository_manifest.clone(),

@@ -147,6 +147,10 @@ pub struct Spec {
     /// The `spec` of the `onward.yaml` that a push applied last, as JSON. Users cannot declare it, and a declaration without
     /// it keeps the stored one.
     pub repository_manifest: Option<String>,
+    /// Who must sign in, by host (empty for all hosts) and path. A change needs no deploy.
+    pub auth: BTreeMap<Route, super::Auth>,
+    /// The secret with the login or the SSH key for the app's repository.
+    pub login_secret: Option<String>,
 }
 
 impl Spec {
@@ -189,6 +193,8 @@ impl Spec {
             system_packages: BTreeSet::new(),
             needs: BTreeSet::new(),
             repository_manifest: None,
+            auth: BTreeMap::new(),
+            login_secret: None,
         }
     }
 
@@ -198,10 +204,15 @@ impl Spec {
         self.single.unwrap_or(!self.container.volumes.is_empty())
     }
 
-    /// The build and run environment variables that refer to secrets, each with the name of its secret.
+    /// The variables and fields that refer to secrets, each with the name of its secret.
     pub fn secrets(&self) -> impl Iterator<Item = (&str, &str)> {
         let all = self.build_env.iter().chain(&self.env);
+        let login = self
+            .login_secret
+            .as_deref()
+            .map(|secret| ("login_secret", secret));
         all.filter_map(|(variable, value)| Some((variable.as_str(), value.secret()?)))
+            .chain(login)
     }
 }
 

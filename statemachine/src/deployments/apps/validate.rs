@@ -58,6 +58,13 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     }
     processes::check(spec)?;
     super::route_options::check(spec)?;
+    super::auth::check(spec)?;
+    if spec.login_secret.is_some() && (source.repository().is_none() || source.pushed_to().is_some()) {
+        return container::refuse(
+            "login_secret",
+            "only applies to an app whose source is a repository on another server",
+        );
+    }
     super::delivery::check(spec)?;
     backup::check(&spec.backup)?;
     check_jobs(&spec.jobs)?;

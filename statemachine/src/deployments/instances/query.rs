@@ -86,6 +86,8 @@ pub struct Routing {
     pub unavailable: BTreeSet<Name>,
     /// Of the apps in `active` that have some.
     pub options: BTreeMap<Name, BTreeMap<Route, apps::RouteOptions>>,
+    /// The sign-in rules of the apps in `active` that have some.
+    pub auth: BTreeMap<Name, BTreeMap<Route, apps::Auth>>,
 }
 
 /// The target of a route.
@@ -132,12 +134,14 @@ pub fn routing(view: &dyn View) -> Result<Routing, Fault> {
             });
             target.released |= target.app == app;
         }
-        let options = apps::get(view, &app)?.map(|row| row.spec.route_options);
-        routing.options.extend(
-            options
-                .filter(|all| !all.is_empty())
-                .map(|all| (app.clone(), all)),
-        );
+        if let Some(apps::App { spec, .. }) = apps::get(view, &app)? {
+            if !spec.route_options.is_empty() {
+                routing.options.insert(app.clone(), spec.route_options);
+            }
+            if !spec.auth.is_empty() {
+                routing.auth.insert(app.clone(), spec.auth);
+            }
+        }
         routing.active.insert(app, web);
         Ok(ControlFlow::Continue(()))
     })?;

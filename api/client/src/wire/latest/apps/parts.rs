@@ -2,6 +2,7 @@
 
 use super::spec::Resources;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use utoipa::ToSchema;
 
 /// A worker: an app process that does not listen on a port and is considered healthy while it is running. Omitted
@@ -92,6 +93,35 @@ pub struct RouteOptions {
     /// Default: no HSTS header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hsts_s: Option<u32>,
+}
+
+/// Who must sign in to open a host and path.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = AppAuth)]
+pub struct Auth {
+    /// Whether visitors must sign in.
+    pub mode: AuthMode,
+    /// Who is allowed, as `group:NAME`, `email:ADDRESS` or `domain:DOMAIN`. Default: the list of the closest less
+    /// specific rule, or else everybody to whom a key of the setting `sso.roles` applies.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub allow: BTreeSet<String>,
+}
+
+/// Whether visitors must sign in.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = AppAuthMode)]
+pub enum AuthMode {
+    /// The path is public, and the app does not learn who the visitor is.
+    #[default]
+    Off,
+    /// The path is public, and the app learns who has signed in.
+    Soft,
+    /// Visitors must sign in.
+    Hard,
 }
 
 /// An instruction in a container image.

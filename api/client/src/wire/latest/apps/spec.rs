@@ -1,7 +1,7 @@
 //! The full declaration of an app.
 
 use super::delivery::{Environment, Previews, Push};
-use super::parts::{Backup, Instruction, Process, RouteOptions};
+use super::parts::{Auth, Backup, Instruction, Process, RouteOptions};
 use crate::wire::{jobs, text};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -147,6 +147,14 @@ pub struct Spec {
     /// Ingress options, keyed by `HOST/PATH`, or by `/PATH` to match all hosts. Changes take effect immediately.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub route_options: BTreeMap<String, RouteOptions>,
+    /// Sign-in rules, keyed by `HOST/PATH`, or by `/PATH` to match all hosts. The most specific rule applies. Changes take
+    /// effect immediately.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub auth: BTreeMap<String, Auth>,
+    /// The secret with the login for a private repository, which replaces the site's credentials: a line
+    /// `https://USER:TOKEN@HOST`, or a private key for an SSH URL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login_secret: Option<String>,
     /// The instructions in the app's image to ignore: `entrypoint`, `healthcheck` or both.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ignore: Vec<Instruction>,
@@ -219,6 +227,8 @@ impl Default for Spec {
             log_requests: false,
             backup: Backup::default(),
             route_options: BTreeMap::new(),
+            auth: BTreeMap::new(),
+            login_secret: None,
             ignore: Vec::new(),
             push: Push::default(),
             environments: BTreeMap::new(),

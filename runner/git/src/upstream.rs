@@ -1,0 +1,66 @@
+//! Apps that have their own login for a private repository.
+
+use crate::{Git, Logins, Ssh, ssh};
+use onward_statemachine::deployments::apps::Spec;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// A repository, and the way to log in to it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Upstream {
+    pub url: String,
+    /// The secret with the app's own login. Without it, the site's logins apply.
+    pub login_secret: Option<String>,
+}
+
+impl Upstream {
+    /// The repository that an app declares, if it has one.
+    pub fn of(spec: &Spec) -> Option<Upstream> {
+        Some(Upstream {
+            url: spec.source.repository()?.to_owned(),
+            login_secret: spec.login_secret.clone(),
+        })
+    }
+}
+
+/// Each login has a cache of its own, so that knowing a commit's ID does not give access to it.
+pub(crate) fn cache_key(url: &str, login_secret: Option<&str>) -> String {
+    match login_secret {
+        Some(secret) => format!("{url}\0{secret}"),
+        None => url.to_owned(),
+    }
+}
+
+impl Git {
+    /// The same caches, with the login in a secret instead of the site's logins, if there is such a secret.
+    pub fn logged_in(self: &Arc<Self>, url: &str, login_secret: Option<&str>) -> Arc<Git> {
+        let Some(name) = login_secret else {
+            return Arc::clone(self);
+        };
+        let site = self.cli.ssh.get();
+        let git = Git {
+            users: self.users.clone(),
+            hosted: self.hosted.clone(),
+            locks: Arc::clone(&self.locks),
+            cli: self.cli.without_credentials(),
+            login_secret: Some(name.to_owned()),
+            folder: self.folder.clone(),
+        };
+        let ssh_host = ssh::host(url);
+        let logins = site
+            .secrets
+            .clone()
+            .filter(|_| ssh_host.is_none())
+            .map(|secrets| Logins::Secret {
+                setting: "login_secret",
+                name: name.to_owned(),
+                secrets,
+            });
+        let ssh = Ssh {
+            keys: ssh_host.into_iter().map(|host| (host, name.to_owned())).collect(),
+            ..Ssh::clone(&site)
+        };
+        git.log_in_with(logins, ssh);
+        Arc::new(git)
+    }
+}

@@ -1,0 +1,88 @@
+//! Sign-in in front of an app, by host and path.
+
+use super::container::refuse;
+use super::validate::check_route;
+use super::{Protocol, ROUTES_MAX, Refusal, Route, Spec};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// The feature level from which an app can have `auth` and `login_secret`.
+pub const AUTH_FEATURE_LEVEL: u32 = 11;
+/// The maximum size of all `allow` lists of an app. The groups that they name must fit into a cookie.
+const ALLOW_BYTES_MAX: usize = 8192;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AuthMode {
+    /// The app does not learn who the visitor is.
+    Off,
+    /// Everybody gets in, and the app learns who has signed in.
+    Soft,
+    /// Only people who have signed in get in.
+    Hard,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Auth {
+    pub mode: AuthMode,
+    /// Who counts as signed in. If empty, the next wider rule's list applies.
+    pub allow: BTreeSet<String>,
+}
+
+/// Whether `text` names people, as the keys of `sso.roles` and the entries of `allow` do.
+pub fn is_attribute(text: &str) -> bool {
+    match text.split_once(':') {
+        Some(("group", group)) => !group.is_empty(),
+        Some((kind @ ("email" | "domain"), name)) => {
+            !name.is_empty() && name.contains('@') == (kind == "email") && name == name.to_ascii_lowercase()
+        }
+        _ => false,
+    }
+}
+
+pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
+    if spec.auth.len() > ROUTES_MAX {
+        return refuse(
+            "auth",
+            &format!("too many rules: {} (maximum {ROUTES_MAX})", spec.auth.len()),
+        );
+    }
+    if spec.protocol == Protocol::Tcp && !spec.auth.is_empty() {
+        return refuse("auth", "sign-in requires HTTP, but the app's protocol is `tcp`");
+    }
+    let everywhere = Route {
+        host: String::new(),
+        path: "/".to_owned(),
+    };
+    let mut bytes = 0;
+    for (route, auth) in &spec.auth {
+        check_route(route, route.host.is_empty())?;
+        if !route.host.is_empty() && !spec.auth.contains_key(&everywhere) {
+            let rule = format!(
+                "the rule for `{route}` does not cover the app's built-in address, environments and previews; add a rule for `/`"
+            );
+            return refuse("auth", &rule);
+        }
+        bytes += auth.allow.iter().map(String::len).sum::<usize>();
+        if bytes > ALLOW_BYTES_MAX {
+            return refuse(
+                "auth",
+                &format!("the `allow` lists are too long (maximum {ALLOW_BYTES_MAX} bytes); use a group"),
+            );
+        }
+        if let Some(entry) = auth.allow.iter().find(|entry| !is_attribute(entry)) {
+            let rule = format!(
+                "cannot allow `{}`; expected `group:NAME`, or `email:ADDRESS` or `domain:DOMAIN` in lowercase",
+                entry.escape_debug()
+            );
+            return refuse("auth", &rule);
+        }
+    }
+    let is_protected = spec.auth.values().any(|auth| auth.mode != AuthMode::Off);
+    if bytes > 0 && !is_protected {
+        return refuse(
+            "auth",
+            "`allow` has no effect, because no rule has the mode `hard` or `soft`",
+        );
+    }
+    Ok(())
+}
