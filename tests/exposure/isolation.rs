@@ -2,6 +2,7 @@
 
 use crate::pushes::Clone;
 use crate::support::command::{run, status_text, words};
+use crate::support::machine::refused;
 use crate::support::secure::Secure;
 use crate::support::{eventually, http_client};
 use std::fs;
@@ -66,8 +67,10 @@ fn printed(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
-fn status(site: &Secure) -> String {
-    status_text(&run(&mut site.cli(&["status"]), ""))
+/// What `onward status` shows to a member of a team.
+fn status_of<'a>(site: &'a Secure, team: &str) -> impl Fn() -> String + use<'a> {
+    let token = site.ok(&["token", "create", team, "--team", team], "");
+    move || status_text(&run(site.cli(&["status"]).env("ONWARD_TOKEN", token.trim()), ""))
 }
 
 fn get(site: &Secure, app: &str, path: &str) -> reqwest::Result<String> {
@@ -140,7 +143,8 @@ fn a_team_gets_no_file_process_or_socket_of_another() {
     );
     assert_eq!(printed(&owners), "onward-blue");
 
-    assert!(!status(&site).contains("all addresses"));
+    let [red, blue] = ["red", "blue"].map(|team| status_of(&site, team));
+    assert!(!blue().contains("all addresses"));
     site.ok(
         &[
             "app",
@@ -151,10 +155,11 @@ fn a_team_gets_no_file_process_or_socket_of_another() {
         ],
         "",
     );
-    site.ok(&words("app restart blue-app"), "");
+    site.ok(&words("deploy blue-app"), "");
     eventually("an alarm names the app", || {
-        status(&site).contains("app `blue-app` (port")
+        blue().contains("app `blue-app` (port")
     });
+    assert!(!red().contains("all addresses"));
     assert!(
         site.ok(&words("logs blue-app"), "")
             .contains("listens on all addresses")
@@ -183,11 +188,12 @@ fn a_team_at_its_limits_leaves_the_others_working() {
     };
     assert_eq!(allocate("red-app").status.code(), Some(137));
     assert_eq!(printed(&allocate("blue-app")), "300");
+    let status = status_of(&site, "red");
     for quota in [
         "quota `processes` (40",
         "200 MiB on one node, which is twice its quota `memory`",
     ] {
-        eventually(quota, || status(&site).contains(quota));
+        eventually(quota, || status().contains(quota));
         assert!(site.ok(&words("logs red-app"), "").contains(quota));
     }
 
@@ -217,5 +223,7 @@ fn a_team_at_its_limits_leaves_the_others_working() {
         );
         assert_eq!(put.status.success(), fits, "{put:?}");
     }
+    let secret = run(&mut site.cli(&words("secret put red-app")), &"x".repeat(40_000));
+    refused(&secret, "quota `secret_bytes` of team `red`");
     assert_eq!(threads("red-app"), 199);
 }

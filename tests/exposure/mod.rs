@@ -5,6 +5,7 @@ mod files;
 mod isolation;
 mod routes;
 mod sockets;
+mod systemd;
 mod teams;
 
 use crate::support::command::words;

@@ -6,7 +6,8 @@ use crate::support::command::words;
 use serde_json::Value;
 
 /// Requests that search or look back. `{}` stands for the name of the team's objects.
-const QUERIES: [&str; 13] = [
+const QUERIES: [&str; 14] = [
+    "/v1/cluster?tasks=all",
     "/v1/search?q=zeb",
     "/v1/journal?limit=500",
     "/v1/journal?newest=true",
@@ -22,12 +23,11 @@ const QUERIES: [&str; 13] = [
     "/v1/why?object=file/{}",
 ];
 
-/// `read cluster` shows the names of all apps in alarms and metrics, and a backup contains everything.
-const SITE_WIDE: [&str; 2] = ["/metrics", "/v1/summary"];
-
 #[test]
 fn no_response_names_the_objects_of_another_team() {
     let (site, outsider) = site_with_teams();
+    // The site has no single sign-on, so this raises an alarm.
+    site.ok(&["app", "set", OWNED, "--auth", "hard"], "");
     let developer = site.ok(&words("token create devs  --role developer"), "");
     let operator = site.ok(&words("token create ops --role operator"), "");
     let (client, https) = (stranger(&site), site.text("/nodes/0/http"));
@@ -49,7 +49,7 @@ fn no_response_names_the_objects_of_another_team() {
         };
         assert!(!is_shown_to(&outsider), "{path}");
         // The site's own routes repeat any name that they are asked for.
-        let is_about_site = SITE_WIDE.contains(&path.as_str()) || path.starts_with("/v1/services/");
+        let is_about_site = path.starts_with("/v1/services/");
         assert!(is_about_site || !is_shown_to(&developer), "{path}");
         shown_to_operator += usize::from(!path.contains("/exec") && is_shown_to(&operator));
     }

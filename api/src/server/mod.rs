@@ -13,6 +13,7 @@ pub(crate) mod metrics;
 pub(crate) mod params;
 pub mod problem;
 pub(crate) mod receiving;
+pub(crate) mod redaction;
 pub(crate) mod request;
 pub(crate) mod routes;
 pub(crate) mod sessions;

@@ -11,6 +11,7 @@ use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::{Nothing, Read};
+use crate::server::redaction::Redaction;
 use crate::server::request::Params;
 use crate::wire::summary::{OfNode, Step, Summary};
 use census::RaiseAlarms;
@@ -37,12 +38,20 @@ pub(crate) fn census(view: &dyn View, now: Millis, members: &[Member]) -> Result
     Ok(summary)
 }
 
+/// The alarms that the servers hold in memory, for themselves and their agents. They may name any team's apps.
+pub(crate) async fn alarms_of_nodes(app: &App) -> Vec<String> {
+    let mut summary = Summary::default();
+    servers::add(&mut summary, servers::ask_all(app).await);
+    summary.alarms.into_iter().map(|alarm| alarm.text).collect()
+}
+
 async fn summary(app: App, Params(Read { mut fresh }): Params<Read>) -> Answer {
     // A site without a majority is when this is needed most.
     let cluster = app.dependencies.cluster.status();
     let is_cut_off = fresh.at.is_none() && !cluster.healthy;
     fresh.local |= is_cut_off;
     let now = app.dependencies.proposer.now();
+    let redaction = Redaction::of(&app)?;
     let count = app.read(fresh, |view| {
         if fresh.at.is_some() {
             census(view, system::clock(view)?.now, &[])
@@ -55,6 +64,9 @@ async fn summary(app: App, Params(Read { mut fresh }): Params<Read>) -> Answer {
         let left_out = "members, disks, certificates, backups and tokens (their status is not available for past \
              revisions)";
         past.value.left_out.push(left_out.to_owned());
+        past.value
+            .alarms
+            .retain(|alarm| redaction.shows_alarm(&alarm.text));
         return past.answer();
     }
     let (found, answers) = tokio::join!(count, servers::ask_all(&app));
@@ -67,6 +79,7 @@ async fn summary(app: App, Params(Read { mut fresh }): Params<Read>) -> Answer {
     }
     servers::add(summary, answers);
     summary.raise("access", endings::alarm(&app));
+    summary.alarms.retain(|alarm| redaction.shows_alarm(&alarm.text));
     summary.rank();
     summary.first_steps = first_steps(summary, app.dependencies.required.get());
     found.answer()
@@ -74,8 +87,10 @@ async fn summary(app: App, Params(Read { mut fresh }): Params<Read>) -> Answer {
 
 async fn of_node(app: App, Params(Nothing): Params<Nothing>) -> Answer {
     let stamp = app.dependencies.reader.stamp();
+    let (mut value, redaction) = (servers::own(&app), Redaction::of(&app)?);
+    value.alarms.retain(|alarm| redaction.shows_alarm(&alarm.text));
     ReadResult {
-        value: servers::own(&app),
+        value,
         revision: stamp.applied,
         age_ms: Some(stamp.age_ms),
     }

@@ -10,7 +10,9 @@ use crate::server::cursor::{List as Cursors, visible};
 use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::problem::{FIELD_INVALID, NOT_FOUND};
-use crate::server::request::{Call, Conditional, Json, Params, Path};
+use crate::server::redaction::mentions;
+use crate::server::request::{Call, Conditional, Fresh, Json, Params, Path};
+use crate::summary::alarms_of_nodes;
 use crate::wire::teams::{Assign, Defaults, Quota, Team};
 use onward_access::AuthorizedView;
 use onward_statemachine::deployments::apps::Name;
@@ -62,7 +64,11 @@ endpoints! {
 }
 
 /// Describes teams. Objects that the caller may not see are omitted.
-fn described(view: &AuthorizedView<'_>, rows: Vec<(String, teams::Team)>) -> Result<Vec<Team>, Fault> {
+fn described(
+    view: &AuthorizedView<'_>,
+    rows: Vec<(String, teams::Team)>,
+    of_nodes: &[String],
+) -> Result<Vec<Team>, Fault> {
     let owners = Owners::read(view)?;
     let conditions = instances::conditions(view)?;
     let alarms = [
@@ -96,6 +102,15 @@ fn described(view: &AuthorizedView<'_>, rows: Vec<(String, teams::Team)>) -> Res
                 .filter(|(app, _)| is_own(app))
                 .map(|(_, text)| text.clone()),
         );
+        let is_about_team = |alarm: &&String| {
+            mentions(
+                alarm,
+                |app| is_own(&Name(app.to_owned())),
+                |name| name == team.name,
+            )
+        };
+        let about_team = Vec::from_iter(of_nodes.iter().filter(is_about_team).cloned());
+        team.alarms.extend(about_team);
         for object in objects {
             let list = if teams::object_exists(view, &object)? {
                 &mut team.objects
@@ -114,12 +129,22 @@ fn described(view: &AuthorizedView<'_>, rows: Vec<(String, teams::Team)>) -> Res
     Ok(described)
 }
 
+/// The nodes do not remember their alarms of the past.
+async fn node_alarms(app: &App, fresh: Fresh) -> Vec<String> {
+    if fresh.at.is_some() {
+        Vec::new()
+    } else {
+        alarms_of_nodes(app).await
+    }
+}
+
 async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
     let after = TEAMS.text(which.cursor.as_deref())?;
+    let of_nodes = node_alarms(&app, fresh).await;
     let listing = app.read(fresh, |view| {
         let read = |after: Option<&String>| teams::list(view, after, which.limit);
         let seen = visible(view, Kind::Team, after, read, |(name, _)| name.clone())?;
-        Ok((described(view, seen.items)?, seen.next))
+        Ok((described(view, seen.items, &of_nodes)?, seen.next))
     });
     listing
         .await?
@@ -133,9 +158,10 @@ async fn get(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> 
             NOT_FOUND.because("team `default` has no quota; it owns everything that no other team owns")
         );
     }
+    let of_nodes = node_alarms(&app, read.fresh).await;
     let found = app.read(read.fresh, |view| {
         let row = teams::get(view, &name)?.map(|row| (name.clone(), row));
-        Ok(described(view, Vec::from_iter(row))?.pop())
+        Ok(described(view, Vec::from_iter(row), &of_nodes)?.pop())
     });
     found
         .await?

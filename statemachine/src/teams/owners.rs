@@ -51,7 +51,7 @@ impl Owners {
         names.map(|(name, owner)| (name.as_slice(), owner))
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = (Object, &Owner)> {
+    pub fn all(&self) -> impl Iterator<Item = (Object, &Owner)> {
         Owned::ALL.into_iter().flat_map(|kind| {
             self.from(kind, b"")
                 .map(move |(name, owner)| (Object::new(kind, &String::from_utf8_lossy(name)), owner))

@@ -10,7 +10,7 @@ use crate::Event as Logged;
 use crate::core::{Fault, Stop, View};
 use crate::deployments::addons;
 use crate::deployments::apps::{self, Name, REPLICAS_MAX, Spec};
-use crate::{files, settings};
+use crate::{files, secrets, settings};
 use std::collections::BTreeSet;
 
 const MIB: u64 = 1 << 20;
@@ -116,6 +116,9 @@ pub(crate) fn check_quotas(
         if let Logged::Apps(apps::Event::Set { name, spec }) = event {
             check_domains(before, after, name, spec)?;
         }
+        if let Logged::Secrets(secrets::Event::Put { name, .. }) = event {
+            check_secrets(before, after, name)?;
+        }
     }
     for team in teams {
         let quota = quota_of(after, &team)?;
@@ -172,6 +175,43 @@ fn check_usage(team: &str, quota: &Quota, old: Usage, new: Usage) -> Result<(), 
         })),
         None => Ok(()),
     }
+}
+
+/// All secrets share one limit, so no team may take much of it, and all teams together must leave some for the site.
+fn check_secrets(before: &dyn View, after: &dyn View, secret: &str) -> Result<(), Stop<Refusal>> {
+    let team = owner(after, &Object::new(Owned::Secret, secret))?.team;
+    if team == DEFAULT {
+        return Ok(());
+    }
+    let owners = Owners::read(after)?;
+    let sizes = |view: &dyn View| -> Result<(u64, u64), Fault> {
+        let (mut own, mut all) = (0, 0);
+        for (name, row) in secrets::all(view)? {
+            let bytes = (name.len() + row.sealed.len()) as u64;
+            all += bytes;
+            if owners
+                .get(Owned::Secret, name.as_bytes())
+                .is_some_and(|owner| owner.team == team)
+            {
+                own += bytes;
+            }
+        }
+        Ok((own, all))
+    };
+    let ((used, all), (needed, _)) = (sizes(before)?, sizes(after)?);
+    let free = (secrets::BYTES_MAX as u64 - SECRET_BYTES_RESERVED).saturating_sub(all);
+    let limit = SECRET_BYTES_MAX.min(used + free);
+    if needed > limit.max(used) {
+        let quota = "secret_bytes".to_owned();
+        return Err(Stop::Refuse(Refusal::QuotaExceeded {
+            team,
+            quota,
+            used,
+            needed,
+            limit,
+        }));
+    }
+    Ok(())
 }
 
 fn check_domains(before: &dyn View, after: &dyn View, app: &Name, spec: &Spec) -> Result<(), Stop<Refusal>> {

@@ -18,6 +18,10 @@ pub const ROLE_PREFIX: &str = "team:";
 pub const TEAMS_MAX: usize = 1000;
 /// The maximum number of names that a team's members can claim, including those of deleted objects.
 pub const NAMES_MAX: usize = 2000;
+/// The maximum size of a team's secrets, with their names.
+pub const SECRET_BYTES_MAX: u64 = 32 << 10;
+/// The part of the space for secrets that only the team [`DEFAULT`] can use.
+pub const SECRET_BYTES_RESERVED: u64 = 128 << 10;
 /// The maximum number of domains in a quota.
 pub const DOMAINS_MAX: usize = 64;
 

@@ -13,7 +13,8 @@ use crate::server::answer::{Answer, ReadResult, document};
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::{Nothing, query};
-use crate::server::problem::{self, NOT_READY};
+use crate::server::problem::{self, NOT_READY, Problem};
+use crate::server::redaction::Redaction;
 use crate::server::request::Params;
 use crate::summary::{self, metrics};
 use crate::wire::summary::Summary;
@@ -69,7 +70,8 @@ async fn status(app: App, Params(also): Params<Also>) -> Answer {
     if let Some(view) = &also.view {
         let tasks = also.tasks.as_ref().map(|whose| ("tasks", whose.clone()));
         let seen = of_leader::<wire::Status>(&app, view, "/v1/cluster", tasks.as_slice()).await?;
-        if let Some((_, seen)) = seen {
+        if let Some((_, mut seen)) = seen {
+            redact(&app, &mut seen.value)?;
             return seen.answer();
         }
     }
@@ -90,12 +92,22 @@ async fn status(app: App, Params(also): Params<Also>) -> Answer {
         // Clients of the first release refuse unknown fields.
         None => value.notes.clear(),
     }
+    redact(&app, &mut value)?;
     ReadResult {
         value,
         revision,
         age_ms: Some(stamp.age_ms),
     }
     .answer()
+}
+
+fn redact(app: &App, status: &mut wire::Status) -> Result<(), Problem> {
+    let redaction = Redaction::of(app)?;
+    let of_members = status.members.iter_mut().map(|member| &mut member.alarms);
+    for alarms in of_members.chain([&mut status.alarms]) {
+        alarms.retain(|alarm| redaction.shows_alarm(alarm));
+    }
+    Ok(())
 }
 
 /// The site as this replica has it now. Reads every machine, so it runs off the serving threads.
@@ -173,7 +185,7 @@ async fn ready(app: App) -> Answer {
     ))
 }
 
-async fn metrics(app: App) -> Response {
+async fn metrics(app: App) -> Answer {
     let mut all = app.dependencies.cluster.metrics();
     all.extend(backups::metrics(&app));
     all.extend(app.dependencies.files.iter().flat_map(|files| files.metrics()));
@@ -190,8 +202,14 @@ async fn metrics(app: App) -> Response {
     all.extend(metrics::metrics(&app, census(&app).await));
     all.extend(certificates::metrics(&app));
     all.push(app.receiving.metric());
+    let redaction = Redaction::of(&app)?;
+    all.retain(|metric| redaction.shows_metric(metric));
     let text = app.metrics.render(&all);
-    document(StatusCode::OK, "text/plain; version=0.0.4", Bytes::from(text))
+    Ok(document(
+        StatusCode::OK,
+        "text/plain; version=0.0.4",
+        Bytes::from(text),
+    ))
 }
 
 async fn errors() -> Response {
