@@ -7,7 +7,7 @@ use crate::core::mutant::{self, Mutant};
 use crate::core::{Accepted, Actor, Context, Decision, Fault, Millis, Revision, Stop, Txn, View, codec};
 use crate::log::idempotency::{self, Checksum};
 use crate::log::{Envelope, Outcome, journal, system};
-use crate::teams;
+use crate::{secrets, teams};
 
 /// The largest encoded envelope, in bytes.
 pub const ENVELOPE_BYTES_MAX: usize = 4 << 20;
@@ -175,7 +175,13 @@ fn execute(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Even
 fn may_affect_teams(command: &Command) -> bool {
     match command {
         Command::Batch(parts) => parts.iter().any(may_affect_teams),
-        _ => matches!(command, Command::Apps(_) | Command::Addons(_) | Command::Files(_)),
+        _ => matches!(
+            command,
+            Command::Apps(_)
+                | Command::Addons(_)
+                | Command::Files(_)
+                | Command::Secrets(secrets::Command::Put { .. })
+        ),
     }
 }
 

@@ -155,15 +155,14 @@ fn a_team_gets_no_file_process_or_socket_of_another() {
         ],
         "",
     );
-    site.ok(&words("deploy blue-app"), "");
     eventually("an alarm names the app", || {
         blue().contains("app `blue-app` (port")
     });
     assert!(!red().contains("all addresses"));
-    assert!(
+    eventually("the app's log has the warning", || {
         site.ok(&words("logs blue-app"), "")
             .contains("listens on all addresses")
-    );
+    });
 }
 
 #[test]

@@ -52,6 +52,8 @@ impl<'a> Member<'a> {
 fn a_member_needs_no_role_and_other_teams_see_nothing() {
     let site = Secure::start(1);
     let [red, blue] = ["red", "blue"].map(|team| Member::of_new_team(&site, team));
+    // A first push needs no limits of its own.
+    site.ok(&words("team set red --memory 1024 --cpus 1"), "");
     assert!(red.clone.git(&red.push("shop")).contains("is serving"));
     blue.clone.refused(&blue.push("shop"), "choose another name");
     blue.clone.git(&blue.push("blog"));
@@ -69,7 +71,9 @@ fn a_member_needs_no_role_and_other_teams_see_nothing() {
     red.clone.git(&format!("{}:draft", red.push("shop")));
     let owned = red.ok("team get red");
     assert!(
-        owned.contains("secret/key") && owned.contains("app/shop-draft"),
+        owned.contains("512 MiB of 1024 MiB")
+            && owned.contains("secret/key")
+            && owned.contains("app/shop-draft"),
         "{owned}"
     );
 

@@ -45,8 +45,7 @@ codes!(teams::Refusal {
     Derived => 409 "team_app_derived",
     /// The change would exceed the team's quota.
     QuotaExceeded => 409 "team_quota_exceeded",
-    /// The team has a memory or CPU quota, and the app declares no such limit.
-    LimitRequired => 400 "team_limit_required",
+
     /// A route uses a host outside the team's domains.
     DomainNotAllowed => 403 "team_domain_not_allowed",
 });

@@ -15,7 +15,7 @@ use crate::server::request::{Call, Conditional, Fresh, Json, Params, Path};
 use crate::summary::alarms_of_nodes;
 use crate::wire::teams::{Assign, Defaults, Quota, Team};
 use onward_access::AuthorizedView;
-use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{addons, instances};
 use onward_statemachine::teams::{self, Command, Object, Owned, Owners};
 use onward_statemachine::{Command as AnyCommand, Fault};
@@ -78,6 +78,7 @@ fn described(
         addons::alarms(view)?,
     ]
     .concat();
+    let of_configuration = apps::alarms(view)?;
     let mut described = Vec::new();
     for (name, row) in rows {
         let mut objects = owners.of_team(&name);
@@ -109,7 +110,13 @@ fn described(
                 |name| name == team.name,
             )
         };
-        let about_team = Vec::from_iter(of_nodes.iter().filter(is_about_team).cloned());
+        let about_team = Vec::from_iter(
+            of_nodes
+                .iter()
+                .chain(&of_configuration)
+                .filter(is_about_team)
+                .cloned(),
+        );
         team.alarms.extend(about_team);
         for object in objects {
             let list = if teams::object_exists(view, &object)? {

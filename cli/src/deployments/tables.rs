@@ -8,7 +8,7 @@ use onward_api_client::wire::Time;
 use onward_api_client::wire::addons::Addon;
 use onward_api_client::wire::app_data::Data;
 use onward_api_client::wire::app_figures::{Addresses, Figures};
-use onward_api_client::wire::latest::apps::{App, AppSeverity, PublishedPort, Route, Spec};
+use onward_api_client::wire::latest::apps::{App, AppSeverity, AuthMode, PublishedPort, Route, Spec};
 use onward_api_client::wire::rollouts::{Build, Instance, Release};
 use std::collections::BTreeSet;
 
@@ -183,7 +183,7 @@ fn measured(it: &Figures) -> [(&'static str, String); 3] {
 }
 
 /// The rarely used settings of an app; empty where unset.
-fn special(spec: &Spec) -> [(&'static str, String); 16] {
+fn special(spec: &Spec) -> [(&'static str, String); 19] {
     let text = |value: &Option<String>| value.clone().unwrap_or_default();
     let port = |port: &PublishedPort| match port.port {
         Some(to) => format!("{}:{to}", port.listen),
@@ -198,12 +198,34 @@ fn special(spec: &Spec) -> [(&'static str, String); 16] {
         false => "",
     };
     let list = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(", ");
+    let auth = spec.auth.iter().map(|(place, rule)| {
+        let mode = match rule.mode {
+            AuthMode::Hard => "hard",
+            AuthMode::Soft => "soft",
+            _ => "off",
+        };
+        let allow = if rule.allow.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", list(&rule.allow))
+        };
+        format!("{place} {mode}{allow}")
+    });
     [
         ("detect", if spec.detect { "true" } else { "" }.to_owned()),
         ("directory", text(&spec.directory)),
         ("system packages", list(&spec.system_packages)),
         ("needs", list(&spec.needs)),
         ("secrets", joined(&spec.secrets)),
+        ("login secret", text(&spec.login_secret)),
+        ("auth", auth.collect::<Vec<_>>().join("; ")),
+        (
+            "memory limit",
+            spec.resources
+                .memory_mib
+                .map(|mib| format!("{mib} MiB"))
+                .unwrap_or_default(),
+        ),
         (
             "processes",
             spec.processes.keys().cloned().collect::<Vec<_>>().join(", "),

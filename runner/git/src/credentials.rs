@@ -152,7 +152,12 @@ fn load(file: &Path) -> Result<Vec<Login>, GitError> {
 
 fn parse_all(text: &str, failed: impl Fn(&str) -> GitError) -> Result<Vec<Login>, GitError> {
     let mut logins = Vec::new();
-    for (number, line) in text.lines().map(str::trim).enumerate() {
+    for (number, line) in text
+        .trim_start_matches('\u{feff}')
+        .lines()
+        .map(str::trim)
+        .enumerate()
+    {
         if line.is_empty() || line.starts_with('#') {
             continue;
         }

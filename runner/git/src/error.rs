@@ -217,7 +217,7 @@ fn remedy(message: &str, repository: Option<&str>) -> Option<String> {
     }
     if says("(stdin)") {
         return Some(
-            "The secret specified in `git.ssh_keys` must contain a complete private key without a \
+            "The secret in `login_secret` or `git.ssh_keys` must contain a complete private key without a \
              passphrase"
                 .to_owned(),
         );
@@ -226,16 +226,16 @@ fn remedy(message: &str, repository: Option<&str>) -> Option<String> {
         return Some(format!(
             "The host did not accept any SSH key from user {user}, which Onward runs as. Create a key \
              without a passphrase in {home}/.ssh with `ssh-keygen`, and give its public key read access to \
-             the repository. Alternatively, store a private key in a secret and add the secret to \
-             `git.ssh_keys`"
+             the repository. Alternatively, store a private key in a secret and run \
+             `onward app set APP --login-secret NAME`, or add the secret to `git.ssh_keys` for all apps"
         ));
     }
     let https = repository.is_some_and(|repository| repository.starts_with("https://"));
     if https && (says("could not read username") || says("authentication failed") || says("access denied")) {
         return Some(
-            "If the repository is private, store a line `https://USER:TOKEN@HOST` in a secret and run \
-             `onward settings set git.credentials_secret=NAME` (or add the line to `git.credentials_file` \
-             on each server). If it is public, check the URL"
+            "If the repository is private, store a line `https://USER:TOKEN@HOST` (with the port, if the URL has one) in a secret and run \
+             `onward app set APP --login-secret NAME`, or set `git.credentials_secret` for all apps. If you have \
+             done so, check the login in that secret. If the repository is public, check the URL"
                 .to_owned(),
         );
     }

@@ -106,11 +106,6 @@ pub enum Refusal {
         needed: u64,
         limit: u64,
     },
-    #[error(
-        "team `{team}` has a quota on {resource}, so each of its apps must declare a limit; use `onward app set APP \
-         --{resource}`, or `resources` in `onward.yaml`"
-    )]
-    LimitRequired { team: String, resource: String },
     #[error("team `{team}` cannot use host `{host}` (allowed domains: {})", listed(.domains))]
     DomainNotAllowed {
         team: String,

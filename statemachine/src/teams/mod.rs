@@ -27,6 +27,6 @@ pub use query::{
     app_of_holder, defaults, exists, get, is_free, list, object_exists, owner, quota_of, team_of,
 };
 pub(crate) use quota::check_quotas;
-pub use quota::{Usage, usage};
+pub use quota::{Usage, add_default_limits, usage};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -14,6 +14,9 @@ use crate::{files, secrets, settings};
 use std::collections::BTreeSet;
 
 const MIB: u64 = 1 << 20;
+/// The limits of a replica that declares none, in a team with a quota on that resource.
+const DEFAULT_MEMORY_MIB: u32 = 256;
+const DEFAULT_CPU_MILLI: u32 = 250;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Usage {
@@ -23,13 +26,28 @@ pub struct Usage {
     pub cpu_milli: u64,
     /// Rounded up.
     pub storage_mib: u64,
-    replicas_without_memory: u64,
-    replicas_without_cpu: u64,
+}
+
+/// Gives an app the limits that its team's quota requires, unless it declares its own.
+///
+/// Add-on services are declared by Onward, and get no such limits.
+pub fn add_default_limits(view: &dyn View, app: &Name, spec: &mut Spec) -> Result<(), Fault> {
+    let quota = quota_of(view, &team_of(view, app)?)?;
+    if (quota.memory_mib.is_none() && quota.cpu_milli.is_none()) || addons::served_by(view, app)?.is_some() {
+        return Ok(());
+    }
+    // No container can start below the minimums.
+    let at_most =
+        |quota: Option<u64>, min: u32, usual: u32| quota.map(|it| it.clamp(min.into(), usual.into()) as u32);
+    let memory_mib = at_most(quota.memory_mib, 16, DEFAULT_MEMORY_MIB);
+    let cpu_milli = at_most(quota.cpu_milli, 10, DEFAULT_CPU_MILLI).filter(|_| spec.may_be_contained());
+    spec.container.memory_mib = spec.container.memory_mib.or(memory_mib);
+    spec.container.cpu_milli = spec.container.cpu_milli.or(cpu_milli);
+    Ok(())
 }
 
 impl Usage {
-    /// Add-on services are declared by Onward, so they need no limits of their own.
-    fn add_app(&mut self, spec: &Spec, memory_max_mib: Option<u32>, is_service: bool) {
+    fn add_app(&mut self, spec: &Spec, memory_max_mib: Option<u32>) {
         self.apps += 1;
         if spec.site.is_some() {
             return;
@@ -45,12 +63,6 @@ impl Usage {
             self.replicas += count;
             self.memory_mib += count * u64::from(memory_mib.unwrap_or(0));
             self.cpu_milli += count * u64::from(process.cpu_milli.unwrap_or(0));
-            if memory_mib.is_none() && !is_service {
-                self.replicas_without_memory += count;
-            }
-            if process.cpu_milli.is_none() && spec.may_be_contained() && !is_service {
-                self.replicas_without_cpu += count;
-            }
         }
     }
 }
@@ -65,12 +77,9 @@ pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
         match kind {
             Owned::App => {
                 let app = Name(name.clone());
-                if let Some(row) = apps::get(view, &app)?.filter(|row| !row.deleting) {
-                    usage.add_app(
-                        &row.spec,
-                        memory_max_mib,
-                        addons::served_by(view, &app)?.is_some(),
-                    );
+                if let Some(mut row) = apps::get(view, &app)?.filter(|row| !row.deleting) {
+                    add_default_limits(view, &app, &mut row.spec)?;
+                    usage.add_app(&row.spec, memory_max_mib);
                 }
                 for prefix in HOLDERS {
                     for holder in files::holders(view, &format!("{prefix}{app}/"))? {
@@ -151,30 +160,7 @@ fn check_usage(team: &str, quota: &Quota, old: Usage, new: Usage) -> Result<(), 
             }));
         }
     }
-    let unlimited = [
-        (
-            "memory",
-            quota.memory_mib,
-            old.replicas_without_memory,
-            new.replicas_without_memory,
-        ),
-        (
-            "cpus",
-            quota.cpu_milli,
-            old.replicas_without_cpu,
-            new.replicas_without_cpu,
-        ),
-    ];
-    match unlimited
-        .iter()
-        .find(|(_, limit, old, new)| limit.is_some() && new > old)
-    {
-        Some((resource, ..)) => Err(Stop::Refuse(Refusal::LimitRequired {
-            team: team.to_owned(),
-            resource: (*resource).to_owned(),
-        })),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 /// All secrets share one limit, so no team may take much of it, and all teams together must leave some for the site.

@@ -1,4 +1,4 @@
-# 373 objects at revision 525
+# 374 objects at revision 526
 ---
 kind: settings
 apps:
@@ -5290,7 +5290,7 @@ kind: app
 name: hello
 spec:
   source:
-    repository: /tmp/onward-format.QKDx0Z/hello-site/.git
+    repository: /tmp/onward-format.evBKKi/hello-site/.git
     ref: main
   build: python3 build.py
   run: exec python3 serve.py
@@ -5325,10 +5325,33 @@ spec:
   drain_ms: 30000
 ---
 kind: app
+name: intranet
+spec:
+  source:
+    repository: https://git.example/intranet
+    ref: main
+  run: ''
+  protocol: http
+  health:
+    interval_ms: 250
+    timeout_ms: 2000
+    deadline_ms: 30000
+  stop_grace_ms: 10000
+  drain_ms: 30000
+  auth:
+    /:
+      mode: hard
+      allow:
+      - group:staff
+    /health:
+      mode: off
+  login_secret: keeper-door
+---
+kind: app
 name: keeper
 spec:
   source:
-    repository: /tmp/onward-format.QKDx0Z/hello-site/.git
+    repository: /tmp/onward-format.evBKKi/hello-site/.git
     ref: main
   before: echo prepared
   jobs:
@@ -5359,7 +5382,7 @@ kind: app
 name: never
 spec:
   source:
-    repository: /tmp/onward-format.QKDx0Z/hello-site/.git
+    repository: /tmp/onward-format.evBKKi/hello-site/.git
     ref: main
   run: exec sleep 600
   protocol: http

@@ -303,10 +303,11 @@ pub fn assigned_release(
     app: &Name,
     number: releases::Number,
 ) -> Result<Option<AssignedRelease>, Fault> {
-    let Some(release) = releases::get(view, app, number)? else {
+    let Some(mut release) = releases::get(view, app, number)? else {
         return Ok(None);
     };
     let built_on = build_sources(view, node, app, &release.spec, &release.inputs(), Some(number))?;
+    teams::add_default_limits(view, app, &mut release.spec)?;
     Ok(Some(AssignedRelease { release, built_on }))
 }
 

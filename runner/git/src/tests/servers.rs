@@ -101,7 +101,7 @@ async fn an_apps_own_login_does_not_serve_other_apps() {
     Server::trust(&mut bed);
     let login = |password| server.url.replace("https://", &format!("https://me:{password}@"));
     let secrets = [
-        ("red".to_owned(), login("to%40ken") + "\r\n"),
+        ("red".to_owned(), format!("\u{feff}{}\r\n", login("to%40ken"))),
         ("blue".to_owned(), login("guess")),
     ];
     let secrets = Arc::new(ssh::FixedSecrets(secrets.into()));

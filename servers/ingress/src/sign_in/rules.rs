@@ -34,10 +34,12 @@ fn canonical(path: &str) -> Option<String> {
             name => canonical.extend(["/", name]),
         }
     }
-    if canonical.is_empty() {
-        canonical.push('/');
-    }
-    Some(canonical)
+    // A static site serves `/a.html` and `/a/index.html` as `/a` too.
+    let page = canonical
+        .strip_suffix("/index.html")
+        .or(canonical.strip_suffix(".html"))
+        .unwrap_or(&canonical);
+    Some(if page.is_empty() { "/" } else { page }.to_owned())
 }
 
 impl Rules {
@@ -104,6 +106,7 @@ mod tests {
             rule("", "/", Soft, &["group:staff"]),
             rule("", "/admin", Hard, &[]),
             rule("", "/admin/health", Off, &[]),
+            rule("", "/grades.html", Hard, &[]),
             rule("intranet", "/", Hard, &["group:ops"]),
         ]))
     }
@@ -140,6 +143,9 @@ mod tests {
             "/%61dmin/health",
             "/admin/health;/x",
             "/admin/healthy",
+            "/admin.html",
+            "/grades",
+            "/grades/",
         ] {
             assert_eq!(is_protected(path), Some(true), "{path}");
         }

@@ -56,6 +56,12 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
     let mut bytes = 0;
     for (route, auth) in &spec.auth {
         check_route(route, route.host.is_empty())?;
+        if route.path.contains('*') {
+            return refuse(
+                "auth",
+                &format!("`{route}`: wildcards are not supported; a path already covers everything below it"),
+            );
+        }
         if !route.host.is_empty() && !spec.auth.contains_key(&everywhere) {
             let rule = format!(
                 "the rule for `{route}` does not cover the app's built-in address, environments and previews; add a rule for `/`"
@@ -68,6 +74,15 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
                 "auth",
                 &format!("the `allow` lists are too long (maximum {ALLOW_BYTES_MAX} bytes); use a group"),
             );
+        }
+        // The name of a group may contain commas, as in LDAP.
+        let is_list = |entry: &&String| entry.split(',').skip(1).any(|rest| is_attribute(rest.trim()));
+        if let Some(entry) = auth.allow.iter().find(is_list) {
+            let rule = format!(
+                "cannot allow `{}`; list each entry separately, or repeat `--allow`",
+                entry.escape_debug()
+            );
+            return refuse("auth", &rule);
         }
         if let Some(entry) = auth.allow.iter().find(|entry| !is_attribute(entry)) {
             let rule = format!(
