@@ -58,11 +58,11 @@ impl Bench<'_> {
             Part::Shared => report.shared = Some(begun.end(self.load(&dir, is_shared_by_many).await?)?),
             Part::Access => {
                 let plan = Plan {
-                    // The differences are small, so they need more rounds than the other parts.
-                    rounds: 3 * plan.rounds,
+                    // The differences are smaller than the changes in a machine's speed, so many short rounds are better.
+                    rounds: if self.quick { 1 } else { 21 },
                     nodes: vec![3],
                     work: vec![(Work::Put, vec![64]), (Work::ReadLeader, vec![64])],
-                    ..if self.quick { Plan::quick() } else { Plan::full() }
+                    ..Plan::quick()
                 };
                 let kinds = &[Kind::Onward, Kind::OnwardTls, Kind::OnwardSecure];
                 let bench = Bench {
@@ -185,7 +185,13 @@ impl Bench<'_> {
             let dir = dir.join(format!("{kind:?}"));
             systems.push(System::start(kind, nodes, self.programs, &dir).await?);
         }
-        for (cell, all) in cells {
+        // Each system gets each position in turn.
+        let mut order = Vec::new();
+        for alike in cells.chunk_by_mut(|(a, _), (b, _)| (a.work, a.clients) == (b.work, b.clients)) {
+            let (last, first) = alike.split_at_mut(round as usize % alike.len());
+            order.extend(first.iter_mut().chain(last));
+        }
+        for (cell, all) in order {
             let Some(system) = systems.iter().find(|system| system.kind == cell.kind) else {
                 continue;
             };

@@ -122,13 +122,6 @@ pub enum DataTask {
 }
 
 impl Assignment {
-    /// Whether the apps of a team are told the private address of `app`.
-    pub(crate) fn is_known_to(&self, team: &str, app: &Name) -> bool {
-        self.catalog
-            .get(app)
-            .is_some_and(|entry| entry.team == team || entry.shared_with.contains(team))
-    }
-
     pub(crate) fn team_name(&self, app: &Name) -> &str {
         self.catalog.get(app).map_or(teams::DEFAULT, |entry| &entry.team)
     }

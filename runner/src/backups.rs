@@ -134,7 +134,7 @@ impl Backups {
         };
         let why = match self.upload(app, assigned, instance, revision).await {
             Ok(report) => match self.link.report(report).await? {
-                Receipt::Refused(why) => why,
+                Receipt::Refused(why) | Receipt::OverQuota(why) => why,
                 _ => return Ok(()),
             },
             Err(why) => why,

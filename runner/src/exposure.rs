@@ -6,6 +6,7 @@ use onward_statemachine::deployments::instances::State;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+const PROBLEM: &str = "listens on all addresses, so clients can bypass the ingress and its sign-in; make it listen on $HOST instead";
 /// Each check reads all of `/proc`.
 const CHECKS_PER_PASS: usize = 5;
 
@@ -52,5 +53,3 @@ impl Exposure {
             .collect()
     }
 }
-
-const PROBLEM: &str = "listens on all addresses, so clients can bypass the ingress and its sign-in; make it listen on $HOST instead";

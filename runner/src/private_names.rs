@@ -40,25 +40,23 @@ impl PrivateNames {
         }
     }
 
-    /// The private ports of all apps.
-    fn ports(&self, assignment: &Assignment) -> Vec<(Name, u16)> {
-        let named = assignment
-            .catalog
-            .iter()
-            .filter(|(app, _)| name_of(app) != self.zone);
-        named
+    /// The private ports of the apps that a team knows: its own, and those that are shared with it.
+    fn ports(&self, assignment: &Assignment, team: &str) -> Vec<(Name, u16)> {
+        let known = assignment.catalog.iter().filter(|(app, entry)| {
+            (entry.team == team || entry.shared_with.contains(team)) && name_of(app) != self.zone
+        });
+        known
             .filter_map(|(app, entry)| Some((app.clone(), entry.private_port?)))
             .collect()
     }
 
     /// The apps whose variables a program of the app `own` gets, with their ports.
     pub(crate) fn used_apps(&self, assignment: &Assignment, own: &Name, spec: &Spec) -> Vec<(Name, u16)> {
-        let mut apps = self.ports(assignment);
+        let mut apps = self.ports(assignment, assignment.team_name(own));
         apps.retain(|(app, _)| {
             let is_valid_name = !app.0.starts_with(|first: char| first.is_ascii_digit());
             is_valid_name
                 && !assignment.serves_addon(app)
-                && assignment.is_known_to(assignment.team_name(own), app)
                 && spec.uses.as_ref().is_none_or(|uses| uses.contains(app))
         });
         apps
@@ -66,9 +64,9 @@ impl PrivateNames {
 
     /// The names that the apps of a team can resolve.
     pub(crate) fn known_to(&self, assignment: &Assignment, team: &str) -> Vec<String> {
-        let apps = self.ports(assignment).into_iter();
-        apps.filter(|(app, _)| assignment.is_known_to(team, app))
-            .map(|(app, _)| name_of(&app))
+        self.ports(assignment, team)
+            .iter()
+            .map(|(app, _)| name_of(app))
             .collect()
     }
 
@@ -105,7 +103,11 @@ impl PrivateNames {
 
     /// The same user, who sees the app's private names if the system allows that.
     pub(crate) async fn show_to(&self, assignment: &Assignment, app: &Name, user: User) -> User {
-        if self.ports(assignment).is_empty() {
+        if assignment
+            .catalog
+            .values()
+            .all(|entry| entry.private_port.is_none())
+        {
             return user;
         }
         let Ok(file) = self.write(assignment, app, &user) else {

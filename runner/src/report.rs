@@ -133,4 +133,6 @@ pub enum Receipt {
     Release(releases::Number),
     /// Usually another change came first, which the next assignment shows.
     Refused(String),
+    /// The change would exceed a quota of the app's team.
+    OverQuota(String),
 }

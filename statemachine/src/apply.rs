@@ -180,6 +180,7 @@ fn may_affect_teams(command: &Command) -> bool {
             Command::Apps(_)
                 | Command::Addons(_)
                 | Command::Files(_)
+                | Command::Releases(_)
                 | Command::Secrets(secrets::Command::Put { .. })
         ),
     }

@@ -1,6 +1,6 @@
 //! [`SOCKETS`] has a row for each socket on which the kernel says that a server listens.
 
-use super::{site, stranger};
+use super::{OWNED, site, site_with_teams, stranger};
 use crate::support::command::{run, said};
 use crate::support::secure::Secure;
 use dhcproto::v4::relay::{RelayAgentInformation, RelayCode, RelayInfo, UnknownInfo};
@@ -168,6 +168,87 @@ fn every_socket_has_a_row() {
     // The Unix socket is a file of the data directory, and has its row among those.
     unlisted.retain(|(_, address)| !address.contains("onward.sock"));
     assert!(unlisted.is_empty(), "these sockets have no row: {unlisted:?}");
+}
+
+/// What a socket sends to a member of another team who asks for the app, secret or file [`OWNED`].
+fn ask_as_other_team(
+    site: &Secure,
+    (name, transport): (&str, &str),
+    token: &str,
+    certificate: &str,
+) -> String {
+    let port = site.port(0, name);
+    let address = format!("127.0.0.1:{port}");
+    let host = format!("{OWNED}.apps.onward.internal");
+    let curl = |url: String| {
+        let mut curl = Command::new("curl");
+        curl.args([
+            "--insecure",
+            "--silent",
+            "--max-time",
+            "60",
+            "--cert",
+            certificate,
+            "--oauth2-bearer",
+            token,
+        ]);
+        curl.args(["--connect-to", &format!("{host}::127.0.0.1:"), &url]);
+        curl
+    };
+    let mut client = match name {
+        "http" => curl(format!("https://{address}/v1/files/{OWNED}")),
+        "ingress" => curl(format!("http://{host}:{port}/")),
+        "ingress_tls" => curl(format!("https://{host}:{port}/")),
+        "tftp" => curl(format!("tftp://{address}/{OWNED}")),
+        "peer" | "zeo" => {
+            let mut openssl = Command::new("openssl");
+            openssl.args(["s_client", "-quiet", "-connect", &address, "-cert", certificate]);
+            openssl
+        }
+        "dns" | "dns_tls" => {
+            let mut dig = Command::new("dig");
+            let transport = match (name, transport) {
+                ("dns_tls", _) => "+tls",
+                (_, "tcp") => "+tcp",
+                _ => "+notcp",
+            };
+            dig.args(["@127.0.0.1", "-p", port, transport, "+short"]);
+            dig.args([
+                format!("{OWNED}.internal"),
+                format!("{OWNED}.service.onward.internal"),
+            ]);
+            dig
+        }
+        // DHCP has no credentials, and nothing that a team owns.
+        "dhcp" => return String::new(),
+        _ => panic!("socket `{name}` has no test as another team"),
+    };
+    String::from_utf8_lossy(&run(&mut client, "").stdout).into_owned()
+}
+
+#[test]
+fn no_socket_serves_the_objects_of_another_team() {
+    let (site, token) = site_with_teams();
+    site.ok(&["app", "set", OWNED, "--auth", "hard"], "");
+    let data_dir = format!("{}/data", site.text("/nodes/0/dir"));
+    let certificate = format!("{}/outsider.pem", site.dir.path().display());
+    std::fs::write(
+        &certificate,
+        site.ok(&["certificate", "outsider", "--data-dir", &data_dir], ""),
+    )
+    .expect("writable");
+    for (name, transport, _) in SOCKETS {
+        let response = ask_as_other_team(&site, (name, transport), token.trim(), &certificate);
+        let expected = match name {
+            "http" => "permission denied",
+            "ingress" | "ingress_tls" => "sign-in is required",
+            _ => "",
+        };
+        assert!(
+            response.contains(expected) && response.is_empty() == expected.is_empty(),
+            "{name}: {response}"
+        );
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use super::Clone;
 use crate::support::command::{run, said, status_text, words};
+use crate::support::engine::Engine;
 use crate::support::machine::refused;
 use crate::support::secure::Secure;
 use serde_json::Value;
@@ -95,11 +96,22 @@ fn a_member_needs_no_role_and_other_teams_see_nothing() {
     refused(&red.run("addon add shop redis"), "quota `apps`");
     assert!(status_text(&red.run("status")).contains("add-on `redis` of app `shop` failed"));
 
-    site.ok(&words("team set blue --containers-only true"), "");
+    site.ok(&words("team set blue --replicas 2"), "");
+    blue.clone
+        .write("Procfile", "web: exec python3 app.py\nworker: sleep 600\n");
+    blue.clone.commit("worker");
+    let (_, pushed) = blue.clone.try_git(&blue.push("blog"));
+    assert!(pushed.contains("quota `replicas` of team `blue`"), "{pushed}");
+
+    site.ok(
+        &words("team set blue --unset replicas --containers-only true"),
+        "",
+    );
     blue.clone.commit("two");
     let (_, pushed) = blue.clone.try_git(&blue.push("blog"));
     assert!(pushed.contains("only in containers"), "{pushed}");
     refused(&blue.run("run blog -- env"), "only in containers");
+    refused(&blue.run("exec blog -- env"), "only in containers");
 }
 
 #[test]
@@ -130,4 +142,33 @@ fn a_team_that_takes_over_a_name_does_not_see_its_history() {
         );
     }
     assert!(red.ok("why app/wiki -o json").contains("shown"));
+}
+
+#[test]
+fn a_team_that_is_restricted_to_containers_builds_and_runs_them() {
+    let engine = Engine::start();
+    let mut site = Secure::start(1);
+    site.restart_with(|text| text.replace("[apps]", &format!("[apps]\ndocker_host = \"{}\"", engine.host())));
+    let red = Member::of_new_team(&site, "red");
+    site.ok(
+        &words("team set red --containers-only true --memory 1024 --cpus 1"),
+        "",
+    );
+    red.clone.git("rm -q Procfile app.py");
+    Engine::write_source(red.clone.path(), "contained");
+    red.clone.commit("two");
+    let pushed = red.clone.git(&red.push("shop"));
+    assert!(pushed.contains("is serving"), "{pushed}");
+    assert_eq!(
+        red.ok("exec shop -- /bin/busybox cat /www/index.html").trim(),
+        "contained"
+    );
+    let container = engine.docker(&words("ps --quiet --filter name=-shop-"));
+    let limits = engine.docker(&[
+        "inspect",
+        "--format",
+        "{{.HostConfig.Memory}} {{.HostConfig.NanoCpus}}",
+        container.trim(),
+    ]);
+    assert_eq!(limits.trim(), format!("{} 250000000", 256 << 20));
 }

@@ -45,7 +45,6 @@ codes!(teams::Refusal {
     Derived => 409 "team_app_derived",
     /// The change would exceed the team's quota.
     QuotaExceeded => 409 "team_quota_exceeded",
-
     /// A route uses a host outside the team's domains.
     DomainNotAllowed => 403 "team_domain_not_allowed",
 });

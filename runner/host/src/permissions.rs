@@ -59,9 +59,9 @@ pub fn close(node: &Path, folder: &Path, data: &Path) -> io::Result<()> {
     }
 }
 
-/// Closes a directory to all users but its owner. The users of all teams can reach the directories of builds and instances.
+/// Closes a directory to users outside its owner's group. The users of all teams can reach the directories of builds and instances.
 pub(crate) fn close_to_others(folder: &Path) -> io::Result<()> {
-    change_mode(folder, |mode| mode & !OF_OTHERS)
+    change_mode(folder, |mode| mode & !0o007)
 }
 
 /// Closes the builds, and their copies, that a release without teams has left open.

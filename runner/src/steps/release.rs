@@ -199,6 +199,9 @@ impl Releaser {
         };
         Ok(match self.link.report(report).await? {
             Receipt::Release(release) => StepEnd::Done(Progress::Built { release }),
+            Receipt::OverQuota(reason) => {
+                Failure::permanent(format!("cannot run the processes of the Procfile: {reason}")).into()
+            }
             _ => StepEnd::Overtaken,
         })
     }

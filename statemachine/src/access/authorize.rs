@@ -75,9 +75,20 @@ pub(crate) fn authorize(
     let Some(token) = ctx.actor.token() else {
         return Ok(Vec::new());
     };
-    if !is_required(view)? {
-        return Ok(Vec::new());
+    match authorize_token(view, ctx, token, command) {
+        // The usual outcome is the same without access control, which saves a read for each write.
+        Ok(events) if events.is_empty() => Ok(events),
+        Ok(_) | Err(Stop::Refuse(_)) if !is_required(view)? => Ok(Vec::new()),
+        outcome => outcome,
     }
+}
+
+fn authorize_token(
+    view: &dyn View,
+    ctx: &Context,
+    token: &str,
+    command: &Command,
+) -> Result<Vec<teams::Event>, Stop<Refusal>> {
     let permissions = permissions_of(view, token, ctx.now)?.map_err(Stop::Refuse)?;
     // Most commands have nothing to do with secrets, host names or owners, which would have to be looked up.
     let mut is_about_secrets = false;

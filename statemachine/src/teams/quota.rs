@@ -8,8 +8,8 @@ use super::query::{HOLDERS, app_of_holder, owner, quota_of, team_of};
 use super::types::*;
 use crate::Event as Logged;
 use crate::core::{Fault, Stop, View};
-use crate::deployments::addons;
 use crate::deployments::apps::{self, Name, REPLICAS_MAX, Spec};
+use crate::deployments::{addons, releases};
 use crate::{files, secrets, settings};
 use std::collections::BTreeSet;
 
@@ -78,6 +78,9 @@ pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
             Owned::App => {
                 let app = Name(name.clone());
                 if let Some(mut row) = apps::get(view, &app)?.filter(|row| !row.deleting) {
+                    if let Some((_, release)) = releases::newest(view, &app)? {
+                        row.spec.lineage.findings.procfile = release.spec.lineage.findings.procfile;
+                    }
                     add_default_limits(view, &app, &mut row.spec)?;
                     usage.add_app(&row.spec, memory_max_mib);
                 }
@@ -103,6 +106,7 @@ pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
 fn grown(event: &Logged) -> Option<Object> {
     match event {
         Logged::Apps(apps::Event::Set { name, .. }) => Some(Object::new(Owned::App, &name.0)),
+        Logged::Releases(releases::Event::Created { app, .. }) => Some(Object::new(Owned::App, &app.0)),
         Logged::Files(files::Event::Put { name, .. }) => Some(Object::new(Owned::File, name)),
         Logged::Files(files::Event::Held { holder, .. }) => {
             app_of_holder(holder).map(|app| Object::new(Owned::App, &app.0))

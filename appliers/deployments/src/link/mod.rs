@@ -82,6 +82,10 @@ impl ReplicaLink {
                 Reply::Releases(releases::Reply::Number(release)) => Receipt::Release(release),
                 _ => Receipt::Accepted,
             },
+            Outcome::Refused {
+                refusal: onward_statemachine::Refusal::Teams(refusal),
+                ..
+            } => Receipt::OverQuota(refusal.to_string()),
             Outcome::Refused { refusal, .. } => {
                 tracing::debug!(%refusal, "ignoring an outdated report from the app runner");
                 Receipt::Refused(refusal.to_string())
