@@ -79,6 +79,16 @@ impl Programs {
             && spec.site.is_none()
         {
             assignment.check_may_run_uncontained(app)?;
+            // Apps that share a build share its files, and so must have the same user.
+            if let Some(taken) = &spec.lineage.taken
+                && let Some(source) = assignment.catalog.get(&taken.app)
+                && source.team != assignment.team_name(app)
+            {
+                return Err(Failure::permanent(format!(
+                    "cannot run a build of app `{}`, which belongs to another team, outside a container; deploy the app from its own source",
+                    taken.app
+                )));
+            }
             // The app may have moved to another team since it was built.
             let user = self.artifacts.environment.user(app).await?;
             user.hand_over(tree)

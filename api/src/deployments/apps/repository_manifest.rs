@@ -58,9 +58,12 @@ pub(crate) fn merge(
         Some(text) => select(app, text, &mut warnings)?,
         None => Fields::new(),
     };
-    let last = last_applied(stored);
-    if file.is_empty() && last.is_empty() {
+    let mut last = last_applied(stored); if file.is_empty() && last.is_empty() {
         return Ok((stored.clone(), warnings));
+    }
+    // A deleted or mistyped file must not make the app public.
+    if !file.contains_key("auth") && last.remove("auth").is_some() && !stored.auth.is_empty() {
+        warnings.push("the app keeps its sign-in rules; to remove them, set `auth: {}`".to_owned());
     }
     let mut fields = fields_of(&Spec::convert_from(stored.clone()));
     merge_fields(&mut fields, &last, &file, "");
@@ -292,6 +295,18 @@ mod tests {
             ("a", &None, 0)
         );
         assert!(spec.log_requests && spec.detect);
+    }
+
+    #[test]
+    fn only_an_explicit_change_removes_sign_in() {
+        let protected = push(&created(), "{auth: {/: {mode: hard}, /health: {mode: off}}}");
+        assert_eq!(protected.auth.len(), 2);
+        for text in [None, Some("kind: app\nname: shpo\nspec: {}\n")] {
+            let (merged, warnings) = merge(&Name("shop".to_owned()), &protected, text).expect("a valid file");
+            assert_eq!(merged.auth, protected.auth);
+            assert!(warnings.concat().contains("keeps its sign-in rules"), "{warnings:?}");
+        }
+        assert!(push(&protected, "{auth: {}}").auth.is_empty());
     }
 
     #[test]

@@ -287,6 +287,11 @@ impl Applier for Pushes {
             failed_reports,
             ..
         } = &self.term;
+        let failed_polls = snapshot.watchers.iter().filter_map(|Watcher { app, spec, .. }| {
+            let upstream = Upstream::of(spec)?;
+            let error = polls.error(&upstream)?;
+            Some(format!("app `{app}`: cannot check {} for new commits to deploy: {error}", upstream.url))
+        });
         let refused = refused
             .iter()
             .map(|(app, (.., why))| format!("cannot deploy the pushed commit to app `{app}`: {why}"));
@@ -296,9 +301,7 @@ impl Applier for Pushes {
         pass.set_alarms(
             "apps",
             BTreeSet::from_iter(
-                polls
-                    .alarms()
-                    .chain(refused)
+                failed_polls.chain(refused)
                     .chain(failed_reports)
                     .chain(missing_refs),
             )

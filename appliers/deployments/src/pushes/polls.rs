@@ -144,12 +144,9 @@ impl Polls {
         self.known.get(upstream)?.refs.as_ref()
     }
 
-    pub(super) fn alarms(&self) -> impl Iterator<Item = String> {
-        let failed = self
-            .known
-            .iter()
-            .filter_map(|(upstream, poll)| Some((&upstream.url, poll.error.as_ref()?)));
-        failed.map(|(url, error)| format!("cannot check {url} for new commits to deploy: {error}"))
+    /// Why the last poll failed.
+    pub(super) fn error(&self, upstream: &Upstream) -> Option<&str> {
+        self.known.get(upstream)?.error.as_deref()
     }
 }
 

@@ -71,7 +71,7 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
         (
             "protocol",
             json!(set.tcp.then_some("tcp")),
-            &["routes", "route_options", "auth", "health.http_path"],
+            &["routes", "route_options", "health.http_path"],
         ),
         ("detect", json!(set.detect), &[]),
         ("directory", json!(set.directory), &[]),

@@ -266,9 +266,9 @@ impl Spec {
         spec.build_env.extend(environment.build_env.clone());
         spec.approved_hosts.clear();
         spec.routes.clone_from(&environment.routes);
-        let is_kept = |host: &str| host.is_empty() || environment.routes.iter().any(|it| it.host == host);
-        spec.route_options.retain(|route, _| is_kept(&route.host));
-        spec.auth.retain(|route, _| is_kept(&route.host));
+        spec.route_options.retain(|route, _| {
+            route.host.is_empty() || environment.routes.iter().any(|it| it.host == route.host)
+        });
         spec.replicas = environment.replicas.unwrap_or(spec.replicas);
         spec.every_node &= environment.replicas.is_none();
         for (name, &replicas) in &environment.processes {
