@@ -33,15 +33,15 @@ impl RecentGrants {
         Some(self.lock()).filter(|recent| recent.revision == revision)
     }
 
-    /// Forgets what is known of another revision than that of `clock`.
-    fn turn_to(&self, clock: &Clock) -> MutexGuard<'_, AtRevision> {
+    /// Moves on to the revision of `clock`. Returns `None` if another thread has already seen a later one.
+    fn turn_to(&self, clock: &Clock) -> Option<MutexGuard<'_, AtRevision>> {
         let mut recent = self.lock();
-        if recent.revision != clock.revision {
+        if recent.revision < clock.revision {
             (recent.revision, recent.now) = (clock.revision, clock.now);
             recent.by_token.clear();
             recent.names.clear();
         }
-        recent
+        (recent.revision == clock.revision).then_some(recent)
     }
 
     /// The token with a secret of this hash, if it was looked up at `revision`.
@@ -52,10 +52,10 @@ impl RecentGrants {
     /// The token with a secret of this hash in `view`.
     pub(crate) fn name(&self, view: &dyn View, hash: &Hash) -> Result<Option<String>, Fault> {
         let name = token_of(view, hash)?;
-        if let Some(name) = &name {
-            self.turn_to(&system::clock(view)?)
-                .names
-                .insert(*hash, name.clone());
+        if let Some(name) = &name
+            && let Some(mut recent) = self.turn_to(&system::clock(view)?)
+        {
+            recent.names.insert(*hash, name.clone());
         }
         Ok(name)
     }
@@ -85,9 +85,10 @@ impl RecentGrants {
             Err(refusal) => return Ok(Err(refusal)),
         };
         let ends = token(view, name)?.and_then(|token| token.expires);
-        let mut recent = self.turn_to(clock);
-        recent.owners = owners;
-        recent.by_token.insert(name.to_owned(), (grants.clone(), ends));
+        if let Some(mut recent) = self.turn_to(clock) {
+            recent.owners = owners;
+            recent.by_token.insert(name.to_owned(), (grants.clone(), ends));
+        }
         Ok(Ok(grants))
     }
 }

@@ -5,13 +5,13 @@ use crate::grants::RecentGrants;
 use crate::uses::Uses;
 use onward_node::{Freshness, Past, PastError, Proposal, ProposeError, Proposer, ReadError, Reader};
 use onward_statemachine::access::{
-    Grants, Hash, Kind, Objects, Refusal, Verb, built_in, is_required, missing, reading,
+    Grants, Hash, Kind, Objects, Refusal, Verb, allows_keys, built_in, is_required, missing, reading,
 };
 use onward_statemachine::system::{self, Clock};
 use onward_statemachine::{
     Command, Fault, Millis, Order, Outcome, Revision, ValueVisitor, View, Visit, history,
 };
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 /// The identity behind a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -215,6 +215,8 @@ struct Node {
 struct Asker {
     caller: Caller,
     need: Option<Need>,
+    /// The caller's permissions when the request was first checked.
+    admitted_with: OnceLock<Arc<Grants>>,
 }
 
 impl Session {
@@ -230,6 +232,7 @@ impl Session {
             asker: Arc::new(Asker {
                 caller: Caller::Trusted,
                 need: None,
+                admitted_with: OnceLock::new(),
             }),
         }
     }
@@ -238,7 +241,11 @@ impl Session {
     pub fn of(&self, caller: Caller, need: Option<Need>) -> Self {
         let session = Session {
             node: self.node.clone(),
-            asker: Arc::new(Asker { caller, need }),
+            asker: Arc::new(Asker {
+                caller,
+                need,
+                admitted_with: OnceLock::new(),
+            }),
         };
         session.note_use();
         session
@@ -275,11 +282,13 @@ impl Session {
         if let Asker {
             caller: Caller::Token(token),
             need: Some(need),
+            ..
         } = &*self.asker
             && need.written_app().is_none()
             && let Some(grants) = recent.known(reader.stamp().applied, token, proposer.now())
             && need.is_met(&grants)
         {
+            self.asker.admitted_with.get_or_init(|| grants);
             return Ok(());
         }
         self.look(|_| Ok(()))
@@ -305,7 +314,10 @@ impl Session {
         };
         Ok(match missing {
             Some(missing) => Err(grants.refusal(token, missing)),
-            None => Ok(grants),
+            None => {
+                self.asker.admitted_with.get_or_init(|| Arc::clone(&grants));
+                Ok(grants)
+            }
         })
     }
 
@@ -406,6 +418,7 @@ impl Session {
             if let Asker {
                 caller: Caller::Token(token),
                 need: Some(need),
+                ..
             } = &*self.asker
                 && !need.is_met(&grants)
             {
@@ -446,7 +459,11 @@ impl Session {
     /// # Errors
     /// Where the caller may not, or there is no outcome.
     pub async fn propose(&self, proposal: Proposal, deadline_ms: u64) -> Result<Outcome, NotProposed> {
-        self.permit(&proposal.command)?;
+        // Key-value writes are the most frequent commands, and their permissions depend only on the rules.
+        let admitted_with = self.asker.admitted_with.get();
+        if !admitted_with.is_some_and(|grants| allows_keys(grants, &proposal.command)) {
+            self.permit(&proposal.command)?;
+        }
         Ok(self.node.proposer.propose(proposal, deadline_ms).await?)
     }
 

@@ -21,6 +21,15 @@ pub fn missing(view: &dyn View, grants: &Grants, command: &Command) -> Result<Op
     missing_with(view, &grants.with_claims(claims(view, grants, command)?), command)
 }
 
+/// Whether this is a command of the key-value store that `grants` allow. Unlike [`missing`], it needs no state.
+pub fn allows_keys(grants: &Grants, command: &Command) -> bool {
+    let mut is_allowed = matches!(command, Command::Kv(_));
+    if is_allowed {
+        command.needs(&mut |verb, kind, objects| is_allowed &= grants.allow(verb, kind, objects));
+    }
+    is_allowed
+}
+
 /// The free names in a command that the caller's team would get.
 fn claims(view: &dyn View, grants: &Grants, command: &Command) -> Result<BTreeSet<Object>, Fault> {
     let mut named = BTreeSet::new();

@@ -23,7 +23,7 @@ mod sso;
 mod types;
 
 pub(crate) use authorize::authorize;
-pub use authorize::{missing, reading};
+pub use authorize::{allows_keys, missing, reading};
 pub(crate) use check::check;
 pub(crate) use command::token_with;
 pub use command::{Command, Refusal, decide};

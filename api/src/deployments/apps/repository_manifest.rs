@@ -58,7 +58,8 @@ pub(crate) fn merge(
         Some(text) => select(app, text, &mut warnings)?,
         None => Fields::new(),
     };
-    let mut last = last_applied(stored); if file.is_empty() && last.is_empty() {
+    let mut last = last_applied(stored);
+    if file.is_empty() && last.is_empty() {
         return Ok((stored.clone(), warnings));
     }
     // A deleted or mistyped file must not make the app public.
@@ -304,7 +305,10 @@ mod tests {
         for text in [None, Some("kind: app\nname: shpo\nspec: {}\n")] {
             let (merged, warnings) = merge(&Name("shop".to_owned()), &protected, text).expect("a valid file");
             assert_eq!(merged.auth, protected.auth);
-            assert!(warnings.concat().contains("keeps its sign-in rules"), "{warnings:?}");
+            assert!(
+                warnings.concat().contains("keeps its sign-in rules"),
+                "{warnings:?}"
+            );
         }
         assert!(push(&protected, "{auth: {}}").auth.is_empty());
     }

@@ -290,7 +290,10 @@ impl Applier for Pushes {
         let failed_polls = snapshot.watchers.iter().filter_map(|Watcher { app, spec, .. }| {
             let upstream = Upstream::of(spec)?;
             let error = polls.error(&upstream)?;
-            Some(format!("app `{app}`: cannot check {} for new commits to deploy: {error}", upstream.url))
+            Some(format!(
+                "app `{app}`: cannot check {} for new commits to deploy: {error}",
+                upstream.url
+            ))
         });
         let refused = refused
             .iter()
@@ -301,7 +304,8 @@ impl Applier for Pushes {
         pass.set_alarms(
             "apps",
             BTreeSet::from_iter(
-                failed_polls.chain(refused)
+                failed_polls
+                    .chain(refused)
                     .chain(failed_reports)
                     .chain(missing_refs),
             )
