@@ -129,7 +129,10 @@ fn the_templates_contain_a_token_only_for_an_announced_boot() {
         // The token is in one file, and in no command line.
         let token = token_in(&document).expect("a token");
         assert_eq!(document.matches(token).count(), 1, "{document}");
-        let unescaped = document.replace("\\n", "\n");
+        let unescaped = document
+            .replace("\\n", "\n")
+            .replace("\\u0027", "'")
+            .replace("\\u003e", ">");
         let lines = Vec::from_iter(unescaped.lines().map(str::trim));
         for setting in packaged.lines().filter(|line| line.contains('=')) {
             let may_differ = ["#", "Documentation=", "ExecStart="];

@@ -73,6 +73,8 @@ body: |
         OOMPolicy=continue
         OOMScoreAdjust=-500
         TasksMax=infinity
+        Delegate=yes
+        ExecStopPost=-/bin/sh -c 'echo -cpu -memory -pids >/sys/fs/cgroup/system.slice/%n/cgroup.subtree_control'
         Restart=on-failure
         RestartSec=2
         # Exit code 65 means that the agent was removed from the cluster.
@@ -84,7 +86,6 @@ body: |
         ProtectSystem=full
         ProtectHome=read-only
         ProtectProc=invisible
-        ProtectControlGroups=yes
         ProtectKernelLogs=yes
         ProtectKernelModules=yes
         ProtectKernelTunables=yes

@@ -64,6 +64,8 @@ body: |
   OOMPolicy=continue
   OOMScoreAdjust=-500
   TasksMax=infinity
+  Delegate=yes
+  ExecStopPost=-/bin/sh -c 'echo -cpu -memory -pids >/sys/fs/cgroup/system.slice/%n/cgroup.subtree_control'
   Restart=on-failure
   RestartSec=2
   # Exit code 65 means that the agent was removed from the cluster.
@@ -76,7 +78,6 @@ body: |
   ReadOnlyPaths=/opt/bin
   ProtectHome=read-only
   ProtectProc=invisible
-  ProtectControlGroups=yes
   ProtectKernelLogs=yes
   ProtectKernelModules=yes
   ProtectKernelTunables=yes

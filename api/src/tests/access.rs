@@ -58,6 +58,7 @@ async fn every_route_is_closed_to_those_who_may_not() {
         "/v1/tickets/redeem",
         "/v1/sso/start",
         "/v1/sso/finish",
+        "/v1/sso/visit",
         "/v1/sso/poll",
     ];
     let document = routes().openapi();
