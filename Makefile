@@ -92,13 +92,18 @@ package: ## Build a Debian package and a tarball, and print their paths (see doc
 bench_profile := $(if $(QUICK),quick,release)
 
 .PHONY: bench
-bench: ## Run the benchmarks and update docs/benchmarks/report.md (ONLY=growth: one part; QUICK=1: smoke test)
+bench: ## Run the benchmarks and update their results in docs/ (ONLY=fleet: one part; QUICK=1: smoke test)
 	@scripts/install-deps build
 	@$(cargo) build --profile $(bench_profile) --locked --package onward --package onward-bench
+ifneq ($(ONLY),fleet)
 	@. scripts/env; etcd=$$(scripts/install-etcd || true); \
 		"$$target/$(bench_profile)/onward-bench" --onward "$$target/$(bench_profile)/onward" $${etcd:+--etcd "$$etcd"} \
 		--python "$$(scripts/install-test-zodb)" \
 		$(if $(QUICK),--quick,--write docs/benchmarks/report.md) $(if $(ONLY),--only $(ONLY))
+endif
+ifeq ($(filter-out fleet,$(ONLY)),)
+	@. scripts/env; scripts/bench-fleet "$$target/$(bench_profile)" $(if $(QUICK),--quick,--write docs/benchmarks.md)
+endif
 
 .PHONY: reference
 reference: ## Regenerate the CLI, manifest, settings, metrics and HTTP API pages in docs/reference

@@ -282,6 +282,7 @@ impl Fixture {
                 address: None,
             },
             ProgramKind::Image => Program::Image(Contained {
+                gpus: Vec::new(),
                 image: IMAGE.to_owned(),
                 run,
                 container: Default::default(),

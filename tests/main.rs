@@ -58,6 +58,7 @@ mod revocation;
 mod room;
 mod running;
 mod schedule;
+mod scheduling;
 mod secrets;
 mod secure;
 mod services;

@@ -1,7 +1,10 @@
 //! Names: the catalog through the API, resolved by a peer's client on every node.
 
-use crate::support::{Cluster, Node, eventually};
-use std::process::Command;
+use crate::support::command::words;
+use crate::support::{Cluster, Node, Process, eventually, free_ports, signal};
+use nix::sys::signal::Signal::SIGSTOP;
+use std::net::SocketAddr;
+use std::process::{Command, Stdio};
 
 /// The output of `dig` in short form, one answer per line.
 fn dig(node: &Node, arguments: &[&str]) -> Vec<String> {
@@ -103,4 +106,65 @@ fn what_does_not_renew_is_no_longer_answered() {
     eventually("it does again when it renews", || {
         !dig(node, &["+short", "job.svc.onward.internal", "A"]).is_empty()
     });
+}
+
+#[test]
+fn a_service_that_stops_answering_leaves_dns_and_returns() {
+    let cluster = Cluster::start(3);
+    let serve = |address: SocketAddr| {
+        let mut server = Command::new("python3");
+        server.args([
+            "-m",
+            "http.server",
+            "--bind",
+            &address.ip().to_string(),
+            &address.port().to_string(),
+        ]);
+        Process::of(
+            server
+                .current_dir(cluster.dir.path())
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .spawn()
+                .expect("Python starts"),
+        )
+    };
+    let [address] = free_ports();
+    let server = serve(address);
+    for (service, check) in [
+        ("web", "--http /"),
+        ("db", "--tcp"),
+        ("missing", "--http /missing"),
+    ] {
+        cluster.ok(&words(&format!(
+            "service register {service} one --address {} --port {}",
+            address.ip(),
+            address.port()
+        )));
+        cluster.ok(&words(&format!(
+            "service check {service} one {check} --interval 500ms --check-timeout 1s"
+        )));
+    }
+    let leader = cluster.leader();
+    let resolves = |expected: [bool; 3]| {
+        for node in cluster.others(leader) {
+            eventually(&format!("web, db and missing resolve: {expected:?}"), || {
+                let is_listed =
+                    |service| !dig(node, &["+short", &format!("{service}.svc.onward.internal")]).is_empty();
+                ["web", "db", "missing"].map(is_listed) == expected
+            });
+        }
+    };
+    resolves([true, true, false]);
+
+    // The kernel still accepts connections for a process that hangs. The next leader takes over the checks.
+    cluster.kill(leader);
+    signal(server.id(), SIGSTOP);
+    eventually("the HTTP check times out", || {
+        String::from_utf8_lossy(&cluster.cli(&words("service get web")).stdout).contains("no response")
+    });
+    server.kill();
+    resolves([false, false, false]);
+    let _server = serve(address);
+    resolves([true, true, false]);
 }

@@ -2,6 +2,7 @@
 
 use onward_apphost::config::{DriverKind, SharedSettings};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
@@ -38,6 +39,9 @@ pub struct Apps {
     pub data_dir: Option<PathBuf>,
     pub user: Option<String>,
     pub team_uids: Option<String>,
+    pub reservable_memory_mib: Option<u32>,
+    pub reservable_cpu_milli: Option<u32>,
+    pub gpus: Option<BTreeSet<String>>,
     pub driver: Option<DriverKind>,
     pub docker_host: Option<String>,
     pub hooks_dir: Option<PathBuf>,
@@ -72,6 +76,9 @@ impl Config {
         apps.user.clone_from(&self.apps.user);
         apps.team_uids.clone_from(&self.apps.team_uids);
         apps.driver = self.apps.driver;
+        apps.reservable_memory_mib = self.apps.reservable_memory_mib;
+        apps.reservable_cpu_milli = self.apps.reservable_cpu_milli;
+        apps.gpus.clone_from(&self.apps.gpus);
         apps.docker_host.clone_from(&self.apps.docker_host);
         apps.hooks_dir.clone_from(&self.apps.hooks_dir);
         onward_apphost::Config {

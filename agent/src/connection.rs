@@ -6,12 +6,13 @@ use onward_agent_protocol::frame::{self, SERVER_BYTES_MAX};
 use onward_agent_protocol::tls::Dialer;
 use onward_agent_protocol::{Hello, Incoming, Mux, Rejection, Request, State, Timing, Update};
 use onward_node::{CallError, Live, Stream};
+use onward_servers_ingress::load::Meter;
 use onward_statemachine::mutant::{self, Mutant};
 use onward_statemachine::{Millis, Revision};
 use rand::seq::SliceRandom;
 use serde::de::DeserializeOwned;
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -32,6 +33,8 @@ pub(crate) struct Connection {
     pub(crate) timing: Live<Timing>,
     /// `false` from the first snapshot of a session until its end.
     pub(crate) is_cut_off: Live<bool>,
+    /// Set once the agent serves apps.
+    pub(crate) meter: OnceLock<Arc<Meter>>,
     session: Live<Option<Mux>>,
     /// The cluster's clock at the last heartbeat.
     clock: Live<(Millis, Instant)>,
@@ -62,6 +65,7 @@ impl Connection {
             state: Live::new(state),
             timing: Live::new(timing),
             is_cut_off: Live::new(true),
+            meter: OnceLock::new(),
             session: Live::default(),
             clock: Live::new((Millis(0), Instant::now())),
         }
@@ -180,8 +184,8 @@ impl Connection {
     }
 
     async fn heartbeat(&self, mux: &Mux) -> Result<(), String> {
-        let exchange =
-            async { response(&mut send(mux, &Request::Heartbeat).await.map_err(interrupted)?).await };
+        let request = Request::Heartbeat(self.meter.get().map(|meter| meter.loads()).unwrap_or_default());
+        let exchange = async { response(&mut send(mux, &request).await.map_err(interrupted)?).await };
         let now = timeout(self.timing.get().timeout, exchange).await;
         let now = now
             .map_err(|_| "the server did not respond to a heartbeat")?

@@ -1,54 +1,90 @@
 //! The routes of an agent's ingress and private names, from the state that it last received.
 
-use onward_agent_protocol::State;
-use onward_node::{BoxFuture, Live};
+use crate::connection::Connection;
+use onward_agent_protocol::Request;
+use onward_node::{BoxFuture, CallError, Live};
 use onward_runner_drivers::InstanceId;
-use onward_servers_ingress::routes::{Endpoint, Exposure, Routes};
+use onward_servers_ingress::routes::{Endpoint, Routes, Routing, SAMPLE_MAX};
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::instances::{Active, Ordinal, Process, Routing};
+use onward_statemachine::deployments::instances::{Active, Ordinal, Process};
 use onward_statemachine::deployments::releases;
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
 
 pub(crate) struct AgentRoutes {
-    pub(crate) state: Live<State>,
+    pub(crate) connection: Arc<Connection>,
+    /// The replicas of large apps that a server last named, and when they were requested.
+    pub(crate) samples: Mutex<BTreeMap<Name, (Instant, Vec<Active>)>>,
     /// The instances that were restarted while the agent was cut off, and may listen elsewhere now.
     pub(crate) restarted: Live<BTreeMap<InstanceId, Process>>,
 }
 
+/// How long a sample is used, and how long a connection waits for a new one.
+const SAMPLE_TIME: Duration = Duration::from_secs(1);
+
+impl AgentRoutes {
+    fn samples(&self) -> MutexGuard<'_, BTreeMap<Name, (Instant, Vec<Active>)>> {
+        self.samples.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Some replicas of a large app. The last sample stays in use while no server responds.
+    async fn sample(&self, app: &Name) -> Vec<Active> {
+        let known = self.samples().get(app).cloned();
+        let is_fresh = known.as_ref().is_some_and(|(at, _)| at.elapsed() < SAMPLE_TIME);
+        let mut sample = known.map(|(_, sample)| sample).unwrap_or_default();
+        if is_fresh || *self.connection.is_cut_off.get() {
+            return sample;
+        }
+        // Concurrent connections use the last sample instead of waiting too.
+        self.samples()
+            .insert(app.clone(), (Instant::now(), sample.clone()));
+        if let Ok(Ok(new)) = timeout(SAMPLE_TIME, self.connection.call(Request::Replicas(app.clone()))).await
+        {
+            sample = new;
+        }
+        let apps = self.routing().apps;
+        let mut samples = self.samples();
+        samples.insert(app.clone(), (Instant::now(), sample.clone()));
+        samples.retain(|app, _| apps.get(app).is_some_and(|routes| routes.is_partial));
+        sample
+    }
+}
+
 impl Routes for AgentRoutes {
     fn revision(&self) -> Revision {
-        self.state.get().revision()
+        self.connection.state.get().revision()
     }
 
     fn changed(&self, seen: Revision) -> BoxFuture<'_, ()> {
-        Box::pin(self.state.until(move |state| state.revision() != seen))
+        Box::pin(self.connection.state.until(move |state| state.revision() != seen))
     }
 
     fn routing(&self) -> Routing {
-        self.state.get().routing()
+        self.connection.state.get().routing()
     }
 
-    fn exposures(&self) -> BTreeMap<Name, Exposure> {
-        let state = self.state.get();
-        state
-            .routes
-            .iter()
-            .map(|(name, app)| (name.clone(), app.exposure.clone()))
-            .collect()
+    fn replicas<'a>(&'a self, app: &'a Name) -> BoxFuture<'a, Vec<Active>> {
+        Box::pin(async move {
+            let routing = self.routing();
+            let pushed = routing.replicas(app, rand::random::<u32>() as usize, SAMPLE_MAX);
+            if routing.apps.get(app).is_none_or(|routes| !routes.is_partial) {
+                return pushed;
+            }
+            Some(self.sample(app).await)
+                .filter(|sample| !sample.is_empty())
+                .unwrap_or(pushed)
+        })
     }
 
-    fn replicas(&self, app: &Name) -> Vec<Active> {
-        self.state
-            .get()
-            .routes
-            .get(app)
-            .map(|app| app.replicas.clone())
-            .unwrap_or_default()
+    fn wake(&self, app: Name, cause: String) -> BoxFuture<'_, Result<(), CallError>> {
+        Box::pin(self.connection.read(Request::Wake { app, cause }))
     }
 
     fn local_instance(&self, app: &Name, release: releases::Number, ordinal: Ordinal) -> Option<Endpoint> {
-        let state = self.state.get();
+        let state = self.connection.state.get();
         let assigned = state.assignment.apps.get(app)?;
         let (id, instance) = assigned
             .instance(ordinal)

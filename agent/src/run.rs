@@ -165,8 +165,9 @@ impl Agent {
             node: enrollment.node,
             link: connection.clone(),
             routes: Arc::new(AgentRoutes {
-                state: state.clone(),
+                connection: Arc::clone(connection),
                 restarted: offline.restarted.clone(),
+                samples: Default::default(),
             }),
             files: files.clone(),
             repositories: Arc::new(Mirrors::new(
@@ -183,6 +184,7 @@ impl Agent {
         let host = Arc::new(
             AppHost::new(&settings, dependencies).context("cannot prepare the directories for apps")?,
         );
+        connection.meter.get_or_init(|| host.ingress.reach().meter);
         let listeners = [Listener::default(), Listener::default()];
         let certificates = Arc::new(AgentCertificates::new(Arc::clone(connection))?);
         host.ingress

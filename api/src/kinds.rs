@@ -157,6 +157,7 @@ kinds! {
     Machine "machine": latest::machines::Spec;
     BootTemplate "boot_template": netboot::Spec;
     ServiceInstance "service_instance": manifest::ServiceInstance;
+    ServiceCheck "service_check": manifest::ServiceCheck;
     Zone "zone": zones::Spec;
     Kv "kv": manifest::Pair;
     App "app": manifest::App;

@@ -33,6 +33,7 @@ mod kinds;
 mod machines;
 mod manifest;
 mod objects;
+mod prometheus;
 mod router;
 mod search;
 mod secrets;

@@ -2,12 +2,15 @@
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use onward_access::Networks;
+use onward_runner_host::gpus;
 use onward_runner_host::limits::AppLimits;
+use onward_runner_host::processes::memory_total_bytes;
 use onward_servers_ingress::published::Permitted;
 use onward_servers_ingress::{Settings, loopback};
 use onward_statemachine::deployments::apps::is_variable_name;
+use onward_statemachine::deployments::nodes::Capacity;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -86,6 +89,15 @@ pub struct Apps {
     /// The user IDs of teams, as `FIRST-LAST`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub team_uids: Option<String>,
+    /// The memory that replicas can reserve on this node, in MiB; all of it by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reservable_memory_mib: Option<u32>,
+    /// The CPU that replicas can reserve on this node, in thousandths of a core; all cores by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reservable_cpu_milli: Option<u32>,
+    /// The UUIDs of the GPUs that replicas can reserve on this node; all NVIDIA GPUs by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gpus: Option<BTreeSet<String>>,
     /// The driver that runs apps on this node; all available drivers by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub driver: Option<DriverKind>,
@@ -209,6 +221,9 @@ impl Config {
         shared.apps.user = None;
         shared.apps.team_uids = None;
         shared.apps.driver = None;
+        shared.apps.reservable_memory_mib = None;
+        shared.apps.reservable_cpu_milli = None;
+        shared.apps.gpus = None;
         shared.apps.docker_host = None;
         shared.apps.hooks_dir = None;
         shared
@@ -276,8 +291,28 @@ impl Apps {
         }
     }
 
+    pub(crate) fn capacity(&self) -> Capacity {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from) as u32;
+        Capacity {
+            memory_mib: self
+                .reservable_memory_mib
+                .unwrap_or_else(|| u32::try_from(memory_total_bytes() >> 20).unwrap_or(u32::MAX)),
+            cpu_milli: self.reservable_cpu_milli.unwrap_or(cores * 1000),
+            gpus: self
+                .gpus
+                .clone()
+                .unwrap_or_else(|| gpus::gpus(Path::new(gpus::NVIDIA_GPUS))),
+        }
+    }
+
     fn check(&self) -> Result<(), String> {
         self.team_uids()?;
+        if !self.capacity().has_valid_gpus() {
+            return Err(
+                "apps.gpus: must be a list of at most 64 GPU UUIDs, as `nvidia-smi -L` prints them"
+                    .to_owned(),
+            );
+        }
         if self.lost_agents_max_percent() > 100 {
             return Err("apps.lost_agents_max_percent: must be between 0 and 100".to_owned());
         }

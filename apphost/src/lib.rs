@@ -127,6 +127,7 @@ impl AppHost {
                 zone: config.zone.clone(),
                 exposes_instances: config.ingress.instance_address.is_some(),
                 guard: config.guard.clone(),
+                capacity: config.apps.capacity(),
             },
             onward_runner::Dependencies {
                 link: dependencies.link,

@@ -52,6 +52,14 @@ impl Apps for LocalApps {
         all
     }
 
+    fn keep_awake(&self, app: Name, cause: String) -> BoxFuture<'_, Result<Box<dyn Send + Sync>, CallError>> {
+        Box::pin(async move {
+            let busy = self.proxy.keep_awake(&app, || cause.clone()).await;
+            let busy = busy.map_err(|error| CallError::Transient(format!("app `{app}`: {error}")))?;
+            Ok(Box::new(busy) as Box<dyn Send + Sync>)
+        })
+    }
+
     fn port_errors(&self, app: &Name) -> Vec<String> {
         let all = self.port_errors.get();
         let own = all.iter().filter(|((owner, _), _)| owner == app);
@@ -72,7 +80,10 @@ impl Apps for LocalApps {
 
     fn connect(&self, app: Name, port: Option<u16>) -> BoxFuture<'_, Result<RunningCommand, CallError>> {
         Box::pin(async move {
-            let connected = self.proxy.connect_any(&app, port).await;
+            let connected = self
+                .proxy
+                .connect_any(&app, port, || "`onward proxy`".to_owned())
+                .await;
             let (stream, counted) = connected
                 .map_err(|error| CallError::Transient(format!("cannot connect to app `{app}`: {error}")))?;
             let (command, ends) = pipe();

@@ -13,7 +13,7 @@ pub(crate) async fn write(ingress: &Ingress, directory: &Path) {
     let mut lengths: BTreeMap<PathBuf, u64> = BTreeMap::new();
     loop {
         let seen = routes.revision();
-        let exposures = routes.exposures().into_iter();
+        let exposures = routes.routing().exposures().into_iter();
         let declared = BTreeMap::from_iter(exposures.map(|(app, it)| (app, it.log_requests)));
         ingress.traffic().keep(&declared);
         let logged = declared.iter().filter(|(_, is_logged)| **is_logged);

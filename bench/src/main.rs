@@ -10,7 +10,7 @@ mod handover;
 mod idle_restart;
 mod journaled;
 mod load;
-mod machine;
+
 mod measure;
 mod metrics;
 mod objects;
@@ -25,6 +25,7 @@ use anyhow::{Context, Result, bail};
 use clap::{Parser, ValueEnum};
 use load::Work;
 use measure::Bench;
+use onward_bench::machine;
 use plan::{Part, Plan};
 use report::Report;
 use std::io::Write;

@@ -28,6 +28,9 @@ pub trait Agents: Send + Sync + 'static {
     /// The metrics of the agents that are connected to this server.
     fn figures(&self) -> BoxFuture<'_, Vec<(NodeId, AgentFigures)>>;
 
+    /// The total of the loads that the agents connected to this server have reported with their heartbeats.
+    fn loads(&self) -> crate::AppLoads;
+
     /// Recent Prometheus metrics of the agents that are connected to this server.
     fn metrics(&self) -> Vec<Metric>;
 

@@ -19,9 +19,32 @@ pub struct AppFigures {
     pub published: Vec<SocketAddr>,
 }
 
+/// The load that clients send to an autoscaled app.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AppLoad {
+    /// Requests, connections and commands.
+    pub in_flight: u32,
+    /// The time since the last of them ended.
+    pub idle_ms: u64,
+}
+
+pub type AppLoads = BTreeMap<Name, AppLoad>;
+
+/// Adds the loads of another node.
+pub fn add_loads(total: &mut AppLoads, other: AppLoads) {
+    for (app, load) in other {
+        let sum = total.entry(app).or_insert(AppLoad { in_flight: 0, ..load });
+        sum.in_flight = sum.in_flight.saturating_add(load.in_flight);
+        sum.idle_ms = sum.idle_ms.min(load.idle_ms);
+    }
+}
+
 /// The apps of this node.
 pub trait Apps: Send + Sync + 'static {
     fn figures(&self) -> BTreeMap<Name, AppFigures>;
+    /// Wakes an app if it sleeps, and keeps it awake until the result is dropped.
+    fn keep_awake(&self, app: Name, cause: String) -> BoxFuture<'_, Result<Box<dyn Send + Sync>, CallError>>;
+
     /// Why published ports of an app do not listen on this node.
     fn port_errors(&self, app: &Name) -> Vec<String>;
     /// Where the ingress listens, and the domain below which every app has a name.

@@ -28,7 +28,7 @@ mod tasks;
 pub mod testing;
 
 pub use agents::{AgentFigures, Agents};
-pub use apps::{AppFigures, Apps};
+pub use apps::{AppFigures, AppLoad, AppLoads, Apps, add_loads};
 pub use backups::{Backup, BackupError, BackupPieces, Backups, Schedule, ScheduleStatus, ScheduledBackup};
 pub use cluster::{Cluster, ClusterStatus, Disk, Member, Role};
 pub use commands::{

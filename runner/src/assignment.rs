@@ -7,13 +7,14 @@ use onward_runner_host::team_users::Team;
 use onward_statemachine::deployments::apps::{Name, Spec};
 use onward_statemachine::deployments::builds::{self, Build};
 use onward_statemachine::deployments::data::{Backup, Data};
-use onward_statemachine::deployments::instances::{Instance, Ordinal, Rollout, RolloutNumber, Step};
+use onward_statemachine::deployments::instances::{Instance, Ordinal, Rollout, RolloutNumber};
 use onward_statemachine::deployments::jobs;
-use onward_statemachine::deployments::nodes::Offer;
+use onward_statemachine::deployments::nodes::{Capacity, Offer};
 use onward_statemachine::deployments::releases::{self, Release};
 use onward_statemachine::{NodeId, Revision, teams};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The work of one node as of one revision.
 ///
@@ -25,19 +26,26 @@ pub struct Assignment {
     pub feature_level: u32,
     /// The offer that the node reported last.
     pub offer: Option<Offer>,
+    pub capacity: Option<Capacity>,
     /// Whether the node must copy all builds from other nodes.
     pub never_builds: bool,
     /// The apps that have work on this node.
-    pub apps: BTreeMap<Name, AssignedApp>,
+    pub apps: Arc<BTreeMap<Name, Arc<AssignedApp>>>,
     /// The little that a node has to know about every app of the site.
-    pub catalog: BTreeMap<Name, CatalogEntry>,
+    pub catalog: Arc<BTreeMap<Name, CatalogEntry>>,
+    /// The data that is on this node, or may be.
+    pub own_data: BTreeMap<Name, DataLocation>,
+    /// Whether the node may claim only the data of apps that it runs. A claim pins an app to the node.
+    pub is_restricted: bool,
 }
 
 /// Any app can be reached by its private name, and may have left a data directory on this machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CatalogEntry {
     pub private_port: Option<u16>,
-    pub data: DataLocation,
+    pub has_data: bool,
+    /// Whether it gets variables from add-ons.
+    pub uses_addons: bool,
     /// Whether a restore is replacing the data directory.
     pub is_restoring: bool,
     /// Whether it is the service app of an add-on.
@@ -66,7 +74,7 @@ pub enum DataLocation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssignedApp {
     /// The current declaration. Some of its fields override those of the releases.
-    pub declared: Spec,
+    pub declared: Arc<Spec>,
     /// Whether its next instance runs in a container, as declared or detected.
     pub is_contained: bool,
     /// The releases that the instances, the step and the jobs refer to.
@@ -74,17 +82,32 @@ pub struct AssignedApp {
     /// The instances on this node that have not ended.
     pub instances: BTreeMap<InstanceId, Instance>,
     /// The rollout in progress, on any node.
-    pub rollout: Option<(RolloutNumber, Step)>,
+    pub rollout: Option<RolloutNumber>,
+    /// Whether that rollout only waits for the instances that it has replaced.
+    pub is_draining: bool,
+    /// The instances that the node is to bring up without further steps.
+    pub launches: BTreeSet<Ordinal>,
+    /// The UUIDs of the GPUs that instances have reserved.
+    pub gpus: BTreeMap<Ordinal, Vec<String>>,
     pub step: Option<AssignedStep>,
     /// A build, with its attempt, that is recorded as running here although no rollout waits for it.
     pub abandoned_build: Option<(builds::Number, u32)>,
     pub jobs: BTreeMap<jobs::Number, jobs::Run>,
+    /// The tasks of those runs that come from a queue.
+    pub tasks: BTreeMap<jobs::Number, AssignedTask>,
     pub data_task: Option<DataTask>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AssignedTask {
+    pub number: jobs::TaskNumber,
+    pub attempt: u32,
+    pub arguments: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssignedRelease {
-    pub release: Release,
+    pub release: Arc<Release>,
     /// Other nodes from which the build can be fetched, the most likely first.
     pub built_on: Vec<NodeId>,
 }
@@ -166,10 +189,15 @@ impl Assignment {
         self.catalog.get(app).is_some_and(|entry| entry.serves_addon)
     }
 
-    pub(crate) fn data(&self, app: &Name) -> &DataLocation {
-        self.catalog
-            .get(app)
-            .map_or(&DataLocation::Nowhere, |entry| &entry.data)
+    pub fn data(&self, app: &Name) -> &DataLocation {
+        let is_foreign = |entry: &CatalogEntry| {
+            entry.has_data || (self.is_restricted && !self.apps.get(app).is_some_and(|it| it.runs_here()))
+        };
+        match self.own_data.get(app) {
+            Some(location) => location,
+            None if self.catalog.get(app).is_some_and(is_foreign) => &DataLocation::OtherNode,
+            None => &DataLocation::Nowhere,
+        }
     }
 }
 
@@ -185,15 +213,23 @@ impl AssignedStep {
 }
 
 impl AssignedApp {
+    /// Whether the node runs the app, rather than only building it.
+    pub fn runs_here(&self) -> bool {
+        !self.instances.is_empty()
+            || !self.jobs.is_empty()
+            || self.data_task.is_some()
+            || self.step.as_ref().is_some_and(|step| !step.is_delegated)
+    }
+
     pub fn release(&self, number: releases::Number) -> Option<&Release> {
-        self.releases.get(&number).map(|assigned| &assigned.release)
+        self.releases.get(&number).map(|assigned| &*assigned.release)
     }
 
     /// The spec of a release, with the fields that take effect without a deploy.
     pub(crate) fn running_as(&self, number: releases::Number) -> Spec {
         match self.release(number) {
             Some(release) => release.spec.as_declared(&self.declared),
-            None => self.declared.clone(),
+            None => Spec::clone(&self.declared),
         }
     }
 

@@ -23,6 +23,11 @@ const LOOK_BYTES: u64 = 1 << 20;
 /// How long the command before a release may run. Until it exits, the app cannot be deployed.
 const BEFORE_TIME: Duration = Duration::from_secs(3600);
 
+/// The command line that runs shell text.
+pub(crate) fn shell(text: &str) -> Vec<String> {
+    ["/bin/sh", "-c", text].map(str::to_owned).to_vec()
+}
+
 pub(crate) struct Commands {
     pub(crate) drivers: Arc<Registry>,
     pub(crate) programs: Arc<Programs>,
@@ -114,17 +119,17 @@ impl Commands {
         ))
     }
 
-    /// Runs shell text with all that an instance of a release has. Its output is added to `output`.
+    /// Runs a command with all that an instance of a release has. Its output is added to `output`.
     pub(crate) async fn run_in_release(
         &self,
         app: &Name,
         number: releases::Number,
         assigned: &AssignedRelease,
-        text: &str,
+        words: Vec<String>,
         output: &Path,
     ) -> Result<(), Failure> {
         let program = self.programs.of_release(app, assigned).await?;
-        self.run_once(app, number, &assigned.release.spec, program, text, output)
+        self.run_once(app, number, &assigned.release.spec, program, words, output)
             .await
     }
 
@@ -141,7 +146,7 @@ impl Commands {
         // A full disk fails no deploy here.
         let log = OpenOptions::new().create(true).append(true).open(output);
         let _ = log.and_then(|mut log| log.write_all(b"running the release command\n"));
-        let running = self.run_once(app, number, spec, program, text, output);
+        let running = self.run_once(app, number, spec, program, shell(text), output);
         let ran = tokio::time::timeout(BEFORE_TIME, running)
             .await
             .unwrap_or_else(|_| {
@@ -163,11 +168,10 @@ impl Commands {
         number: releases::Number,
         spec: &Spec,
         program: Program,
-        text: &str,
+        words: Vec<String>,
         output: &Path,
     ) -> Result<(), Failure> {
         let (target, user) = self.standalone(app, number, spec, program).await?;
-        let words = ["/bin/sh", "-c", text].map(str::to_owned).to_vec();
         self.run(target, user, words, output).await
     }
 

@@ -21,7 +21,7 @@ impl AppData {
             return BTreeMap::new();
         }
         let settled = assignment.catalog.iter().filter(|(_, entry)| !entry.is_restoring);
-        let recorded = settled.filter_map(|(app, entry)| match &entry.data {
+        let recorded = settled.filter_map(|(app, _)| match assignment.data(app) {
             DataLocation::Nowhere => Some((app, None)),
             DataLocation::Here(data) | DataLocation::Lost(data) => Some((app, Some(data))),
             DataLocation::OtherNode => None,

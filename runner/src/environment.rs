@@ -77,8 +77,16 @@ impl Environment {
             let host = address.clone().unwrap_or_else(|| name_of(&other));
             env.extend([(host_variable, host), (port_variable, port.to_string())]);
         }
-        let addons = self.link.addon_variables(app.clone(), address, reader.clone());
-        env.extend(addons.await.map_err(Failure::transient)?);
+        if self
+            .link
+            .assignment()
+            .catalog
+            .get(app)
+            .is_none_or(|entry| entry.uses_addons)
+        {
+            let addons = self.link.addon_variables(app.clone(), address, reader.clone());
+            env.extend(addons.await.map_err(Failure::transient)?);
+        }
         env.extend(self.unsealed(&spec.env, reader).await?);
         Ok((env, user))
     }

@@ -12,6 +12,8 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
+const REFUSED_DELAY_MIN: Duration = Duration::from_millis(5);
+
 /// The address and host name for an instance's health check.
 #[derive(Debug, Clone)]
 pub(crate) struct Target {
@@ -65,6 +67,7 @@ pub(crate) struct Unhealthy {
     pub(crate) reason: String,
     /// Whether another instance would most likely fare the same: it does not listen, or does not know the path.
     pub(crate) is_lasting: bool,
+    is_refused: bool,
 }
 
 impl From<String> for Unhealthy {
@@ -72,6 +75,7 @@ impl From<String> for Unhealthy {
         Unhealthy {
             reason,
             is_lasting: false,
+            is_refused: false,
         }
     }
 }
@@ -90,9 +94,15 @@ pub(crate) async fn ask(target: &Target, health: &Health) -> Result<(), Unhealth
 
 /// Probes until the instance answers or its deadline has passed; then returns the last error.
 pub(crate) async fn until_healthy(target: &Target, health: &Health) -> Result<(), Unhealthy> {
-    let give_up = Instant::now() + Duration::from_millis(health.deadline_ms);
+    let began = Instant::now();
+    let give_up = began + Duration::from_millis(health.deadline_ms);
     while let Err(wrong) = ask(target, health).await {
-        let next = Instant::now() + Duration::from_millis(health.interval_ms);
+        let mut delay = Duration::from_millis(health.interval_ms);
+        // A refused connection costs the app nothing, and a request may be waiting for it to listen.
+        if wrong.is_refused {
+            delay = delay.min((began.elapsed() / 50).max(REFUSED_DELAY_MIN));
+        }
+        let next = Instant::now() + delay;
         if next > give_up {
             let reason = format!(
                 "health check did not pass within {} ms: {}",
@@ -125,6 +135,7 @@ async fn probe(target: &Target, probe: &Probe) -> Result<(), Unhealthy> {
                 target.authority()
             ),
             is_lasting: error.kind() == std::io::ErrorKind::ConnectionRefused,
+            is_refused: error.kind() == std::io::ErrorKind::ConnectionRefused,
         })?;
     let Probe::Http { path } = probe else {
         return Ok(());
@@ -149,6 +160,7 @@ async fn probe(target: &Target, probe: &Probe) -> Result<(), Unhealthy> {
                 asked(target, probe)
             ),
             is_lasting: true,
+            is_refused: false,
         });
     }
     if status.is_success() || status.is_redirection() {
@@ -157,6 +169,7 @@ async fn probe(target: &Target, probe: &Probe) -> Result<(), Unhealthy> {
     Err(Unhealthy {
         reason: format!("{} returned {status} (expected 200 to 399)", asked(target, probe)),
         is_lasting: status.is_client_error(),
+        is_refused: false,
     })
 }
 

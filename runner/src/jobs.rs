@@ -3,8 +3,8 @@
 //! A run has two files: its output, which exists from the start, and its result. After a restart, the node therefore reports what
 //! happened and runs nothing twice.
 
-use crate::commands::Commands;
-use crate::{Link, Report, Retention};
+use crate::commands::{Commands, shell};
+use crate::{AssignedTask, Link, Report, Retention};
 use onward_node::CallError;
 use onward_runner_host::files::write_durably;
 use onward_runner_host::logs::with_output;
@@ -30,6 +30,34 @@ fn end_of(output: &Path) -> PathBuf {
     output.with_extension("end")
 }
 
+/// The command line of a run. The arguments of a task reach the shell as positional parameters, never as text. They are
+/// appended to a command that does not refer to them.
+fn words(job: &str, command: &str, task: Option<&AssignedTask>) -> Vec<String> {
+    let Some(AssignedTask {
+        number,
+        attempt,
+        arguments,
+    }) = task
+    else {
+        return shell(command);
+    };
+    let uses_arguments = ["$@", "$*", "$1", "${@", "${*", "${1"]
+        .iter()
+        .any(|it| command.contains(it));
+    let appended = if uses_arguments || arguments.is_empty() {
+        ""
+    } else {
+        " \"$@\""
+    };
+    let mut words = shell(&format!(
+        "export ONWARD_TASK={number} ONWARD_ATTEMPT={attempt}; {}{appended}",
+        command.trim_end()
+    ));
+    words.push(job.to_owned());
+    words.extend(arguments.iter().cloned());
+    words
+}
+
 pub(crate) struct Jobs {
     pub(crate) link: Arc<dyn Link>,
     pub(crate) commands: Arc<Commands>,
@@ -42,9 +70,13 @@ impl Jobs {
         let assignment = self.link.assignment();
         let found = assignment.apps.get(app).and_then(|assigned| {
             let run = assigned.jobs.get(&number)?;
-            Some((run, assigned.releases.get(&run.release)?))
+            Some((
+                run,
+                assigned.releases.get(&run.release)?,
+                assigned.tasks.get(&number),
+            ))
         });
-        let Some((run, assigned)) = found else {
+        let Some((run, assigned, task)) = found else {
             return Ok(());
         };
         let output = output_of(&self.directory, app, number, run.created);
@@ -63,9 +95,13 @@ impl Jobs {
                             let limit = job
                                 .timeout_s
                                 .map_or(Duration::MAX, |s| Duration::from_secs(s.into()));
-                            let ran =
-                                self.commands
-                                    .run_in_release(app, run.release, assigned, &job.run, &output);
+                            let ran = self.commands.run_in_release(
+                                app,
+                                run.release,
+                                assigned,
+                                words(&run.job, &job.run, task),
+                                &output,
+                            );
                             match tokio::time::timeout(limit, ran).await {
                                 Ok(ran) => ran.err().map(|failure| failure.reason),
                                 // The run ended with the process that watched it.

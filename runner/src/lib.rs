@@ -12,6 +12,7 @@ mod artifacts;
 mod assignment;
 mod backup_quota;
 mod backups;
+mod batcher;
 mod cleanup;
 mod commands;
 mod data;
@@ -44,9 +45,11 @@ mod tests;
 pub use addons::AddonReadiness;
 pub use artifacts::source_inputs;
 pub use assignment::{
-    AssignedApp, AssignedRelease, AssignedStep, Assignment, CatalogEntry, DataLocation, DataTask,
+    AssignedApp, AssignedRelease, AssignedStep, AssignedTask, Assignment, CatalogEntry, DataLocation,
+    DataTask,
 };
 pub use backup_quota::BackupQuota;
+pub use batcher::Batcher;
 pub use in_flight::InFlight;
 pub use lease::{COMMAND as GUARD, guard};
 pub use link::{Call, InstanceRecord, Link, LocalIngress, Retention};
@@ -54,5 +57,5 @@ pub use logs::request_log;
 pub use monitor::Usage;
 pub use orders::Offline;
 pub use private_names::name_of as private_name;
-pub use report::{Receipt, Report, StepId};
+pub use report::{InstanceReport, Receipt, Report, StepId};
 pub use runner::{BuildSettings, Config, Dependencies, Runner, Settings, instances_directory};

@@ -18,6 +18,9 @@ const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// The grace period of the child processes of a crashed instance.
 const GRACE: Duration = Duration::from_secs(5);
 
+/// The variables that list the GPUs of a replica.
+const GPU_VARIABLES: [&str; 3] = ["ONWARD_GPUS", "CUDA_VISIBLE_DEVICES", "NVIDIA_VISIBLE_DEVICES"];
+
 /// Lets a runner restart instances while it cannot reach any server. Clones share the values.
 #[derive(Clone, Default)]
 pub struct Offline {
@@ -55,9 +58,21 @@ impl Orders {
             .of_program(&id.app, spec, Some(process), &program, reader)
             .await?;
         env.insert("ONWARD_PROCESS".to_owned(), process.0.clone());
+        let mut program = program.of_process(spec.process(process));
+        let assignment = self.link.assignment();
+        if let Some(gpus) = assignment
+            .apps
+            .get(&id.app)
+            .and_then(|app| app.gpus.get(&id.ordinal))
+        {
+            env.extend(GPU_VARIABLES.map(|name| (name.to_owned(), gpus.join(","))));
+            if let Program::Image(contained) = &mut program {
+                contained.gpus.clone_from(gpus);
+            }
+        }
         let order = Order {
             id: id.clone(),
-            program: program.of_process(spec.process(process)),
+            program,
             env,
             user,
         };

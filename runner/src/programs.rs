@@ -116,6 +116,7 @@ impl Programs {
                 heeds_image: spec.lineage.heeds_source,
                 fills_data: spec.lineage.findings.fills_data,
                 limits: self.settings.get().limits,
+                gpus: Vec::new(),
             }),
         })
     }

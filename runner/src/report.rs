@@ -3,8 +3,8 @@
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{Detection, Findings, Name};
-use onward_statemachine::deployments::instances::{Progress, RolloutNumber, Step};
-use onward_statemachine::deployments::nodes::Offer;
+use onward_statemachine::deployments::instances::{LaunchResult, Progress, RolloutNumber, Step};
+use onward_statemachine::deployments::nodes::{Capacity, Offer};
 use onward_statemachine::deployments::{builds, jobs, releases};
 use onward_statemachine::files::Digest;
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,8 @@ pub struct StepId {
 /// A fact that a node has observed. It names no node: the link knows who reports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Report {
-    Offer(Offer),
+    /// The capacity is `None` below the feature level that records it.
+    Offer(Offer, Option<Capacity>),
     StepDone {
         step: StepId,
         progress: Progress,
@@ -68,11 +69,7 @@ pub enum Report {
         rollout: RolloutNumber,
         findings: Findings,
     },
-    InstanceEnded {
-        id: InstanceId,
-        crashed: bool,
-        reason: String,
-    },
+    Instances(Vec<InstanceReport>),
     InstanceUnhealthy {
         id: InstanceId,
         reason: String,
@@ -122,6 +119,25 @@ pub enum Report {
         requested: Revision,
         reason: String,
     },
+}
+
+/// A report of which a node may have many at a time, and sends them in batches.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum InstanceReport {
+    Launched {
+        id: InstanceId,
+        result: LaunchResult,
+    },
+    Ended {
+        id: InstanceId,
+        crashed: bool,
+        reason: String,
+    },
+}
+
+impl InstanceReport {
+    /// The maximum number in one [`Report`].
+    pub const BATCH_MAX: usize = 256;
 }
 
 /// The response to a [`Report`].

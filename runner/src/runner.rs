@@ -18,9 +18,9 @@ use crate::programs::Programs;
 use crate::reconcile::Reconciler;
 use crate::scratch::Scratch;
 use crate::sources::Sources;
-use crate::steps::{Checker, Explainer, Releaser, Starter, Steps};
+use crate::steps::{Checker, Explainer, Releaser, STARTING_MAX, Starter, Steps};
 use crate::stop::Stopper;
-use crate::{AssignedRelease, Link, LocalIngress};
+use crate::{AssignedRelease, Batcher, InstanceReport, Link, LocalIngress, Report};
 use onward_node::{AppCommand, CallError, Files, Live, Logs, Members, RunningCommand, Tasks};
 use onward_runner_builds::{Builds, Exchange, Images, Runtimes};
 use onward_runner_drivers::Registry;
@@ -33,11 +33,13 @@ use onward_runner_host::user::Users;
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::builds::Inputs;
+use onward_statemachine::deployments::nodes::Capacity;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// What is fixed for the lifetime of a runner.
 pub struct Config {
@@ -51,6 +53,8 @@ pub struct Config {
     pub exposes_instances: bool,
     /// The program that runs [`guard`](crate::guard) if [`GUARD`](crate::GUARD) is its first argument.
     pub guard: Option<PathBuf>,
+    /// What replicas can reserve on this node.
+    pub capacity: Capacity,
 }
 
 /// The settings that may change while a runner runs.
@@ -212,8 +216,17 @@ impl Runner {
             offline,
             kept: Default::default(),
         });
+        let reports = Batcher::new(InstanceReport::BATCH_MAX, {
+            let link = link.clone();
+            move |batch| {
+                let link = link.clone();
+                async move { link.report(Report::Instances(batch)).await.map(drop) }
+            }
+        });
         let steps = Steps {
             link: link.clone(),
+            reports: reports.clone(),
+            starting: Semaphore::new(STARTING_MAX),
             releaser: Releaser {
                 detector: Detector {
                     artifacts: artifacts.clone(),
@@ -234,6 +247,7 @@ impl Runner {
                 backups: backups.clone(),
                 programs,
                 orders: orders.clone(),
+                fetching: Default::default(),
             },
             checker: Checker {
                 drivers: drivers.clone(),
@@ -251,7 +265,9 @@ impl Runner {
         let reconciler = Arc::new(Reconciler {
             link: link.clone(),
             drivers: drivers.clone(),
+            capacity: config.capacity,
             stopper: Stopper {
+                reports,
                 link: link.clone(),
                 drivers: drivers.clone(),
                 ingress: ingress.clone(),

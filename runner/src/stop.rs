@@ -1,14 +1,14 @@
 //! Stops instances: those that drain, those that have exited, and strays.
 
 use crate::steps::subject;
-use crate::{Link, LocalIngress, Report};
+use crate::{Batcher, InstanceReport, Link, LocalIngress, Report};
 use onward_node::CallError;
 use onward_runner_drivers::{Handle, InstanceId, Registry, Status, WITH_CLUSTER};
 use onward_runner_host::diagnosis::amend;
 use onward_runner_host::logs::without_output;
 use onward_runner_host::processes::exit;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::instances::{Instance, Step};
+use onward_statemachine::deployments::instances::Instance;
 use onward_statemachine::deployments::{self, apps};
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +24,7 @@ const STRAY_GRACE: Duration = Duration::from_secs(5);
 
 pub(crate) struct Stopper {
     pub(crate) link: Arc<dyn Link>,
+    pub(crate) reports: Arc<Batcher<InstanceReport>>,
     pub(crate) drivers: Arc<Registry>,
     pub(crate) ingress: Arc<dyn LocalIngress>,
 }
@@ -67,10 +68,9 @@ impl Stopper {
         };
         self.stop(id, Duration::from_millis(grace_ms)).await?;
         let id = id.clone();
-        self.link
-            .report(Report::InstanceEnded { id, crashed, reason })
+        self.reports
+            .submit(vec![InstanceReport::Ended { id, crashed, reason }])
             .await
-            .map(drop)
     }
 
     /// Waits until every ingress has had time to learn of the switch and none uses the instance, for at most `drain_ms`.
@@ -103,7 +103,11 @@ impl Stopper {
     /// Lets an app's rollout finish if it only waits for the instances that it has replaced.
     async fn release_rollout(&self, app: &Name) -> Result<(), CallError> {
         let assignment = self.link.assignment();
-        if let Some((rollout, Step::Draining)) = assignment.apps.get(app).and_then(|app| app.rollout)
+        if let Some(rollout) = assignment
+            .apps
+            .get(app)
+            .filter(|app| app.is_draining)
+            .and_then(|app| app.rollout)
             && assignment.feature_level >= deployments::PROCESSES_FEATURE_LEVEL
         {
             let app = app.clone();
@@ -128,10 +132,9 @@ impl Stopper {
             reason.to_owned()
         };
         let id = id.clone();
-        self.link
-            .report(Report::InstanceEnded { id, crashed, reason })
+        self.reports
+            .submit(vec![InstanceReport::Ended { id, crashed, reason }])
             .await
-            .map(drop)
     }
 
     pub(crate) async fn remove_stray(&self, id: &InstanceId, forget: bool) -> Result<(), CallError> {

@@ -111,7 +111,11 @@ pub(crate) fn step(step: Step) -> AssignedStep {
 /// An app with instance 1 in this state.
 pub(crate) fn app(state: State) -> AssignedApp {
     AssignedApp {
-        declared: Spec::of(Source::of_archive("web.tar")),
+        declared: Spec::of(Source::of_archive("web.tar")).into(),
+        is_draining: false,
+        launches: [].into(),
+        gpus: [].into(),
+        tasks: [].into(),
         releases: BTreeMap::new(),
         instances: [(id(1), instance(state))].into(),
         rollout: None,
@@ -125,8 +129,8 @@ pub(crate) fn app(state: State) -> AssignedApp {
 
 pub(crate) fn assignment(app: AssignedApp) -> Assignment {
     Assignment {
-        apps: [(name(), app)].into(),
-        catalog: [(name(), CatalogEntry::default())].into(),
+        apps: Arc::new([(name(), app.into())].into()),
+        catalog: Arc::new([(name(), CatalogEntry::default())].into()),
         ..Assignment::default()
     }
 }
@@ -277,6 +281,7 @@ impl Fixture {
             zone: "test".into(),
             exposes_instances: false,
             guard: None,
+            capacity: Default::default(),
         };
         let runner = Runner::new(config, dependencies);
         tokio::spawn(async move { runner.run(&Tasks::new(std::time::Instant::now)).await });
@@ -310,11 +315,11 @@ impl Fixture {
             created_at: NOW,
         };
         AssignedApp {
-            declared: spec,
+            declared: spec.into(),
             releases: [(
                 releases::Number(1),
                 AssignedRelease {
-                    release,
+                    release: release.into(),
                     built_on: Vec::new(),
                 },
             )]
@@ -377,11 +382,11 @@ async fn a_process_runs_from_a_hand_written_assignment() {
 
     app.step = None;
     app.instances.get_mut(&id(1)).unwrap().state = State::Draining;
-    let ended = Report::InstanceEnded {
+    let ended = Report::Instances(vec![crate::InstanceReport::Ended {
         id: id(1),
         crashed: false,
         reason: "it was stopped".into(),
-    };
+    }]);
     assert_eq!(fixture.report_on(&app).await, ended);
     assert!(fixture.processes().is_empty());
 }
@@ -390,7 +395,7 @@ async fn a_process_runs_from_a_hand_written_assignment() {
 async fn a_single_instance_app_does_not_start_without_confirmation() {
     let mut fixture = Fixture::start();
     let mut app = fixture.starting_app();
-    app.declared.single = Some(true);
+    Arc::make_mut(&mut app.declared).single = Some(true);
     let failed = Report::StepFailed {
         step: step(Step::Starting).id(&name()),
         reason: "process `web` (instance 1): cannot confirm with the leader that this node may run the single-instance app: unavailable"

@@ -29,7 +29,7 @@ use onward_appliers_files as files;
 use onward_appliers_machines::agents::MachineAgents;
 use onward_appliers_machines::{power, reboots, unreachable};
 use onward_appliers_objects::{LostTransactions, Packs};
-use onward_appliers_services::Expiry;
+use onward_appliers_services::{Checks, Expiry};
 use onward_node::applier::{self, Applier};
 use onward_node::{Backups, FileStore, Listener, Live, Members, NodeContext};
 use onward_servers_agents::{Acceptor, Gateway};
@@ -215,6 +215,7 @@ impl Bound {
         node.start_machines(&controllers);
         node.start_boot(dhcp, tftp, files.clone());
         node.drive(Expiry::default());
+        node.drive(Checks::default());
         node.drive(Packs::default());
         node.drive(LostTransactions);
         let drain = Drain::default();

@@ -5,6 +5,7 @@ use crate::access::authorize;
 use crate::areas::{Command, Event, Refusal, Reply, decide, evolve};
 use crate::core::mutant::{self, Mutant};
 use crate::core::{Accepted, Actor, Context, Decision, Fault, Millis, Revision, Stop, Txn, View, codec};
+use crate::deployments::instances;
 use crate::log::idempotency::{self, Checksum};
 use crate::log::{Envelope, Outcome, journal, system};
 use crate::{secrets, teams};
@@ -157,10 +158,7 @@ pub fn replay(txn: &mut Txn<'_>, revision: Revision, record: &journal::Record) -
         now: record.at,
         actor: record.actor.clone(),
     };
-    record
-        .events
-        .iter()
-        .try_for_each(|event| evolve(txn, &ctx, event))
+    evolve_all(txn, &ctx, &record.events)
 }
 
 /// Decides and evolves `command`; a refusal leaves `txn` as it was.
@@ -253,8 +251,29 @@ fn run(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, R
 /// Runs one command: decide on the current state, then evolve event by event.
 fn step(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
     let accepted = decide(txn, ctx, command)?;
-    for event in &accepted.events {
-        evolve(txn, ctx, event)?;
-    }
+    evolve_all(txn, ctx, &accepted.events)?;
     Ok(accepted)
+}
+
+/// Has the same effect as `evolve` on each event. All replicas of an app share one row, which is written only once for a run of
+/// events about them.
+fn evolve_all(txn: &mut Txn<'_>, ctx: &Context, events: &[Event]) -> Result<(), Fault> {
+    fn of_instances(event: &Event) -> Option<&instances::Event> {
+        match event {
+            Event::Instances(event) => Some(event),
+            _ => None,
+        }
+    }
+    let is_run = |a: &Event, b: &Event| {
+        of_instances(a)
+            .zip(of_instances(b))
+            .is_some_and(|(a, b)| a.app() == b.app())
+    };
+    for run in events.chunk_by(is_run) {
+        match run {
+            [event] => evolve(txn, ctx, event)?,
+            _ => instances::evolve_all(txn, ctx, run.iter().filter_map(of_instances))?,
+        }
+    }
+    Ok(())
 }

@@ -76,6 +76,8 @@ pub const SERVICE_DEADLINES: u8 = 0x21;
 pub const KV: u8 = 0x22;
 /// Services by name: the sum of their instances.
 pub const SERVICES: u8 = 0x23;
+/// Health checks of service instances by (service, instance).
+pub const SERVICE_CHECKS: u8 = 0x2c;
 /// Zones of DNS by name.
 pub const ZONES: u8 = 0x24;
 /// Records of zones by (zone, content, name).
@@ -207,6 +209,20 @@ pub const LAST_AGENT: u8 = 0x6f;
 /// Unused join tokens of agents, by hash.
 pub const JOIN_TOKENS: u8 = 0x64;
 
+/// The replica counts of autoscaled apps, by app.
+pub const APP_SCALING: u8 = 0x65;
+/// The resources that replicas hold, by (node, app, ordinal).
+pub const RESERVATIONS: u8 = 0x66;
+/// The resources that can be reserved, by node.
+pub const NODE_CAPACITIES: u8 = 0x67;
+/// Why replicas fit on no node, by app.
+pub const PENDING_REPLICAS: u8 = 0x7e;
+/// The summary of work queues, by app.
+pub const JOB_QUEUES: u8 = 0x0a;
+/// Queued tasks by (app, number).
+pub const JOB_TASKS: u8 = 0x0b;
+/// Waiting tasks by (app, job, due time, number).
+pub const WAITING_TASKS: u8 = 0x0c;
 /// Teams by name.
 pub const TEAMS: u8 = 0x79;
 /// The default quota of teams, one row.

@@ -1,9 +1,10 @@
 //! The shipped Prometheus configuration, checked with `promtool` and with a real Prometheus.
 
+use crate::running::{RUN, Source, declare};
 use crate::support::command::{run, said, words};
 use crate::support::peers::{path, told};
 use crate::support::secure::Secure;
-use crate::support::{Process, eventually, free_ports, http_client};
+use crate::support::{Cluster, Process, eventually, free_ports, http_client};
 use serde_json::Value;
 use std::fs;
 use std::net::SocketAddr;
@@ -53,6 +54,10 @@ impl Prometheus {
         ] {
             fs::write(dir.join(name), text).expect("writable");
         }
+        Prometheus::run(dir)
+    }
+
+    fn run(dir: &Path) -> Prometheus {
         let config = dir.join("prometheus.yml");
         said(&run(
             Command::new("promtool").args(["check", "config", path(&config)]),
@@ -115,4 +120,49 @@ fn prometheus_scrapes_with_a_token_and_notices_alarms_and_an_outage() {
     eventually("the cluster counts as up", || !prometheus.finds(cluster_down));
     drop(cluster);
     eventually("the outage triggers an alert", || prometheus.finds(cluster_down));
+}
+
+#[test]
+fn prometheus_discovers_services_apps_and_machines() {
+    let (cluster, source) = (Cluster::start(1), Source::new());
+    let api = cluster.nodes[0].http.as_str();
+    let port = api.rsplit(':').next().expect("a port");
+    cluster.ok(&words(&format!(
+        "service register exporter one --address 127.0.0.1 --port {port} --meta team.name=ops"
+    )));
+    declare(&cluster, "web", &[RUN, "replicas: 2"]);
+    source.deploy(&cluster, "web");
+    let plan = "{index_offset: 3, machines_per_rack_max: 9, addresses_per_machine: 1,
+        machines: {cidr: 10.20.0.0/16, range_bits: 8, mask_bits: 24, gateway_offset: 1}}";
+    cluster.ok(&["machine", "plan", "set", "-f", &cluster.file("plan.yaml", plan)]);
+    cluster.ok(&words(
+        "machine register S1 --rack 2 --index 8 --role worker --name m1",
+    ));
+
+    // The machine does not exist, so the server stands in for its exporter.
+    let config = format!(
+        "global: {{scrape_interval: 1s}}
+scrape_configs:
+  - job_name: services
+    http_sd_configs: [{{url: '{api}/v1/prometheus/services', refresh_interval: 1s}}]
+    relabel_configs: [{{source_labels: [__meta_onward_metadata_team_name], target_label: team}}]
+  - job_name: apps
+    http_sd_configs: [{{url: '{api}/v1/prometheus/apps'}}]
+    relabel_configs: [{{source_labels: [__meta_onward_app], target_label: app}}]
+  - job_name: machines
+    http_sd_configs: [{{url: '{api}/v1/prometheus/machines'}}]
+    relabel_configs:
+      - {{source_labels: [__meta_onward_name, __address__], target_label: instance}}
+      - {{target_label: __address__, replacement: '127.0.0.1:{port}'}}
+"
+    );
+    cluster.file("prometheus.yml", &config);
+    let prometheus = Prometheus::run(cluster.dir.path());
+    for query in [
+        r#"up{job="services", team="ops"} == 1"#,
+        r#"count(up{job="apps", app="web"}) == 2"#,
+        r#"up{job="machines", instance="m1;10.20.2.8:9100"} == 1"#,
+    ] {
+        eventually(query, || prometheus.finds(query));
+    }
 }

@@ -3,6 +3,7 @@
 import os
 import sys
 import threading
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -21,6 +22,8 @@ class Handler(BaseHTTPRequestHandler):
             return self.echo()
         if what == "hang":
             working.clear()
+        if what == "slow":
+            time.sleep(int(word) / 1000)
         if what == "keep":
             KEPT.write_text(word)
         if what == "say":
@@ -36,6 +39,8 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("Content-Length", len(text))
         self.end_headers()
         self.wfile.write(text.encode())
+
+    do_POST = do_GET
 
     def echo(self):
         self.wfile.write(b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")

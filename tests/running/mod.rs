@@ -54,7 +54,7 @@ pub fn declare(cluster: &Cluster, app: &str, lines: &[&str]) -> String {
     file
 }
 
-fn manifest(cluster: &Cluster, app: &str, lines: &[&str]) -> String {
+pub fn manifest(cluster: &Cluster, app: &str, lines: &[&str]) -> String {
     let head =
         format!("kind: app\nname: {app}\nspec:\n  archive: {app}.tar.gz\n  routes: [{{host: {app}.test}}]");
     cluster.file(

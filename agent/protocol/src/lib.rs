@@ -18,7 +18,7 @@ mod token;
 
 pub use messages::{AgentStatus, Hello, Instruction, Joined, LoginKind, Rejection, Request};
 pub use mux::{Incoming, Mux};
-pub use state::{AppRoutes, Peer, Site, State, Update};
+pub use state::{Peer, Site, State, Update, private_routes};
 pub use token::{JoinToken, TokenError};
 
 use std::time::Duration;

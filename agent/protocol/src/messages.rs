@@ -1,7 +1,7 @@
 //! The first message of each connection and stream, and the responses.
 
 use crate::state::Site;
-use onward_node::{AppCommand, AppFigures, Output, Start};
+use onward_node::{AppCommand, AppFigures, AppLoads, Output, Start};
 use onward_runner::{AssignedRelease, Report};
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::NodeId;
@@ -57,8 +57,8 @@ pub struct Joined {
 pub enum Request {
     /// Has no such response. The stream carries [`Update`](crate::Update)s, of which the first is a full snapshot.
     Watch,
-    /// Returns the cluster's clock.
-    Heartbeat,
+    /// Carries the load that the agent sends to autoscaled apps. Returns the cluster's clock.
+    Heartbeat(AppLoads),
     /// Returns the revision of a linearizable assignment.
     Confirm,
     /// Returns the receipt, and the revision of an assignment that includes the report's effect.
@@ -111,6 +111,13 @@ pub enum Request {
     Challenge {
         host: String,
     },
+    /// Returns `()`, as [`Routes::wake`](onward_servers_ingress::routes::Routes::wake).
+    Wake {
+        app: Name,
+        cause: String,
+    },
+    /// Returns a sample of the `Active` replicas of an app whose routes are partial.
+    Replicas(Name),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

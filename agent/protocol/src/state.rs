@@ -2,12 +2,12 @@
 
 use crate::tls::Fingerprint;
 use onward_access::visitors::Issuer;
-use onward_runner::{AssignedApp, Assignment, CatalogEntry};
-use onward_servers_ingress::routes::Exposure;
+use onward_runner::{AssignedApp, Assignment, CatalogEntry, DataLocation};
+use onward_servers_ingress::routes::Routing;
 use onward_statemachine::deployments::agents::Roles;
-use onward_statemachine::deployments::apps::{Auth, Name, Route, RouteOptions};
-use onward_statemachine::deployments::instances::{Active, Routing, Target};
-use onward_statemachine::deployments::nodes::Offer;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::instances::{AppRoutes, Exposure};
+use onward_statemachine::deployments::nodes::{Capacity, Offer};
 use onward_statemachine::{NodeId, Revision};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,7 @@ pub struct State {
     /// The other fields are at least as new as its revision.
     pub assignment: Arc<Assignment>,
     pub roles: Roles,
-    pub routes: Arc<BTreeMap<Name, AppRoutes>>,
+    pub routes: Arc<BTreeMap<Name, Arc<AppRoutes>>>,
     /// All agents that have connected at least once.
     pub peers: Arc<BTreeMap<NodeId, Peer>>,
     pub site: Arc<Site>,
@@ -47,62 +47,22 @@ pub struct Site {
     pub visitors: Option<Issuer>,
 }
 
-/// One app's part of a [`Routing`], with its ports.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AppRoutes {
-    pub replicas: Vec<Active>,
-    pub exposure: Exposure,
-    routes: BTreeMap<Route, Target>,
-    options: BTreeMap<Route, RouteOptions>,
-    auth: BTreeMap<Route, Auth>,
-    is_replaced: bool,
-    is_unavailable: bool,
-}
+/// How many replicas of each app are sent to agents without an ingress. Sending all would multiply the replicas of the site by
+/// its agents.
+const PUSHED_REPLICAS_MAX: usize = 4;
 
-impl AppRoutes {
-    pub fn split(routing: Routing, exposures: BTreeMap<Name, Exposure>) -> BTreeMap<Name, AppRoutes> {
-        let mut all: BTreeMap<Name, AppRoutes> = BTreeMap::new();
-        for (app, exposure) in exposures {
-            all.entry(app).or_default().exposure = exposure;
-        }
-        for (route, target) in routing.routes {
-            all.entry(target.app.clone())
-                .or_default()
-                .routes
-                .insert(route, target);
-        }
-        for (app, replicas) in routing.active {
-            all.entry(app).or_default().replicas = replicas;
-        }
-        for (app, options) in routing.options {
-            all.entry(app).or_default().options = options;
-        }
-        for (app, rules) in routing.auth {
-            all.entry(app).or_default().auth = rules;
-        }
-        for app in routing.replaced {
-            all.entry(app).or_default().is_replaced = true;
-        }
-        for app in routing.unavailable {
-            all.entry(app).or_default().is_unavailable = true;
-        }
-        all
-    }
-
-    /// The part that an agent without an ingress needs, to serve the app's private name.
-    pub fn private(&self) -> AppRoutes {
-        let without_routes = |active: &Active| Active {
-            routes: Vec::new(),
-            ..active.clone()
-        };
-        AppRoutes {
-            replicas: self.replicas.iter().map(without_routes).collect(),
-            exposure: Exposure {
-                private: self.exposure.private,
-                ..Exposure::default()
-            },
-            ..AppRoutes::default()
-        }
+/// The part of an app's routes that an agent without an ingress needs, to serve the app's private name.
+pub fn private_routes(app: &AppRoutes) -> AppRoutes {
+    AppRoutes {
+        replicas: app.replicas.iter().take(PUSHED_REPLICAS_MAX).cloned().collect(),
+        is_partial: app.replicas.len() > PUSHED_REPLICAS_MAX,
+        availability: app.availability,
+        scale: app.scale,
+        exposure: Exposure {
+            private: app.exposure.private,
+            ..Exposure::default()
+        },
+        ..AppRoutes::default()
     }
 }
 
@@ -112,29 +72,10 @@ impl State {
     }
 
     pub fn routing(&self) -> Routing {
-        let mut routing = Routing {
+        Routing {
             revision: self.revision(),
-            ..Routing::default()
-        };
-        for (name, app) in self.routes.iter() {
-            routing.routes.extend(app.routes.clone());
-            if !app.replicas.is_empty() {
-                routing.active.insert(name.clone(), app.replicas.clone());
-            }
-            if !app.options.is_empty() {
-                routing.options.insert(name.clone(), app.options.clone());
-            }
-            if !app.auth.is_empty() {
-                routing.auth.insert(name.clone(), app.auth.clone());
-            }
-            if app.is_replaced {
-                routing.replaced.insert(name.clone());
-            }
-            if app.is_unavailable {
-                routing.unavailable.insert(name.clone());
-            }
+            apps: Arc::clone(&self.routes),
         }
-        routing
     }
 
     /// Whether [`State::hosts`] includes this host.
@@ -150,8 +91,8 @@ impl State {
         }
         let domain = domain.trim_matches('.').to_ascii_lowercase();
         for (name, app) in self.routes.iter() {
-            hosts.extend(app.routes.keys().map(|route| route.host.clone()));
-            if !app.replicas.is_empty() || app.is_replaced || app.is_unavailable {
+            hosts.extend(app.declared.union(&app.released).map(|route| route.host.clone()));
+            if app.has_address {
                 hosts.insert(format!("{name}.{domain}"));
             }
         }
@@ -163,9 +104,12 @@ impl State {
 type Changes<K, V> = Vec<(K, Option<V>)>;
 
 fn changes<K: Ord + Clone, V: PartialEq + Clone>(
-    old: &BTreeMap<K, V>,
-    new: &BTreeMap<K, V>,
+    old: &Arc<BTreeMap<K, V>>,
+    new: &Arc<BTreeMap<K, V>>,
 ) -> Changes<K, V> {
+    if Arc::ptr_eq(old, new) {
+        return Vec::new();
+    }
     let removed = old
         .keys()
         .filter(|key| !new.contains_key(key))
@@ -176,28 +120,56 @@ fn changes<K: Ord + Clone, V: PartialEq + Clone>(
         .collect()
 }
 
-fn changed<K: Ord + Clone, V: Clone>(old: &BTreeMap<K, V>, changes: Changes<K, V>) -> BTreeMap<K, V> {
-    let mut new = old.clone();
+fn changed<K: Ord + Clone, V: Clone>(
+    old: &Arc<BTreeMap<K, V>>,
+    changes: Changes<K, V>,
+) -> Arc<BTreeMap<K, V>> {
+    let mut new = Arc::clone(old);
     for (key, value) in changes {
         match value {
-            Some(value) => new.insert(key, value),
-            None => new.remove(&key),
+            Some(value) => Arc::make_mut(&mut new).insert(key, value),
+            None => Arc::make_mut(&mut new).remove(&key),
         };
     }
     new
+}
+
+/// The small fields of a state.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Head {
+    feature_level: u32,
+    offer: Option<Offer>,
+    capacity: Option<Capacity>,
+    never_builds: bool,
+    own_data: BTreeMap<Name, DataLocation>,
+    roles: Roles,
+}
+
+impl Head {
+    fn of(
+        State {
+            assignment, roles, ..
+        }: &State,
+    ) -> Self {
+        Head {
+            feature_level: assignment.feature_level,
+            offer: assignment.offer,
+            capacity: assignment.capacity.clone(),
+            never_builds: assignment.never_builds,
+            own_data: assignment.own_data.clone(),
+            roles: *roles,
+        }
+    }
 }
 
 /// The difference between two states. The difference from the default state is a snapshot.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Update {
     revision: Revision,
-    feature_level: u32,
-    offer: Option<Offer>,
-    never_builds: bool,
-    roles: Roles,
-    apps: Changes<Name, AssignedApp>,
+    head: Option<Head>,
+    apps: Changes<Name, Arc<AssignedApp>>,
     catalog: Changes<Name, CatalogEntry>,
-    routes: Changes<Name, AppRoutes>,
+    routes: Changes<Name, Arc<AppRoutes>>,
     peers: Changes<NodeId, Peer>,
     site: Option<Arc<Site>>,
 }
@@ -206,10 +178,7 @@ impl Update {
     pub fn between(old: &State, new: &State) -> Update {
         Update {
             revision: new.assignment.revision,
-            feature_level: new.assignment.feature_level,
-            offer: new.assignment.offer,
-            never_builds: new.assignment.never_builds,
-            roles: new.roles,
+            head: Some(Head::of(new)).filter(|head| *head != Head::of(old)),
             apps: changes(&old.assignment.apps, &new.assignment.apps),
             catalog: changes(&old.assignment.catalog, &new.assignment.catalog),
             routes: changes(&old.routes, &new.routes),
@@ -218,19 +187,30 @@ impl Update {
         }
     }
 
+    /// Whether it changes nothing but the revision.
+    pub fn is_empty(&self) -> bool {
+        self.head.is_none()
+            && self.site.is_none()
+            && self.apps.len() + self.catalog.len() + self.routes.len() + self.peers.len() == 0
+    }
+
     pub fn apply(self, old: &State) -> State {
+        let head = self.head.unwrap_or_else(|| Head::of(old));
         State {
             assignment: Arc::new(Assignment {
                 revision: self.revision,
-                feature_level: self.feature_level,
-                offer: self.offer,
-                never_builds: self.never_builds,
+                feature_level: head.feature_level,
+                offer: head.offer,
+                capacity: head.capacity,
+                never_builds: head.never_builds,
                 apps: changed(&old.assignment.apps, self.apps),
                 catalog: changed(&old.assignment.catalog, self.catalog),
+                own_data: head.own_data,
+                is_restricted: true,
             }),
-            roles: self.roles,
-            routes: Arc::new(changed(&old.routes, self.routes)),
-            peers: Arc::new(changed(&old.peers, self.peers)),
+            roles: head.roles,
+            routes: changed(&old.routes, self.routes),
+            peers: changed(&old.peers, self.peers),
             site: self.site.unwrap_or_else(|| Arc::clone(&old.site)),
         }
     }
@@ -254,6 +234,7 @@ mod tests {
         State {
             assignment: Arc::new(Assignment {
                 revision: Revision(revision),
+                is_restricted: true,
                 ..Assignment::default()
             }),
             peers: Arc::new(peers.iter().map(peer).collect()),

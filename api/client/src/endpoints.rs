@@ -126,6 +126,11 @@ declare! {
 
     JOB_LIST = GET "/v1/apps/{app}/jobs";
     JOB_RUN = POST "/v1/apps/{app}/jobs/{job}/run";
+    JOB_ENQUEUE = POST "/v1/apps/{app}/jobs/{job}/tasks";
+    JOB_RETRY = POST "/v1/apps/{app}/jobs/{job}/retry";
+    JOB_CANCEL = POST "/v1/apps/{app}/jobs/{job}/cancel";
+    TASK_LIST = GET "/v1/apps/{app}/tasks";
+    TASK_GET = GET "/v1/apps/{app}/tasks/{number}";
     RUN_LIST = GET "/v1/apps/{app}/runs";
     RUN_GET = GET "/v1/apps/{app}/runs/{number}";
 
@@ -282,6 +287,11 @@ declare! {
     SERVICE_DEREGISTER = DELETE "/v1/services/{service}/instances/{instance}";
     SERVICE_RENEW = POST "/v1/services/{service}/instances/{instance}/renew";
     SERVICE_SET_HEALTH = POST "/v1/services/{service}/instances/{instance}/health";
+    SERVICE_SET_CHECK = PUT "/v1/services/{service}/instances/{instance}/check";
+    SERVICE_DELETE_CHECK = DELETE "/v1/services/{service}/instances/{instance}/check";
+    PROMETHEUS_SERVICES = GET "/v1/prometheus/services";
+    PROMETHEUS_APPS = GET "/v1/prometheus/apps";
+    PROMETHEUS_MACHINES = GET "/v1/prometheus/machines";
     SERVICE_SET_MAINTENANCE = POST "/v1/services/{service}/instances/{instance}/maintenance";
 
     KV_GET = GET "/v1/kv/{*key}";

@@ -20,30 +20,16 @@ use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
 use crate::server::params::List;
-use crate::server::problem::{NOT_FOUND, PATH_INVALID, Problem};
+use crate::server::problem::{APP_ASLEEP, NOT_FOUND, PATH_INVALID, Problem};
 use crate::server::request::Fresh;
 use crate::subjects::{AffectedObjects, Subject};
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::{Event, Fault, View, deployments as log};
+use onward_statemachine::deployments::changes::app_of;
+use onward_statemachine::{Fault, View, deployments as log};
 use std::collections::BTreeSet;
 
 /// The most parts of each kind that an app has.
 const PARTS_MAX: usize = 10_000;
-
-/// The app that an event affects, directly or through one of its parts.
-fn app_of(event: &Event) -> Option<&Name> {
-    match event {
-        Event::Apps(event) => Some(event.app()),
-        Event::Builds(event) => Some(event.app()),
-        Event::Releases(event) => Some(event.app()),
-        Event::Instances(event) => Some(event.app()),
-        Event::AppData(event) => Some(event.app()),
-        Event::Jobs(event) => Some(event.app()),
-        Event::Pushes(event) => Some(event.app()),
-        Event::Addons(event) => Some(event.app()),
-        _ => None,
-    }
-}
 
 /// Events of an app's parts count as affecting the app, which finds its parts.
 macro_rules! happens_to_app {
@@ -70,6 +56,17 @@ fn missing(app: &Name) -> Problem {
     NOT_FOUND.because(format!(
         "app `{app}` not found; create it with `onward app set {app}`, or see `onward app list`"
     ))
+}
+
+/// Wakes an app if it sleeps, and keeps it awake until the result is dropped.
+async fn keep_awake(app: &App, name: &Name, cause: String) -> Result<Option<Box<dyn Send + Sync>>, Problem> {
+    let Some(apps) = &app.dependencies.apps else {
+        return Ok(None);
+    };
+    apps.keep_awake(name.clone(), cause)
+        .await
+        .map(Some)
+        .map_err(|error| APP_ASLEEP.because(error.to_string()))
 }
 
 fn number(text: &str) -> Result<u64, Problem> {

@@ -10,7 +10,7 @@ use crate::server::problem::codes;
 use crate::server::request::{Call, Json, Params, Path};
 use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::latest::apps::Event;
-use crate::wire::nodes::{Labels, Node, Nodes, Offer};
+use crate::wire::nodes::{Capacity, Labels, Node, Nodes, Offer};
 use onward_access::AuthorizedView;
 use onward_statemachine::deployments::nodes::{self, Command, Drained};
 use onward_statemachine::deployments::{agents, apps, instances};
@@ -24,6 +24,8 @@ codes!(nodes::Refusal {
     Label => 400 "node_label",
     /// The node would have too many labels.
     Labels => 400 "node_labels",
+    /// A node reported an invalid list of GPUs.
+    Gpus => 400 "node_gpus",
 });
 
 impl ConvertFrom<nodes::Offer> for Offer {
@@ -32,6 +34,22 @@ impl ConvertFrom<nodes::Offer> for Offer {
             containers: offer.containers,
             processes: offer.processes,
             memory_mib: offer.memory_mib,
+        }
+    }
+}
+
+impl ConvertFrom<nodes::Capacity> for Capacity {
+    fn convert_from(
+        nodes::Capacity {
+            memory_mib,
+            cpu_milli,
+            gpus,
+        }: nodes::Capacity,
+    ) -> Self {
+        Capacity {
+            memory_mib,
+            cpu_milli,
+            gpus: Vec::from_iter(gpus),
         }
     }
 }
@@ -73,6 +91,12 @@ fn read(view: &AuthorizedView<'_>) -> Result<Nodes, Fault> {
     for (id, nodes::NodeProfile { labels, offer, .. }) in nodes::places(view)? {
         let node = at(&mut found, id);
         (node.labels, node.offer) = (labels, offer.map(Offer::convert_from));
+    }
+    for (id, capacity) in nodes::capacities(view)? {
+        at(&mut found, id).capacity = Some(capacity.convert());
+    }
+    for (id, reserved) in instances::reserved(view, |_| true)? {
+        at(&mut found, id).reserved = reserved.convert();
     }
     for (id, agent) in agents::list(view)? {
         at(&mut found, id).agent = Some(agent.convert());
@@ -130,6 +154,10 @@ impl ConvertFrom<nodes::Event> for Event {
             nodes::Event::Drained { node } => Event::NodeDrained { node: node.0 },
             nodes::Event::Resumed { node } => Event::NodeResumed { node: node.0 },
             nodes::Event::Forgotten { node } => Event::NodeForgotten { node: node.0 },
+            nodes::Event::CapacityReported { node, capacity } => Event::NodeCapacityReported {
+                node: node.0,
+                capacity: capacity.convert(),
+            },
             nodes::Event::Relabelled { node, labels } => Event::NodeRelabelled { node: node.0, labels },
             nodes::Event::OfferReported { node, offer } => Event::NodeOfferReported {
                 node: node.0,

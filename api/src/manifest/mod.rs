@@ -127,6 +127,7 @@ impl Draft {
             let warning = crate::deployments::apps::manifest::warning(view, command)?;
             self.plan.warnings.extend(warning);
         }
+        self.plan.fits = crate::deployments::apps::fit::estimate(view, &self.commands)?;
         Ok(())
     }
 }

@@ -220,6 +220,8 @@ edge_codes! {
     BACKUP_FAILED = 500 "backup_failed";
     /// The server that has the requested data is not responding.
     NODE_SILENT = 502 "node_silent";
+    /// The app is scaled to zero, and could not be woken in time.
+    APP_ASLEEP = 409 "app_asleep";
     /// No leader is available, because of an election or because the cluster has no quorum.
     NO_LEADER = 503 "no_leader";
     /// The server has not applied the requested revision yet.

@@ -9,7 +9,25 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 138] = [
+const RESERVED: [(&str, &str); 153] = [
+    (
+        "Catalog.SetCheck",
+        "a client, on a route of its own or in a manifest",
+    ),
+    ("Catalog.ReportChecks", "the leader"),
+    ("Nodes.ReportCapacity", "each node"),
+    ("Instances.Replace", "the leader"),
+    ("Instances.Launch", "the leader"),
+    ("Instances.Settle", "the leader"),
+    ("Instances.Scale", "the leader"),
+    ("Instances.SetPending", "the leader"),
+    ("Instances.ReportLaunches", "the servers, for their nodes"),
+    ("Instances.ReportEndings", "the servers, for their nodes"),
+    ("Instances.Wake", "an ingress; the leader"),
+    ("Jobs.Enqueue", "a client, on a route of its own"),
+    ("Jobs.Retry", "a client, on a route of its own"),
+    ("Jobs.Cancel", "a client, on a route of its own"),
+    ("Jobs.Dispatch", "the leader"),
     (
         "Agents.Invite",
         "an operator, on a route of its own; a server, for a booting machine",

@@ -2,7 +2,7 @@
 
 use onward_statemachine::deployments::{apps, instances};
 use onward_statemachine::{Fault, View};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) type Hosts = BTreeMap<String, Host>;
 
@@ -16,14 +16,20 @@ pub(crate) struct Host {
 
 /// The hosts of all routes, and `NAME.DOMAIN` for each app without a route.
 pub(crate) fn read(view: &dyn View, domain: Option<&str>) -> Result<Hosts, Fault> {
-    let routing = instances::routing(view)?;
     let all_apps = BTreeMap::from_iter(apps::list(view, None, usize::MAX)?.items);
-    let mut claims = Vec::from_iter(
-        routing
-            .routes
-            .iter()
-            .map(|(route, target)| (route.host.clone(), &target.app)),
-    );
+    let mut routes = BTreeMap::new();
+    let mut served = BTreeSet::new();
+    for (name, row) in &all_apps {
+        let app = instances::app_routes(view, name, row)?;
+        for route in app.released {
+            routes.entry(route).or_insert(name);
+        }
+        routes.extend(app.declared.into_iter().map(|route| (route, name)));
+        if app.availability != instances::Availability::Unavailable {
+            served.insert(name);
+        }
+    }
+    let mut claims = Vec::from_iter(routes.into_iter().map(|(route, app)| (route.host, app)));
     if let Some(domain) = domain {
         let domain = domain.trim_matches('.').to_ascii_lowercase();
         for (name, apps::App { spec, deleting, .. }) in &all_apps {
@@ -42,7 +48,7 @@ pub(crate) fn read(view: &dyn View, domain: Option<&str>) -> Result<Hosts, Fault
             .and_then(|row| row.spec.delivery.parent.as_ref());
         let entry = Host {
             app: parent.map_or(app, |parent| &parent.app).clone(),
-            is_served: routing.active.contains_key(app) || routing.replaced.contains(app),
+            is_served: served.contains(app),
         };
         hosts.insert(host, entry);
     }

@@ -1,17 +1,20 @@
 //! The server side of app deployment.
 //!
-//! On the leader, `scheduler` places apps on nodes, `agents` records which agents are lost, and `pushes` deploys new commits. On
+//! On the leader, `scheduler` places apps on nodes, `autoscaler` chooses replica counts, `agents` records which agents are lost, and `pushes` deploys new commits. On
 //! every server, `link` computes the assignments of nodes and converts their runners' reports into commands. `addons` creates
 //! and removes the databases of apps. [`Deployments`] connects these components and the server's own [`AppHost`].
 
 mod addons;
 mod agents;
 mod archives;
+mod autoscaler;
+mod desired;
 mod link;
 mod post_deploy;
 mod pushes;
 mod scheduler;
 mod schedules;
+mod snapshot;
 mod state;
 #[cfg(test)]
 mod testing;
@@ -25,7 +28,8 @@ pub use onward_runner::{GUARD, guard};
 use addons::{Addons, Operations};
 use agents::AgentLiveness;
 use archives::ArchiveCleanup;
-use link::{Assignments, ReplicaLink};
+use autoscaler::{Autoscaler, LoadSource};
+use link::{ReplicaLink, batches};
 use onward_apphost::{Credentials, Dependencies};
 use onward_node::applier::drive;
 use onward_node::{
@@ -36,10 +40,13 @@ use onward_runner::{Link, Runner};
 use onward_runner_git::{self as git, GitError, HostedRepositories, Logins, Ssh};
 use onward_servers_ingress::Drain;
 use onward_servers_ingress::routes::ReplicaRoutes;
+use onward_statemachine::deployments::agents::Agent;
 use onward_statemachine::{NodeId, access};
 use post_deploy::PostDeploy;
 use pushes::Pushes;
 use scheduler::{LostAfter, Scheduler};
+use snapshot::Snapshots;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -90,7 +97,9 @@ pub struct Network {
 pub struct Deployments {
     pub host: AppHost,
     context: NodeContext,
-    assignments: Arc<Assignments>,
+    snapshots: Arc<Snapshots>,
+    batches: batches::Reports,
+    peers: Arc<dyn Members>,
     agents: Option<Arc<dyn Agents>>,
     lost_after: LostAfter,
     config: Live<Config>,
@@ -109,15 +118,25 @@ impl Deployments {
     ) -> Result<Self, StartError> {
         let status = context.cluster.status();
         let reader = Arc::clone(&context.reader);
-        let assignments = Arc::new(Assignments::new(Arc::clone(&reader)));
+        let snapshots = Arc::new(Snapshots::new(Arc::clone(&reader)));
+        let batches = batches::start(&context);
         let dependencies = Dependencies {
             cluster: status.cluster_id,
             node: status.node,
-            link: Arc::new(ReplicaLink::new(status.node, &context, Arc::clone(&assignments))),
-            routes: Arc::new(ReplicaRoutes::new(status.node, Arc::clone(&reader))),
+            link: Arc::new(ReplicaLink::new(
+                status.node,
+                &context,
+                Arc::clone(&snapshots),
+                Arc::clone(&batches),
+            )),
+            routes: Arc::new(ReplicaRoutes::new(
+                status.node,
+                Arc::clone(&reader),
+                Arc::clone(&context.proposer),
+            )),
             files: Arc::clone(&files),
             repositories,
-            peers: network.peers,
+            peers: Arc::clone(&network.peers),
             tunnels: network.tunnels,
             requires_access: Box::new(move || reader.read(|view| access::is_required(view))),
             offline: None,
@@ -131,7 +150,9 @@ impl Deployments {
             lost_after: LostAfter::new(config.lost_after()),
             config: Live::new(config.clone()),
             apps_config: Live::new(config.apps.clone()),
-            assignments,
+            snapshots,
+            batches,
+            peers: network.peers,
             files,
             context,
         };
@@ -168,8 +189,14 @@ impl Deployments {
         Arc::new(ReplicaLink::new(
             node,
             &self.context,
-            Arc::clone(&self.assignments),
+            Arc::clone(&self.snapshots),
+            Arc::clone(&self.batches),
         ))
+    }
+
+    /// All agents. The map keeps its address until a node changes.
+    pub fn agents(&self) -> Arc<BTreeMap<NodeId, Agent>> {
+        Arc::clone(&self.snapshots.current().0.desired.nodes.agents)
     }
 
     /// The output of the instances and builds of this node.
@@ -200,8 +227,20 @@ impl Deployments {
             self.lost_after.clone(),
             self.apps_config.clone(),
         );
+        let source = LoadSource {
+            meter: self.host.ingress.reach().meter,
+            agents: self.agents.clone(),
+        };
+        let autoscaler = Autoscaler::new(
+            source,
+            Arc::clone(&self.peers),
+            Arc::clone(&self.snapshots),
+            self.lost_after.clone(),
+            liveness.unresponsive(),
+        );
         let scheduler = Scheduler::new(
             Arc::clone(&context.reader),
+            Arc::clone(&self.snapshots),
             self.lost_after.clone(),
             self.apps_config.clone(),
             liveness.unresponsive(),
@@ -231,7 +270,8 @@ impl Deployments {
                     biased;
                     () = stop.cancelled() => {}
                     () = runner.run(&context.tasks) => {}
-                    () = drive(scheduler, context.clone()) => {}
+                    () = Box::pin(drive(scheduler, context.clone())) => {}
+                    () = Box::pin(drive(autoscaler, context.clone())) => {}
                     () = Box::pin(drive(liveness, context.clone())) => {}
                     () = Box::pin(drive(pushes, context.clone())) => {}
                     () = drive(ArchiveCleanup::new(), context.clone()) => {}

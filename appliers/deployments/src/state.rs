@@ -1,20 +1,20 @@
-//! The state of deployments, read into plain values for the scheduler and for assignments.
+//! The state of one app, read into plain values for the scheduler and for assignments.
 
+use crate::desired::Usage;
 use crate::schedules::{self, Scheduled};
 use onward_runner_drivers::InstanceId;
-use onward_statemachine::deployments::agents::{self, Agent};
-use onward_statemachine::deployments::apps::{self, Name, ProcessName};
+use onward_statemachine::deployments::apps::{self, Name, ProcessName, Reserve, Scale};
 use onward_statemachine::deployments::builds::{self, Inputs};
 use onward_statemachine::deployments::data::{self, Backups, Data};
-use onward_statemachine::deployments::instances::{self, Instance, Rollout, RolloutNumber, Serving};
-use onward_statemachine::deployments::jobs;
-use onward_statemachine::deployments::nodes::{self, NodeProfile};
+use onward_statemachine::deployments::instances::{
+    self, Instance, Kind, Ordinal, Reservation, Rollout, RolloutNumber, Scaling, Serving, State,
+};
+use onward_statemachine::deployments::{jobs, releases};
 use onward_statemachine::machines::registry::Selector;
-use onward_statemachine::{Fault, NodeId, View};
+use onward_statemachine::{Fault, Millis, NodeId, View};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-const PAGE: usize = 512;
 
 /// An app's state in the log.
 #[derive(Debug, Clone, Default)]
@@ -57,6 +57,28 @@ pub(crate) struct App {
     pub(crate) runs: Vec<(jobs::Number, NodeId)>,
     /// The build that is said to be under way, its attempt, and where.
     pub(crate) building: Option<(builds::Number, u32, NodeId)>,
+    pub(crate) rollout_batch: usize,
+    pub(crate) reservations: BTreeMap<Ordinal, Reservation>,
+    pub(crate) scale: Option<Scale>,
+    pub(crate) scaling: Option<Scaling>,
+    /// Whether the autoscaler's last decision is newer than the last rollout.
+    pub(crate) is_scaling_up: bool,
+    /// Where the last instance ran, if the app may sleep.
+    pub(crate) slept_on: Option<NodeId>,
+    /// The recorded reason why replicas are pending.
+    pub(crate) pending: Option<String>,
+    /// The task of each run that comes from a queue.
+    pub(crate) attempts: BTreeMap<jobs::Number, jobs::TaskNumber>,
+    pub(crate) backlogs: Vec<Backlog>,
+}
+
+/// The tasks of a job that its limits allow to start next.
+#[derive(Debug, Clone)]
+pub(crate) struct Backlog {
+    pub(crate) job: String,
+    pub(crate) selector: Option<Selector>,
+    /// Each with its earliest start, in that order.
+    pub(crate) next: Vec<(Millis, jobs::TaskNumber)>,
 }
 
 /// How a process is to run.
@@ -69,6 +91,19 @@ pub(crate) struct Demand {
     pub(crate) single: bool,
     /// The memory that a copy may have; 0 where that is not limited.
     pub(crate) memory_mib: u32,
+    pub(crate) reserve: Reserve,
+}
+
+impl Demand {
+    /// What this many replicas add to a node.
+    pub(crate) fn usage(&self, count: usize) -> Usage {
+        Usage {
+            instances: count,
+            limits_mib: u64::from(self.memory_mib) * count as u64,
+            reserved: self.reserve.times(count as u32),
+            ..Usage::default()
+        }
+    }
 }
 
 impl Default for Demand {
@@ -79,21 +114,81 @@ impl Default for Demand {
             every_node: false,
             single: false,
             memory_mib: 0,
+            reserve: Reserve::default(),
         }
     }
 }
 
 impl App {
-    pub(crate) fn process(&self, name: &ProcessName) -> Demand {
-        let found = self
-            .processes
-            .iter()
-            .find(|process| process.name == *name)
-            .cloned();
-        found.unwrap_or_else(|| Demand {
-            name: name.clone(),
-            ..Demand::default()
-        })
+    pub(crate) fn process(&self, name: &ProcessName) -> Cow<'_, Demand> {
+        match self.processes.iter().find(|process| process.name == *name) {
+            Some(process) => Cow::Borrowed(process),
+            None => Cow::Owned(Demand {
+                name: name.clone(),
+                ..Demand::default()
+            }),
+        }
+    }
+
+    /// The node that has its data, and so must run it.
+    pub(crate) fn home(&self) -> Option<NodeId> {
+        self.data.as_ref().map(|data| data.node)
+    }
+
+    pub(crate) fn may_sleep(&self) -> bool {
+        self.scale.is_some_and(|scale| scale.may_sleep())
+    }
+
+    pub(crate) fn is_asleep(&self) -> bool {
+        self.may_sleep() && self.scaling.as_ref().is_some_and(|scaling| scaling.replicas == 0)
+    }
+
+    /// Whether the rollout replaces this instance.
+    pub(crate) fn is_leaving(&self, id: &InstanceId, row: &Instance) -> bool {
+        let Some((number, rollout)) = self.rollout.as_ref().filter(|_| row.state == State::Active) else {
+            return false;
+        };
+        match &rollout.kind {
+            Kind::Add { .. } => false,
+            Kind::Fill { replaces, .. } => *replaces == Some(id.ordinal),
+            Kind::Replace { replaces, .. } => replaces.contains(&id.ordinal),
+            Kind::Deploy { .. } | Kind::Rollback | Kind::Restart { .. } => row.rollout != *number,
+        }
+    }
+
+    pub(crate) fn reserved_by(&self, ordinal: Ordinal) -> Reserve {
+        self.reservations
+            .get(&ordinal)
+            .map(Reservation::amount)
+            .unwrap_or_default()
+    }
+
+    /// The reservation that the rollout will make on its node, once the build is done.
+    pub(crate) fn promised(&self) -> Option<(NodeId, Reserve)> {
+        let (number, rollout) = self
+            .rollout
+            .as_ref()
+            .filter(|(_, rollout)| rollout.instance.is_none())?;
+        let node = rollout
+            .node
+            .filter(|_| self.delegation.is_none_or(|it| !it.is_running(*number, rollout)))?;
+        Some((node, self.process(&self.next).reserve))
+    }
+
+    /// The nodes that may have work for the app.
+    pub(crate) fn nodes(&self) -> BTreeSet<NodeId> {
+        let mut nodes = BTreeSet::from_iter(self.live.iter().map(|(_, row)| row.node));
+        nodes.extend(self.runs.iter().map(|(_, node)| *node));
+        nodes.extend(self.rollout.as_ref().and_then(|(_, rollout)| rollout.node));
+        nodes.extend(self.building.map(|(_, _, node)| node));
+        nodes.extend(self.home());
+        nodes.extend(
+            self.backups
+                .restoring
+                .as_ref()
+                .and_then(|restoring| restoring.node),
+        );
+        nodes
     }
 }
 
@@ -123,40 +218,6 @@ impl Runtime {
     }
 }
 
-/// All that the log desires.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Desired {
-    pub(crate) apps: BTreeMap<Name, App>,
-    /// Drained nodes, which are to run no apps.
-    pub(crate) drained: BTreeSet<NodeId>,
-    /// The profiles of the nodes.
-    pub(crate) profiles: BTreeMap<NodeId, NodeProfile>,
-    pub(crate) agents: BTreeMap<NodeId, Agent>,
-}
-
-/// Reads everything that deployments desire.
-pub(crate) fn desired(view: &dyn View) -> Result<Desired, Fault> {
-    let drained = nodes::drained(view)?.into_keys().collect();
-    let mut desired = Desired {
-        drained,
-        profiles: nodes::places(view)?,
-        agents: agents::list(view)?,
-        ..Desired::default()
-    };
-    let mut after = None;
-    loop {
-        let page = apps::list(view, after.as_ref(), PAGE)?;
-        for (name, row) in page.items {
-            let app = app(view, &name, &row)?;
-            desired.apps.insert(name, app);
-        }
-        match page.next {
-            Some(next) => after = Some(next),
-            None => return Ok(desired),
-        }
-    }
-}
-
 pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App) -> Result<App, Fault> {
     let serving = instances::serving(view, name)?.unwrap_or_default();
     let backups = data::backups(view, name)?;
@@ -170,20 +231,14 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App) -> Result<App, 
         paused: row.spec.paused,
         selector: row.spec.placement.selector(),
         spread: row.spec.placement.spread.clone(),
+        rollout_batch: row.spec.rollout_batch as usize,
+        scale: row.spec.scale,
+        scaling: instances::scaling(view, name)?,
+        pending: instances::pending(view, name)?,
 
         ..App::default()
     };
-    for (release, ordinal) in &serving.live {
-        if let Some(instance) = instances::instance(view, name, *release, *ordinal)? {
-            let id = InstanceId {
-                app: name.clone(),
-                release: *release,
-                ordinal: *ordinal,
-                created: instance.created,
-            };
-            app.live.push((id, instance));
-        }
-    }
+    read_instances(view, name, &serving, &mut app)?;
     if let Some(number) = serving.rollout
         && let Some(rollout) = instances::rollout(view, name, number)?
     {
@@ -191,16 +246,11 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App) -> Result<App, 
         app.next = instances::next_process(view, name, number, &rollout)?;
         app.rollout = Some((number, rollout));
     }
-    if let Some(active) = serving.active.last() {
-        app.scheduled = schedules::scheduled(view, name, active.release)?.into();
+    if app.scaling.is_some() {
+        let last = instances::rollout(view, name, serving.last_rollout)?.map(|rollout| rollout.requested_at);
+        app.is_scaling_up = app.scaling.as_ref().map(|scaling| scaling.since) >= last;
     }
-    let times = jobs::times(view, name)?;
-    app.has_job_history = times != jobs::Times::default();
-    for number in times.running.into_values() {
-        if let Some(run) = jobs::get(view, name, number)? {
-            app.runs.push((number, run.node));
-        }
-    }
+    read_jobs(view, name, &serving, &mut app)?;
     let newest = builds::newest(view, name)?;
     app.building = newest.and_then(|(number, build)| match build.state {
         builds::State::Running { node } => Some((number, build.attempt, node)),
@@ -224,6 +274,83 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App) -> Result<App, 
     Ok(app)
 }
 
+fn read_instances(view: &dyn View, name: &Name, serving: &Serving, app: &mut App) -> Result<(), Fault> {
+    if serving.live.is_empty() && !app.may_sleep() {
+        return Ok(());
+    }
+    let mut reserves = BTreeMap::new();
+    for ((_, release, ordinal), instance) in instances::instances(view, Some(name), None, usize::MAX)?.items {
+        let is_last = instance.state == State::Draining || serving.ended.last() == Some(&(release, ordinal));
+        if is_last && app.may_sleep() {
+            app.slept_on = Some(instance.node);
+        }
+        if instance.state.is_end() {
+            continue;
+        }
+        let is_reserved = match reserves.get(&release) {
+            Some(known) => *known,
+            None => releases::get(view, name, release)?.is_none_or(|row| !row.spec.reserve.is_empty()),
+        };
+        reserves.insert(release, is_reserved);
+        if is_reserved && let Some(reservation) = instances::reservation(view, instance.node, name, ordinal)?
+        {
+            app.reservations.insert(ordinal, reservation);
+        }
+        app.live.push((
+            InstanceId {
+                app: name.clone(),
+                release,
+                ordinal,
+                created: instance.created,
+            },
+            instance,
+        ));
+    }
+    Ok(())
+}
+
+fn read_jobs(view: &dyn View, name: &Name, serving: &Serving, app: &mut App) -> Result<(), Fault> {
+    let asleep = serving.release.filter(|_| app.is_asleep());
+    if let Some(release) = serving.active.last().map(|active| active.release).or(asleep) {
+        app.scheduled = schedules::scheduled(view, name, release)?.into();
+    }
+    let times = jobs::times(view, name)?;
+    let queues = jobs::queues(view, name)?;
+    app.has_job_history = times != jobs::Times::default() || queues != jobs::Queues::default();
+    for number in jobs::running(view, name)? {
+        app.runs
+            .extend(jobs::get(view, name, number)?.map(|run| (number, run.node)));
+    }
+    for (job, queue) in queues.jobs {
+        app.attempts.extend(&queue.running);
+        let Some(release) = serving.release.filter(|_| queue.waiting > 0) else {
+            continue;
+        };
+        let Some(declared) =
+            releases::get(view, name, release)?.and_then(|mut row| row.spec.jobs.remove(&job))
+        else {
+            continue;
+        };
+        let options = declared.queue;
+        let running = queue.running.len() + usize::from(times.running.contains_key(&job));
+        let mut free = (options.concurrency as usize).saturating_sub(running);
+        if options.rate_per_minute.is_some() {
+            free = free.min(1);
+        }
+        let next = jobs::waiting(view, name, &job, free)?.into_iter();
+        app.backlogs.push(Backlog {
+            next: next
+                .map(|(due, task)| (due.max(queue.next_start(&options)), task))
+                .collect(),
+            selector: options
+                .selector
+                .map(|text| Selector::parse(&text).unwrap_or_default()),
+            job,
+        });
+    }
+    Ok(())
+}
+
 fn processes(spec: &apps::Spec, serving: &instances::Serving) -> Vec<Demand> {
     let wanted = |name| {
         let process = spec.process(&name);
@@ -232,6 +359,7 @@ fn processes(spec: &apps::Spec, serving: &instances::Serving) -> Vec<Demand> {
             every_node: process.every_node,
             single: process.is_single(),
             memory_mib: process.memory_mib.unwrap_or(0),
+            reserve: spec.reserve_of(&name),
             name,
         }
     };

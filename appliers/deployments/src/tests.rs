@@ -42,6 +42,7 @@ async fn what_is_done_is_served_at_once() {
         Arc::new(onward_servers_ingress::routes::ReplicaRoutes::new(
             NodeId(1),
             bed.reader(),
+            bed.context().proposer,
         )),
     );
     let ingress = Ingress::new(Settings::default(), reach);

@@ -90,6 +90,7 @@ async fn watch(session: &mut Session<'_>, app: &str, queued: &Stamped<Queued>, w
             Ok(rollout) => {
                 seen.tell(session, &rollout.value).await;
                 seen.tell_failures(session, &rollout.value).await;
+                seen.tell_pending(session, &rollout.value).await;
                 if rollout.value.ended {
                     return ended(session, &rollout, began.elapsed()).await;
                 }
@@ -128,6 +129,7 @@ struct PrintedProgress {
     step: Option<String>,
     unreachable: bool,
     frame: usize,
+    pending: Option<String>,
     /// The output of the last failed attempt.
     output: String,
 }
@@ -169,6 +171,27 @@ impl PrintedProgress {
             }
         }
         self.failures = rollout.failures;
+    }
+
+    /// Prints why replicas fit on no node, whenever that changes.
+    async fn tell_pending(&mut self, session: &mut Session<'_>, rollout: &Rollout) {
+        if rollout.node.is_some() {
+            return;
+        }
+        let Ok(app) = session.client.app_get(&rollout.app).await else {
+            return;
+        };
+        if let Some(reason) = app
+            .value
+            .pending
+            .filter(|reason| self.pending.as_ref() != Some(reason))
+        {
+            clear(session);
+            session
+                .output
+                .message(&format!("  pending: {}", printable(&reason)));
+            self.pending = Some(reason);
+        }
     }
 
     fn tell_unreachable(&mut self, session: &mut Session<'_>, why: &str) {

@@ -1,6 +1,7 @@
-//! `onward job`: the scheduled jobs of apps.
+//! `onward job`: the scheduled and queued jobs of apps.
 
 use super::logs::watch;
+use super::tasks;
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, exact, examples};
 use clap::Args;
 use onward_api_client::client::WhichLogs;
@@ -10,7 +11,7 @@ use onward_api_client::wire::jobs::{Job, Run};
 commands! {
     /// Commands on jobs.
     Command by run {
-        /// List an app's jobs with their next run time (UTC) and last result
+        /// List an app's jobs with their next run time (UTC), last result and queue
         #[command(visible_alias = "ls", after_help = examples!["job list hello"])]
         List(ListJobs) => list,
         /// Run a job now and print its output
@@ -19,6 +20,18 @@ commands! {
         /// List an app's job runs, newest first
         #[command(after_help = examples!["job runs hello", "job runs hello --limit 5 -o wide"])]
         Runs(Runs) => runs,
+        /// Add a task to a job's queue
+        #[command(after_help = examples!["job enqueue hello convert -- 'talk 1.mov'", "job enqueue hello convert --wait -- intro.mov"])]
+        Enqueue(tasks::Enqueue) => tasks::enqueue,
+        /// List an app's queued, running and finished tasks, newest first
+        #[command(after_help = examples!["job tasks hello", "job tasks hello convert --state failed"])]
+        Tasks(tasks::Tasks) => tasks::list,
+        /// Queue failed tasks again
+        #[command(after_help = examples!["job retry hello convert", "job retry hello convert 17"])]
+        Retry(tasks::Retry) => tasks::retry,
+        /// Remove tasks from a job's queue
+        #[command(after_help = examples!["job cancel hello convert 17", "job cancel hello convert --waiting"])]
+        Cancel(tasks::Cancel) => tasks::cancel,
     }
 }
 
@@ -58,14 +71,28 @@ async fn list(session: &mut Session<'_>, ListJobs { app }: ListJobs) -> Result {
 }
 
 fn table(jobs: &[Job], now: Time) -> Table {
-    let mut table = Table::new(&["JOB", "SCHEDULE", "NEXT", "LAST", "STATE"], &["COMMAND"]);
+    let mut table = Table::new(
+        &[
+            "JOB", "SCHEDULE", "NEXT", "LAST", "STATE", "WAITING", "RUNNING", "FAILED",
+        ],
+        &["SUCCEEDED", "COMMAND"],
+    );
     for job in jobs {
+        let queue = job.queue.clone().unwrap_or_default();
         table.push(vec![
             Cell::from(&job.job),
             Cell::maybe(job.schedule.as_ref()),
             Cell::maybe(job.next_at.map(exact)),
             Cell::maybe(job.last.as_ref().map(|run| age(run.started_at, now))),
             job.last.as_ref().map_or_else(|| Cell::from("never ran"), state),
+            Cell::from(queue.waiting),
+            Cell::from(queue.running + u64::from(job.running.is_some())),
+            if queue.failed > 0 {
+                Cell::toned(queue.failed, Tone::Bad)
+            } else {
+                Cell::from(queue.failed)
+            },
+            Cell::from(queue.succeeded),
             Cell::from(&job.run),
         ]);
     }

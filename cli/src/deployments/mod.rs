@@ -18,6 +18,7 @@ pub(crate) mod node;
 pub(crate) mod proxy;
 mod reason;
 mod tables;
+mod tasks;
 pub(crate) mod top;
 mod upload;
 

@@ -12,6 +12,9 @@ use onward_api_client::wire::latest::apps::{App, AppSeverity, AuthMode, Publishe
 use onward_api_client::wire::rollouts::{Build, Instance, Release};
 use std::collections::BTreeSet;
 
+/// How many replicas the details of an app list.
+const LISTED_MAX: usize = 10;
+
 pub(super) fn apps(apps: &[App], now: Time) -> Table {
     let mut table = Table::new(
         &["APP", "STATE", "RELEASE", "ROLLOUT", "ROUTES", "CHANGED"],
@@ -91,7 +94,14 @@ pub(super) fn details(
             active.release, active.instance, active.node
         )
     });
-    let copies: Vec<String> = copies.collect();
+    let mut copies: Vec<String> = copies.collect();
+    if copies.len() > LISTED_MAX {
+        let more = copies.split_off(LISTED_MAX).len();
+        copies.push(format!(
+            "and {more} more (see `onward app instances {}`)",
+            app.name
+        ));
+    }
     let serving = (!copies.is_empty()).then(|| copies.join("; "));
     let names: Vec<&str> = spec.env.keys().map(String::as_str).collect();
     let details = Details::default()
@@ -126,8 +136,9 @@ pub(super) fn details(
         .iter()
         .map(|addon| format!("{} ({})", addon.addon, addons::state(addon).0))
         .collect();
-    let details = special(spec)
+    let details = scheduling(app)
         .into_iter()
+        .chain(special(spec))
         .chain([
             ("add-ons", addons.join(", ")),
             ("set by onward.yaml", app.repository_fields.join(", ")),
@@ -179,6 +190,43 @@ fn measured(it: &Figures) -> [(&'static str, String); 3] {
         ("published at", it.published.join(", ")),
         ("requests", if it.requests > 0 { requests } else { String::new() }),
         ("usage", if it.memory_bytes > 0 { uses } else { String::new() }),
+    ]
+}
+
+/// How many replicas run and where; empty where nothing applies.
+fn scheduling(app: &App) -> [(&'static str, String); 5] {
+    let spec = &app.spec;
+    let scale = spec.scale.map(|scale| {
+        let [min, max, concurrency, idle_s] =
+            [scale.min, scale.max, scale.concurrency, scale.idle_s].map(Option::unwrap_or_default);
+        format!("{min} to {max} replicas, {concurrency} requests each; down after {idle_s} s")
+    });
+    let scaled = app
+        .scaling
+        .as_ref()
+        .map(|it| format!("to {} at {}: {}", it.replicas, exact(it.since), it.reason));
+    let workers = spec
+        .processes
+        .iter()
+        .map(|(name, process)| (name.as_str(), process.reserve));
+    let reserves = [("web", spec.reserve)]
+        .into_iter()
+        .chain(workers)
+        .filter(|(_, reserve)| !reserve.is_empty());
+    [
+        ("pending", app.pending.clone().unwrap_or_default()),
+        ("autoscaling", scale.unwrap_or_default()),
+        ("scaled", scaled.unwrap_or_default()),
+        (
+            "reserves",
+            Vec::from_iter(reserves.map(|(name, reserve)| format!("{name}: {reserve}"))).join("; "),
+        ),
+        (
+            "rollout batch",
+            spec.rollout_batch
+                .map(|count| count.to_string())
+                .unwrap_or_default(),
+        ),
     ]
 }
 

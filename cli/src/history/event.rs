@@ -289,6 +289,8 @@ fn lines(entry: &Entry) -> String {
 
 /// The most characters of one field that a line shows.
 const FIELD_CHARS: usize = 48;
+/// A reason is often why the reader is looking at the history.
+const REASON_CHARS: usize = 240;
 
 /// `area.event`, and its fields as `name=value`.
 fn told(event: &Event) -> (String, String) {
@@ -302,17 +304,29 @@ fn told(event: &Event) -> (String, String) {
     let name = format!("{}.{}", word("area"), word("event"));
     let fields = fields.iter().filter(|(_, value)| !value.is_null());
     let what: Vec<String> = fields
-        .map(|(name, value)| format!("{name}={}", shown(value)))
+        .map(|(name, value)| {
+            format!(
+                "{name}={}",
+                shown(
+                    value,
+                    if name == "reason" {
+                        REASON_CHARS
+                    } else {
+                        FIELD_CHARS
+                    }
+                )
+            )
+        })
         .collect();
     (name, what.join(" "))
 }
 
-fn shown(value: &Value) -> String {
+fn shown(value: &Value, chars_max: usize) -> String {
     let text = match value {
         Value::String(text) if !text.is_empty() && !text.contains(char::is_whitespace) => text.clone(),
         value => value.to_string(),
     };
-    match text.char_indices().nth(FIELD_CHARS) {
+    match text.char_indices().nth(chars_max) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text,
     }

@@ -1,7 +1,7 @@
 //! Formats a plan for people: new objects, changed fields with old and new values, and the count of unchanged objects.
 
 use crate::shell::{Tone, printable};
-use onward_api_client::wire::manifest::{Action, Difference, Plan};
+use onward_api_client::wire::manifest::{Action, Difference, Fit, Plan};
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -20,6 +20,28 @@ pub(crate) fn steps(plan: &Plan, color: bool) -> String {
         let object = printable(&format!("{} {}", step.kind, step.name));
         text.push_str(&format!("{} {}\n", tone.paint(sign, color), object.trim_end()));
         text.push_str(&fields(&step.kind, &step.fields, color));
+    }
+    for Fit {
+        app,
+        process,
+        replicas,
+        fitting,
+        reason,
+    } in &plan.fits
+    {
+        let (sign, line) = match reason {
+            None => (
+                Tone::Good.paint("=", color),
+                format!("app {app}: {fitting} of {replicas} replicas of `{process}` fit"),
+            ),
+            Some(reason) => (
+                Tone::Bad.paint("!", color),
+                format!(
+                    "app {app}: only {fitting} of {replicas} replicas of `{process}` fit, and the others will be pending: {reason}"
+                ),
+            ),
+        };
+        text.push_str(&format!("{sign} {}\n", printable(&line)));
     }
     for warning in &plan.warnings {
         text.push_str(&format!(
@@ -136,6 +158,7 @@ mod tests {
             update: 1,
             unchanged: 1,
             refused: None,
+            fits: Vec::new(),
             warnings: vec!["boot template `t`, line 2: no".to_owned()],
         };
         assert_eq!(

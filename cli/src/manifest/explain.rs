@@ -1,6 +1,6 @@
 //! Explains errors in the fields of an object, by its kind.
 
-use onward_api_client::wire::manifest::{App, KINDS, Pair, ServiceInstance};
+use onward_api_client::wire::manifest::{App, KINDS, Pair, ServiceCheck, ServiceInstance};
 use onward_api_client::wire::{ipam, latest, netboot, zones};
 use onward_api_client::yaml;
 use serde::de::DeserializeOwned;
@@ -14,6 +14,7 @@ pub(super) fn field(kind: &str, value: &Value) -> Option<(Vec<String>, String)> 
         "address_plan" => error::<ipam::AddressPlan>(&value),
         "machine" => error::<latest::machines::Spec>(&value),
         "boot_template" => error::<netboot::Spec>(&value),
+        "service_check" => error::<ServiceCheck>(&value),
         "service_instance" | "service" => error::<ServiceInstance>(&value),
         "zone" => error::<zones::Spec>(&value),
         "kv" => error::<Pair>(&value),

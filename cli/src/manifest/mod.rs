@@ -28,6 +28,7 @@ A manifest is a YAML or JSON file with one or more documents. Each document has 
   kind: kv                   key, value (or value_base64)
   kind: app                  name, spec
   kind: service_instance     service, instance, spec
+  kind: service_check        service, instance, spec
   kind: machine              serial, rack, role; index, labels, macs, bmc, notes
   kind: machine_inventory    file (CSV, relative to the manifest), encoding, place_by;
                              defaults for role, labels, bmc_kind

@@ -26,6 +26,9 @@ commands! {
         /// Renew the registration of an instance before its TTL expires
         #[command(after_help = examples!["service renew web web-1"])]
         Renew(Instance) => renew,
+        /// Set or remove the health check of an instance
+        #[command(after_help = examples!["service check web web-1 --http /health", "service check db db-1 --tcp --interval 2s", "service check web web-1 --remove"])]
+        Check(SetCheck) => set_check,
         /// Set the health of an instance
         #[command(after_help = examples!["service health web web-1 critical", "service health web web-1 passing"])]
         Health(SetHealth) => set_health,
@@ -87,11 +90,34 @@ pub struct Register {
     #[arg(long, value_name = "TIME", value_parser = duration)]
     ttl: Option<Duration>,
     /// Deregister the instance after it has been critical for this long, such as 10m
-    #[arg(long, value_name = "TIME", value_parser = duration, requires = "ttl")]
+    #[arg(long, value_name = "TIME", value_parser = duration)]
     deregister_after: Option<Duration>,
     /// Fail unless the instance was last modified at this revision; 0 means it must not exist
     #[arg(long, value_name = "REVISION")]
     expect: Option<u64>,
+}
+
+/// Arguments of `service check`.
+#[derive(Debug, Args)]
+#[command(group(clap::ArgGroup::new("kind").required(true).args(["http", "tcp", "remove"])))]
+pub struct SetCheck {
+    #[command(flatten)]
+    id: Instance,
+    /// Send a GET request for this path, and expect a status from 200 to 399
+    #[arg(long, value_name = "PATH")]
+    http: Option<String>,
+    /// Open a TCP connection
+    #[arg(long)]
+    tcp: bool,
+    /// Remove the check; the instance then passes
+    #[arg(long)]
+    remove: bool,
+    /// The time between two checks
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "10s")]
+    interval: Duration,
+    /// How long a check may take
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "2s")]
+    check_timeout: Duration,
 }
 
 /// Arguments of `service health`.
@@ -160,6 +186,34 @@ async fn get(session: &mut Session<'_>, Get { service, healthy }: Get) -> Result
         .show(&instances, |instances| self::instances(&instances.items))
 }
 
+fn ms(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+async fn set_check(session: &mut Session<'_>, arguments: SetCheck) -> Result {
+    let Instance { service, instance } = arguments.id;
+    let check = wire::Check {
+        http_path: arguments.http,
+        interval_ms: ms(arguments.interval),
+        timeout_ms: ms(arguments.check_timeout),
+    };
+    let (check, what) = if arguments.remove {
+        (None, "removed")
+    } else {
+        (Some(&check), "set")
+    };
+    let done = session
+        .client
+        .service_set_check(&service, &instance, check)
+        .await?;
+    session.output.done(&done, |done| {
+        format!(
+            "{service}/{instance}: health check {what} at revision {}",
+            done.revision
+        )
+    })
+}
+
 async fn renew(session: &mut Session<'_>, id: Instance) -> Result {
     let Instance { service, instance } = id;
     let done = session.client.service_renew(&service, &instance).await?;
@@ -209,7 +263,7 @@ async fn deregister(session: &mut Session<'_>, arguments: Deregister) -> Result 
 
 async fn register(session: &mut Session<'_>, arguments: Register) -> Result {
     let Instance { service, instance } = arguments.id;
-    let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+
     let spec = Spec {
         address: arguments.address,
         port: arguments.port,
@@ -251,7 +305,9 @@ fn services(services: &[Service]) -> Table {
 
 fn instances(instances: &[wire::Instance]) -> Table {
     let mut table = Table::new(
-        &["INSTANCE", "ADDRESS", "PORT", "HEALTH", "TAGS", "DEADLINE"],
+        &[
+            "INSTANCE", "ADDRESS", "PORT", "HEALTH", "TAGS", "DEADLINE", "CHECK",
+        ],
         &["PORTNAME", "PRIORITY", "WEIGHT", "METADATA", "MODIFIED"],
     );
     for instance in instances {
@@ -269,6 +325,13 @@ fn instances(instances: &[wire::Instance]) -> Table {
             health,
             Cell::from(tags.join(",")),
             Cell::maybe(instance.deadline.map(exact)),
+            Cell::maybe(instance.check.as_ref().map(|check| {
+                match (&instance.check_failure, &check.http_path) {
+                    (Some(failure), _) => failure.clone(),
+                    (None, Some(path)) => format!("GET {path}"),
+                    (None, None) => "tcp".to_owned(),
+                }
+            })),
             Cell::maybe(spec.port_name.as_ref()),
             Cell::from(spec.priority),
             Cell::from(spec.weight),

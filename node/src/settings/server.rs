@@ -106,6 +106,12 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     /// Unused user and group IDs for the [users of teams](../guides/teams.md#isolation-outside-containers), as
     /// `FIRST-LAST`. Each team that was ever created needs one ID.
     "apps.team_uids": Text = "70000-99999";
+    /// Memory that replicas can [reserve](../guides/scheduling.md#reservations) on this node, in MiB.
+    "apps.reservable_memory_mib": Number, or "all of the machine's memory";
+    /// CPU that replicas can reserve on this node, in thousandths of a core.
+    "apps.reservable_cpu_milli": Number, or "all cores";
+    /// UUIDs of the GPUs that replicas can reserve on this node, as `nvidia-smi -L` prints them.
+    "apps.gpus": List, or "all NVIDIA GPUs";
     /// How this server runs apps: `process` (plain processes only), `docker` (containers only) or `auto` (both, if a
     /// container runtime is available). Run `onward node drain` before you change this setting.
     "apps.driver": Text = "auto";

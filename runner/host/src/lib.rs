@@ -9,6 +9,7 @@ pub mod data;
 pub mod diagnosis;
 pub mod environment;
 pub mod files;
+pub mod gpus;
 pub mod hooks;
 pub mod instance;
 pub mod launch;

@@ -21,7 +21,7 @@ use onward_runner_drivers::{InstanceId, ProgramKind, Registry, Status};
 use onward_runner_host::processes::memory_total_bytes;
 use onward_statemachine::deployments;
 use onward_statemachine::deployments::instances::State;
-use onward_statemachine::deployments::nodes::Offer;
+use onward_statemachine::deployments::nodes::{Capacity, Offer};
 use plan::{Action, Observed};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -41,6 +41,7 @@ const DATA_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct Reconciler {
     pub(crate) link: Arc<dyn Link>,
     pub(crate) drivers: Arc<Registry>,
+    pub(crate) capacity: Capacity,
     pub(crate) steps: Steps,
     pub(crate) stopper: Stopper,
     pub(crate) jobs: Jobs,
@@ -79,6 +80,8 @@ impl Reconciler {
                 offline.restarted.set(observed.restarted.clone());
             }
             observed.offer = (assignment.feature_level >= deployments::FEATURE_LEVEL).then(|| self.offer());
+            observed.capacity = (assignment.feature_level >= deployments::apps::SCALING_FEATURE_LEVEL)
+                .then(|| self.capacity.clone());
             observed.now = self.link.now();
             let plan = plan::plan(&assignment, &observed);
             self.launch(&mut actions, &plan.actions);
@@ -169,7 +172,10 @@ impl Reconciler {
                 _ => Ok(()),
             },
             Action::Remove { id, forget } => self.stopper.remove_stray(&id, forget).await,
-            Action::ReportOffer { offer } => self.link.report(Report::Offer(offer)).await.map(drop),
+            Action::Launch { id } => Box::pin(self.steps.launch(&id)).await,
+            Action::ReportOffer { offer, capacity } => {
+                self.link.report(Report::Offer(offer, capacity)).await.map(drop)
+            }
             Action::ReportData { app, change } => self.data.report(&app, change).await,
         }
     }

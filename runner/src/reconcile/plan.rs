@@ -9,7 +9,7 @@ use onward_runner_drivers::{InstanceId, Status};
 use onward_runner_host::data::DataReport;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{Process, State};
-use onward_statemachine::deployments::nodes::Offer;
+use onward_statemachine::deployments::nodes::{Capacity, Offer};
 use onward_statemachine::deployments::{builds, jobs};
 use onward_statemachine::{Millis, Revision};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +22,8 @@ pub(super) struct Observed {
     pub(super) statuses: BTreeMap<InstanceId, Status>,
     /// This node's offer, if the cluster records offers.
     pub(super) offer: Option<Offer>,
+    /// Its capacity, if the cluster records capacities.
+    pub(super) capacity: Option<Capacity>,
     pub(super) data_changes: BTreeMap<Name, DataReport>,
     /// The instances on the machine, with their confirmed records.
     pub(super) found: Vec<(InstanceId, InstanceRecord, Status)>,
@@ -35,6 +37,9 @@ pub(super) struct Observed {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Action {
     RunStep(StepId),
+    Launch {
+        id: InstanceId,
+    },
     RunJob {
         app: Name,
         run: jobs::Number,
@@ -76,6 +81,7 @@ pub(super) enum Action {
     },
     ReportOffer {
         offer: Offer,
+        capacity: Option<Capacity>,
     },
     ReportData {
         app: Name,
@@ -91,6 +97,7 @@ impl fmt::Display for Action {
             Action::EndBuild { app, build, .. } => write!(f, "canceling build {build} of {app}"),
             Action::TakeBackup { app, .. } => write!(f, "backing up data for {app}"),
             Action::RestoreBackup { app, .. } => write!(f, "restoring data for {app}"),
+            Action::Launch { id } => write!(f, "starting {id}"),
             Action::Drain { id } => write!(f, "draining {id}"),
             Action::Reap { id, .. } => write!(f, "reporting that {id} exited"),
             Action::PrepareRestart { id } => write!(f, "reading the configuration of {id}"),
@@ -115,7 +122,7 @@ pub(super) struct Plan {
 
 pub(super) fn plan(assignment: &Assignment, observed: &Observed) -> Plan {
     let mut plan = Plan::default();
-    for (name, app) in &assignment.apps {
+    for (name, app) in assignment.apps.iter() {
         plan_app(&mut plan, observed, name, app);
         for (id, instance) in &app.instances {
             match instance.state {
@@ -123,15 +130,19 @@ pub(super) fn plan(assignment: &Assignment, observed: &Observed) -> Plan {
                 State::Active => plan
                     .actions
                     .extend(serving_action(assignment, observed, app, id.clone())),
-                // The rollout's steps handle instances that do not serve yet.
+                State::Starting if app.launches.contains(&id.ordinal) => {
+                    plan.actions.push(Action::Launch { id: id.clone() });
+                }
+                // The rollout's steps handle the other instances that do not serve yet.
                 _ => {}
             }
         }
     }
     if let Some(offer) = observed.offer
-        && assignment.offer != Some(offer)
+        && (assignment.offer != Some(offer) || assignment.capacity != observed.capacity)
     {
-        plan.actions.push(Action::ReportOffer { offer });
+        let capacity = observed.capacity.clone();
+        plan.actions.push(Action::ReportOffer { offer, capacity });
     }
     for (app, change) in &observed.data_changes {
         plan.actions.push(Action::ReportData {

@@ -63,7 +63,10 @@ fn an_offer_is_reported_when_it_changes() {
     };
     assert_eq!(
         plan(&recorded(false), &observed).actions,
-        [Action::ReportOffer { offer: offer(true) }]
+        [Action::ReportOffer {
+            offer: offer(true),
+            capacity: None
+        }]
     );
     assert_eq!(plan(&recorded(true), &observed).actions, []);
 }

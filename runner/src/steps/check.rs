@@ -1,6 +1,6 @@
 //! Whether a new instance may serve: it answers its health check at its assigned address, and has not ended.
 
-use super::{Attempt, StepEnd, early_exit, exit_reason};
+use super::{Replica, StepEnd, early_exit, exit_reason};
 use crate::commands::Commands;
 use crate::failure::Failure;
 use crate::health::{self, Unhealthy};
@@ -11,7 +11,7 @@ use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Registry, wrong_addr
 use onward_runner_host::logs::without_output;
 use onward_runner_host::user::User;
 use onward_statemachine::deployments::apps::{Health, Probe};
-use onward_statemachine::deployments::instances::{Kind, Progress};
+use onward_statemachine::deployments::instances::{Kind, Process, Progress, Rollout};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -31,14 +31,17 @@ pub(crate) struct Checker {
 
 impl Checker {
     /// The step that asks an instance until it is healthy.
-    pub(super) async fn check(&self, attempt: Attempt<'_>) -> StepEnd {
-        let Some((id, instance)) = attempt.instance() else {
+    /// `rollout` is `None` for a launched replica.
+    pub(super) async fn check(
+        &self,
+        Replica { id, instance, app }: Replica<'_>,
+        process: &Process,
+        rollout: Option<&Rollout>,
+    ) -> StepEnd {
+        let Some(release) = app.release(id.release) else {
             return StepEnd::Overtaken;
         };
-        let (Some(process), Some(release)) = (&instance.process, attempt.app.release(id.release)) else {
-            return StepEnd::Overtaken;
-        };
-        let rollout = &attempt.step.rollout;
+        let is_retry = rollout.is_some_and(|rollout| rollout.failures > 0);
         let handle = Handle::from_stored(id.clone(), process.clone());
         let target = health::Target::new(&id.app, process, &release.spec, self.ingress.domain().as_deref());
         let healthy = async {
@@ -61,7 +64,7 @@ impl Checker {
         };
         let settled_elsewhere = async {
             // Reported once in a deploy: the next attempt gets its full time, in case the app opens more ports.
-            if rollout.failures > 0 || !matches!(rollout.kind, Kind::Deploy { .. }) {
+            if is_retry || !matches!(rollout.map(|it| &it.kind), Some(Kind::Deploy { .. })) {
                 std::future::pending::<()>().await;
             }
             wrong_address::settled(&self.drivers, &handle).await
@@ -97,6 +100,7 @@ impl Checker {
         let Err(Unhealthy {
             mut reason,
             is_lasting,
+            ..
         }) = result
         else {
             return StepEnd::Done(Progress::Checked);
@@ -112,7 +116,7 @@ impl Checker {
         StepEnd::Failed(Failure {
             reason: self.drivers.with_output(&reason, id).await,
             // Each attempt takes the whole time.
-            permanent: is_lasting || rollout.failures > 0,
+            permanent: is_lasting || is_retry,
         })
     }
 

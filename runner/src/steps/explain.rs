@@ -1,7 +1,7 @@
 //! Completes the reason of a failed step: which process failed, and the likely cause.
 
-use super::Attempt;
 use super::inspect::preview_note;
+use super::{Attempt, Replica};
 use crate::artifacts::source_inputs;
 use crate::scratch::Scratch;
 use onward_runner_builds::{Builds, Images};
@@ -22,7 +22,10 @@ impl Explainer {
     pub(super) async fn explain(&self, attempt: Attempt<'_>, reason: String) -> String {
         let explained = match attempt.id.step {
             Step::Building => self.explain_build(&attempt.step.rollout, &reason),
-            Step::Starting | Step::Checking | Step::Switching => self.explain_start(attempt, &reason).await,
+            Step::Starting | Step::Checking | Step::Switching => match attempt.replica() {
+                Some(replica) => self.explain_start(replica, &reason).await,
+                None => None,
+            },
             _ => None,
         };
         explained.unwrap_or(reason)
@@ -42,10 +45,10 @@ impl Explainer {
         Some(amend(reason, "", &format!("; {cause}")))
     }
 
-    async fn explain_start(&self, attempt: Attempt<'_>, reason: &str) -> Option<String> {
-        let (id, instance) = attempt.instance()?;
+    pub(super) async fn explain_start(&self, replica: Replica<'_>, reason: &str) -> Option<String> {
+        let Replica { id, instance, .. } = replica;
         let app = &id.app;
-        let release = attempt.app.release(id.release)?;
+        let release = replica.app.release(id.release)?;
         let spec = &release.spec;
         if spec.site.is_some() && instance.process_name.is_web() {
             return None;

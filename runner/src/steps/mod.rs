@@ -3,16 +3,18 @@
 mod check;
 mod explain;
 mod inspect;
+mod launch;
 mod release;
 mod start;
 
 pub(crate) use check::Checker;
 pub(crate) use explain::{Explainer, subject};
+pub(crate) use launch::STARTING_MAX;
 pub(crate) use release::Releaser;
 pub(crate) use start::Starter;
 
 use crate::failure::Failure;
-use crate::{AssignedApp, AssignedStep, Assignment, Link, Report, StepId};
+use crate::{AssignedApp, AssignedStep, Assignment, Batcher, InstanceReport, Link, Report, StepId};
 use onward_node::CallError;
 use onward_runner_drivers::{InstanceId, Status};
 use onward_runner_host::logs::without_output;
@@ -66,9 +68,22 @@ impl<'a> Attempt<'a> {
     }
 
     /// The instance that the rollout is bringing up.
-    fn instance(self) -> Option<(&'a InstanceId, &'a Instance)> {
-        self.app.instance(self.step.rollout.instance?)
+    fn replica(self) -> Option<Replica<'a>> {
+        let (id, instance) = self.app.instance(self.step.rollout.instance?)?;
+        Some(Replica {
+            id,
+            instance,
+            app: self.app,
+        })
     }
+}
+
+/// An instance that this node is bringing up.
+#[derive(Clone, Copy)]
+struct Replica<'a> {
+    id: &'a InstanceId,
+    instance: &'a Instance,
+    app: &'a AssignedApp,
 }
 
 pub(crate) struct Steps {
@@ -77,6 +92,9 @@ pub(crate) struct Steps {
     pub(crate) starter: Starter,
     pub(crate) checker: Checker,
     pub(crate) explainer: Explainer,
+    pub(crate) reports: Arc<Batcher<InstanceReport>>,
+    /// Limits the launched replicas that are starting.
+    pub(crate) starting: tokio::sync::Semaphore,
 }
 
 impl Steps {
@@ -88,14 +106,16 @@ impl Steps {
         let StepId {
             app, rollout, step, ..
         } = id;
-        let end = match step {
-            Step::Fetching => Box::pin(self.releaser.fetch(attempt)).await?,
-            Step::Building => Box::pin(self.releaser.build(attempt)).await?,
-            Step::Starting => Box::pin(self.starter.start(attempt))
+        let end = match (step, attempt.replica()) {
+            (Step::Fetching, _) => Box::pin(self.releaser.fetch(attempt)).await?,
+            (Step::Building, _) => Box::pin(self.releaser.build(attempt)).await?,
+            (Step::Starting, Some(replica)) => Box::pin(self.starter.start(replica))
                 .await
                 .unwrap_or_else(StepEnd::Failed),
-            Step::Checking => Box::pin(self.checker.check(attempt)).await,
-            Step::Switching => Box::pin(self.starter.switch(attempt)).await?,
+            (Step::Checking, Some(replica)) if let Some(process) = &replica.instance.process => {
+                Box::pin(self.checker.check(replica, process, Some(&attempt.step.rollout))).await
+            }
+            (Step::Switching, Some(replica)) => Box::pin(self.starter.switch(replica)).await?,
             _ => StepEnd::Overtaken,
         };
         let report = match end {

@@ -1,6 +1,6 @@
 //! Starts an instance, and prepares it for traffic once it is healthy.
 
-use super::{Attempt, StepEnd, early_exit, exit_reason};
+use super::{Replica, StepEnd, early_exit, exit_reason};
 use crate::Link;
 use crate::backups::Backups;
 use crate::data::AppData;
@@ -9,9 +9,11 @@ use crate::lease::Leases;
 use crate::orders::Orders;
 use crate::programs::Programs;
 use onward_node::CallError;
-use onward_runner_drivers::{ProgramKind, Registry, Status};
-use onward_statemachine::deployments::instances::{Instance, Progress};
-use std::sync::Arc;
+use onward_runner_drivers::{Program, ProgramKind, Registry, Status};
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::instances::{Progress, State};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 
 pub(crate) struct Starter {
     pub(crate) link: Arc<dyn Link>,
@@ -21,32 +23,60 @@ pub(crate) struct Starter {
     pub(crate) leases: Arc<Leases>,
     pub(crate) data: Arc<AppData>,
     pub(crate) backups: Arc<Backups>,
+    pub(crate) fetching: Mutex<BTreeMap<Name, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 impl Starter {
-    pub(super) async fn start(&self, attempt: Attempt<'_>) -> Result<StepEnd, Failure> {
-        let Some((id, Instance { process_name, .. })) = attempt.instance() else {
+    pub(super) async fn start(&self, replica: Replica<'_>) -> Result<StepEnd, Failure> {
+        let program = self.program(replica).await?;
+        self.leases.renew().await.map_err(Failure::transient)?;
+        // If the renewal found the instance withdrawn, it has no lease.
+        let assignment = self.link.assignment();
+        if assignment
+            .instance(replica.id)
+            .is_none_or(|(_, row)| row.state != State::Starting)
+        {
             return Ok(StepEnd::Overtaken);
-        };
+        }
+        self.run(replica, program).await
+    }
+
+    /// The replicas of an app take turns, so that only the first one downloads or makes their build.
+    fn turn(&self, app: &Name) -> Arc<tokio::sync::Mutex<()>> {
+        let mut fetching = self.fetching.lock().unwrap_or_else(PoisonError::into_inner);
+        fetching.retain(|_, turn| Arc::strong_count(turn) > 1);
+        Arc::clone(fetching.entry(app.clone()).or_default())
+    }
+
+    pub(super) async fn program(&self, Replica { id, app, .. }: Replica<'_>) -> Result<Program, Failure> {
         if let Some(reason) = self.data.missing(&id.app) {
             return Err(Failure::transient(reason));
         }
-        let Some(assigned) = attempt.app.releases.get(&id.release) else {
+        let Some(assigned) = app.releases.get(&id.release) else {
             return Err(Failure::release_gone(id.release));
         };
-        let spec = &assigned.release.spec;
+        let _turn = self.turn(&id.app).lock_owned().await;
         let program = self.programs.of_release(&id.app, assigned).await?;
         if program.kind() == ProgramKind::Tree && !self.drivers.can_run(ProgramKind::Tree) {
             let reason = "cannot start the app: it does not use a container, but the node that stores its data only \
                  runs containers (see `driver` in `[apps]`)";
             return Err(Failure::transient(reason));
         }
-        self.leases.renew().await.map_err(Failure::transient)?;
-        // If the renewal found the step withdrawn, the instance has no lease.
-        if Attempt::find(&self.link.assignment(), attempt.id).is_none() {
-            return Ok(StepEnd::Overtaken);
-        }
-        let order = self.orders.prepare(id, process_name, spec, program).await?;
+        Ok(program)
+    }
+
+    pub(super) async fn run(
+        &self,
+        Replica { id, instance, app }: Replica<'_>,
+        program: Program,
+    ) -> Result<StepEnd, Failure> {
+        let release = app
+            .release(id.release)
+            .ok_or_else(|| Failure::release_gone(id.release))?;
+        let order = self
+            .orders
+            .prepare(id, &instance.process_name, &release.spec, program)
+            .await?;
         match self.drivers.start(order).await.map_err(Failure::transient)? {
             Status::Running(handle) => Ok(StepEnd::Done(Progress::Started {
                 process: handle.to_stored(),
@@ -58,14 +88,11 @@ impl Starter {
 
     /// The report of this step switches the routes. The app's data are reported first, so that they count as missing if this node
     /// is lost right afterwards.
-    pub(super) async fn switch(&self, attempt: Attempt<'_>) -> Result<StepEnd, CallError> {
-        let Some((id, _)) = attempt.instance() else {
-            return Ok(StepEnd::Overtaken);
-        };
+    pub(super) async fn switch(&self, Replica { id, app, .. }: Replica<'_>) -> Result<StepEnd, CallError> {
         if let Some(reason) = exit_reason(self.drivers.status(id).await) {
             return Ok(early_exit(reason));
         }
-        if let Err(failure) = self.backups.restore_dump(id, &attempt.app.declared).await {
+        if let Err(failure) = self.backups.restore_dump(id, &app.declared).await {
             return Ok(failure.into());
         }
         self.data.report_first(&id.app).await?;

@@ -12,6 +12,7 @@ use onward_agent_protocol::{Hello, Incoming, Joined, Mux, Rejection, Site, Timin
 use onward_appliers_deployments::Deployments;
 use onward_node::{FileStore, Freshness, Live, NodeContext, Proposal, Stream};
 use onward_servers_ingress::POLL_INTERVAL;
+use onward_servers_ingress::routes::Routes;
 use onward_statemachine::apply::rehearse;
 use onward_statemachine::deployments::agents::{self, Agent, Registration};
 use onward_statemachine::mutant::{self, Mutant};
@@ -33,6 +34,8 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 const PROPOSE_DEADLINE_MS: u64 = 5_000;
 /// How many sessions may be starting at once, so that a whole site can reconnect without overloading the leader.
 const STARTING_MAX: usize = 64;
+/// The minimum time between two notifications of changes, for each session.
+const SESSION_DELAY: Duration = Duration::from_micros(200);
 /// How often the members, the keys and the certificates are checked for changes.
 const SITE_INTERVAL: Duration = Duration::from_millis(500);
 /// How often agents are asked for their metrics and alarms.
@@ -64,7 +67,8 @@ pub struct Acceptor {
     keys: KeyRing,
     gateway: Arc<Gateway>,
     api_names: Vec<String>,
-    directory: Mutex<Arc<Directory>>,
+    directory: Mutex<Directory>,
+    pub(crate) routes: Arc<dyn Routes>,
     tls: Arc<ServerConfig>,
     starting: Semaphore,
     /// Sessions run here rather than on the threads of the HTTP listener.
@@ -89,6 +93,7 @@ impl Acceptor {
             tls: tls::server_config(Arc::clone(&keys.member_tls()?.server.cert_resolver)),
             changes: watch::Sender::new(()),
             directory: Mutex::default(),
+            routes: deployments.host.ingress.reach().routes(),
             starting: Semaphore::new(STARTING_MAX),
             runtime: Handle::current(),
             files: dependencies.files,
@@ -109,14 +114,16 @@ impl Acceptor {
             .then(|| Arc::clone(&self.tls))
     }
 
-    pub(crate) fn directory(&self) -> Arc<Directory> {
+    pub(crate) fn directory(&self) -> Directory {
         let mut directory = self.directory.lock().unwrap_or_else(PoisonError::into_inner);
-        self.context.reader.read(|view| {
-            if deployments::changed(view)? > directory.revision {
-                *directory = Arc::new(Directory::read(view)?);
-            }
-            Ok(Arc::clone(&directory))
-        })
+        directory.set_agents(self.deployments.agents());
+        directory.set_routes(self.routes.routing().apps);
+        directory.clone()
+    }
+
+    pub(crate) fn is_enrolled(&self, node: NodeId, key: &Fingerprint) -> bool {
+        let agent = self.context.reader.read(|view| agents::get(view, node));
+        agent.is_some_and(|agent| agent.key == *key)
     }
 
     pub(crate) fn is_api_name(&self, host: &str) -> bool {
@@ -131,8 +138,8 @@ impl Acceptor {
     }
 
     fn agent_with(&self, key: &Fingerprint) -> Option<(NodeId, Agent)> {
-        let directory = self.directory();
-        let found = directory.agents.iter().find(|(_, agent)| agent.key == *key);
+        let agents = self.deployments.agents();
+        let found = agents.iter().find(|(_, agent)| agent.key == *key);
         found.map(|(node, agent)| (*node, agent.clone()))
     }
 
@@ -152,12 +159,12 @@ impl Acceptor {
             }
         });
         let follow_deployments = async {
-            let routes = self.deployments.host.ingress.reach().routes();
             loop {
                 let seen = reader.read(deployments::changed);
                 self.changes.send_replace(());
-                sleep(POLL_INTERVAL).await;
-                routes.changed(seen).await;
+                // Each session does some work for each notification, so a large site gets fewer of them.
+                sleep(POLL_INTERVAL.min(SESSION_DELAY * self.changes.receiver_count() as u32)).await;
+                self.routes.changed(seen).await;
             }
         };
         tokio::join!(follow_site, follow_deployments, self.collect_alarms());
@@ -231,12 +238,7 @@ impl Acceptor {
         let Some((node, _)) = self.agent_with(key) else {
             return;
         };
-        while self
-            .directory()
-            .agents
-            .get(&node)
-            .is_some_and(|agent| agent.key == *key)
-        {
+        while self.is_enrolled(node, key) {
             // The sender is in `self`.
             let _ = changes.changed().await;
         }

@@ -26,6 +26,8 @@ use uuid::Uuid;
 const CHUNK_BYTES: usize = 256 << 10;
 /// How much of an agent's description of a reader of secrets is recorded.
 const READER_CHARS_MAX: usize = 100;
+/// How much of the cause for waking an app is recorded.
+const CAUSE_CHARS_MAX: usize = 400;
 
 pub(crate) struct Calls {
     pub(crate) acceptor: Arc<Acceptor>,
@@ -83,11 +85,7 @@ impl Calls {
     }
 
     pub(crate) fn is_enrolled(&self) -> bool {
-        let directory = self.acceptor.directory();
-        directory
-            .agents
-            .get(&self.session.node)
-            .is_some_and(|agent| agent.key == self.key)
+        self.acceptor.is_enrolled(self.session.node, &self.key)
     }
 
     /// The error is transient, because the agent usually acts on an assignment that has just changed.
@@ -116,11 +114,24 @@ impl Calls {
         let link = &self.link;
         match request {
             Request::Watch => self.watch(stream).await,
-            Request::Heartbeat => {
+            Request::Heartbeat(loads) => {
+                self.session.loads.set(loads);
                 self.session.heard.set(Instant::now());
                 respond(stream, Ok(link.now())).await
             }
-            Request::Confirm => respond(stream, self.confirm().await).await,
+            Request::Confirm => {
+                respond(
+                    stream,
+                    self.confirm().await.map(|revision| self.promise(revision)),
+                )
+                .await
+            }
+            Request::Wake { app, cause } => {
+                let cause =
+                    String::from_iter(cause.chars().filter(|c| !c.is_control()).take(CAUSE_CHARS_MAX));
+                respond(stream, self.acceptor.routes.wake(app, cause).await).await
+            }
+            Request::Replicas(app) => respond(stream, Ok(self.acceptor.routes.replicas(&app).await)).await,
             Request::Report(report) => respond(stream, self.report(report).await).await,
             Request::Secrets { names, reader } => respond(stream, self.secrets(names, &reader).await).await,
             Request::AddonVariables { app, host, reader } => {
@@ -149,15 +160,34 @@ impl Calls {
         }
     }
 
+    /// Makes sure that the agent receives a state of at least this revision, for which it is going to wait.
+    fn promise(&self, revision: Revision) -> Revision {
+        self.session
+            .awaited
+            .send_modify(|awaited| *awaited = revision.max(*awaited));
+        revision
+    }
+
+    /// Most changes concern few agents, and are not sent to the others.
     async fn watch(&self, stream: &mut Stream) -> io::Result<()> {
         let mut changes = self.acceptor.changes.subscribe();
+        let mut awaited = self.session.awaited.subscribe();
         let mut sent = State::default();
-        while let Some(state) = self.state() {
-            if state != sent {
-                frame::send(stream, &Update::between(&sent, &state)).await?;
-                sent = state;
+        let mut delivered = Revision(0);
+        loop {
+            let is_awaited = *awaited.borrow_and_update() > delivered;
+            let Some(state) = self.state() else { break };
+            let update = Update::between(&sent, &state);
+            if is_awaited || !update.is_empty() {
+                frame::send(stream, &update).await?;
+                delivered = state.revision();
             }
-            changes.changed().await.map_err(io::Error::other)?;
+            sent = state;
+            let changed = tokio::select! {
+                changed = changes.changed() => changed,
+                changed = awaited.changed() => changed,
+            };
+            changed.map_err(io::Error::other)?;
         }
         self.session.closed.cancel();
         Ok(())
@@ -175,7 +205,7 @@ impl Calls {
                 self.session.node
             ))
         };
-        Ok((receipt, self.link.assignment().revision))
+        Ok((receipt, self.promise(self.link.assignment().revision)))
     }
 
     async fn secrets(

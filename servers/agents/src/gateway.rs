@@ -11,8 +11,8 @@ use onward_agent_protocol::tls::Dialer;
 use onward_agent_protocol::{Instruction, commands};
 use onward_appliers_deployments::{Network, assigned_release};
 use onward_node::{
-    AgentFigures, Agents, AppCommand, BoxFuture, CallError, Live, Members, Metric, NodeContext, Output,
-    Piece, RunningCommand, Serve, Start, Stream, Within,
+    AgentFigures, Agents, AppCommand, AppLoads, BoxFuture, CallError, Live, Members, Metric, NodeContext,
+    Output, Piece, RunningCommand, Serve, Start, Stream, Within, add_loads,
 };
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::agents;
@@ -232,6 +232,14 @@ impl Agents for Gateway {
             )
         };
         Box::pin(join_all(self.sessions().into_iter().map(ask)))
+    }
+
+    fn loads(&self) -> AppLoads {
+        let mut total = AppLoads::new();
+        for session in self.sessions() {
+            add_loads(&mut total, AppLoads::clone(&session.loads.get()));
+        }
+        total
     }
 
     fn metrics(&self) -> Vec<Metric> {

@@ -1,6 +1,8 @@
 //! What an agent may read and report, as pure functions of its assignment.
 
-use onward_runner::{AssignedApp, AssignedRelease, Assignment, DataLocation, DataTask, Report};
+use onward_runner::{
+    AssignedApp, AssignedRelease, Assignment, DataLocation, DataTask, InstanceReport, Report,
+};
 use onward_statemachine::deployments::apps::{Env, EnvValue, Name, Source, Spec};
 use onward_statemachine::deployments::instances::Kind;
 use onward_statemachine::files::Digest;
@@ -10,26 +12,14 @@ use uuid::Uuid;
 /// Hides the data directories that an agent may not claim. A claim pins an app to the agent, and so gives it the app's secrets.
 /// `store` is the ID of the agent's directory for app data.
 pub(crate) fn restrict(assignment: &Assignment, store: Option<Uuid>) -> Assignment {
-    let mut restricted = assignment.clone();
-    for (name, entry) in &mut restricted.catalog {
-        let may_claim = match &entry.data {
-            DataLocation::Nowhere => assignment.apps.get(name).is_some_and(runs_here),
-            DataLocation::Lost(data) => Some(data.store) == store,
-            DataLocation::Here(_) | DataLocation::OtherNode => true,
-        };
-        if !may_claim {
-            entry.data = DataLocation::OtherNode;
-        }
-    }
+    let mut restricted = Assignment {
+        is_restricted: true,
+        ..assignment.clone()
+    };
     restricted
-}
-
-/// Whether the agent runs the app, rather than only building it.
-fn runs_here(app: &AssignedApp) -> bool {
-    !app.instances.is_empty()
-        || !app.jobs.is_empty()
-        || app.data_task.is_some()
-        || app.step.as_ref().is_some_and(|step| !step.is_delegated)
+        .own_data
+        .retain(|_, location| !matches!(location, DataLocation::Lost(data) if Some(data.store) != store));
+    restricted
 }
 
 /// The spec that the app's step deploys, until it has a release.
@@ -55,7 +45,7 @@ pub(crate) struct Permissions {
 impl Permissions {
     /// Whether the agent runs the app, or a command in it.
     pub(crate) fn runs(&self, name: &Name) -> bool {
-        self.assignment.apps.get(name).is_some_and(runs_here)
+        self.assignment.apps.get(name).is_some_and(|app| app.runs_here())
             || self.one_off.iter().any(|(app, _)| app == name)
     }
 
@@ -65,10 +55,16 @@ impl Permissions {
             return Vec::new();
         }
         let mut specs = Vec::from_iter(self.one_off.iter().map(|(name, it)| (name, &it.release.spec)));
-        for (name, app) in &self.assignment.apps {
+        for (name, app) in self.assignment.apps.iter() {
             let of_step = app.step.as_ref().and_then(|step| step.rollout.release);
+            let launched = app
+                .instances
+                .keys()
+                .filter(|id| app.launches.contains(&id.ordinal))
+                .map(|id| id.release);
             let releases = of_step
                 .into_iter()
+                .chain(launched)
                 .chain(app.jobs.values().map(|run| run.release));
             let released = releases.filter_map(|number| Some(&app.release(number)?.spec));
             specs.extend(released.chain(deployed(app)).map(|spec| (name, spec)));
@@ -97,7 +93,7 @@ impl Permissions {
     /// The secrets in the environments of what the agent runs or builds.
     pub(crate) fn secrets(&self) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
-        for app in self.assignment.apps.values().filter(|app| runs_here(app)) {
+        for app in self.assignment.apps.values().filter(|app| app.runs_here()) {
             let released = app.releases.values().map(|it| &it.release.spec);
             names.extend(
                 released
@@ -143,12 +139,12 @@ impl Permissions {
         let builds = |name: &Name| step(name).is_some() && !self.assignment.never_builds;
         match report {
             // Their commands name the reporting node, which the state machine checks.
-            Report::Offer(_)
+            Report::Offer(..)
             | Report::StepDone { .. }
             | Report::StepFailed { .. }
             | Report::BuildHandedBack { .. }
-            | Report::BuildFinished { .. }
-            | Report::InstanceEnded { .. } => true,
+            | Report::BuildFinished { .. } => true,
+            Report::Instances(reports) => reports.len() <= InstanceReport::BATCH_MAX,
             Report::SourceDetected { step, .. } => builds(&step.app),
             Report::ArchiveUsed { app, .. } | Report::SourceFetched { app, .. } => builds(app),
             Report::BuildStarted { app, build } => {
@@ -165,8 +161,8 @@ impl Permissions {
                 app(name).is_some_and(|app| app.jobs.contains_key(run))
             }
             Report::DataFound { app, .. } | Report::DataGone { app, .. } => {
-                let entry = self.assignment.catalog.get(app);
-                entry.is_some_and(|entry| entry.data != DataLocation::OtherNode)
+                self.assignment.catalog.contains_key(app)
+                    && *self.assignment.data(app) != DataLocation::OtherNode
             }
             Report::BackupStarted { app } | Report::BackupTaken { app, .. } => {
                 matches!(task(app), Some(DataTask::Backup { .. }))
@@ -185,6 +181,7 @@ mod tests {
     use onward_statemachine::deployments::releases::{self, Release};
     use onward_statemachine::deployments::{builds, instances::RolloutNumber};
     use onward_statemachine::{Generation, Millis, Revision};
+    use std::sync::Arc;
 
     fn name(text: &str) -> Name {
         Name(text.into())
@@ -212,14 +209,18 @@ mod tests {
             created_at: Millis(0),
         };
         AssignedRelease {
-            release,
+            release: release.into(),
             built_on: Vec::new(),
         }
     }
 
-    fn app(app: &str, data_task: Option<DataTask>) -> (Name, AssignedApp) {
+    fn app(app: &str, data_task: Option<DataTask>) -> (Name, Arc<AssignedApp>) {
         let assigned = AssignedApp {
-            declared: release(app).release.spec,
+            declared: release(app).release.spec.clone().into(),
+            is_draining: false,
+            launches: [].into(),
+            gpus: [].into(),
+            tasks: [].into(),
             is_contained: false,
             releases: [(releases::Number(1), release(app))].into(),
             instances: [].into(),
@@ -229,7 +230,7 @@ mod tests {
             jobs: [].into(),
             data_task,
         };
-        (name(app), assigned)
+        (name(app), assigned.into())
     }
 
     /// The agent backs up `here`, once built `built`, and has nothing to do with `other`.
@@ -239,10 +240,12 @@ mod tests {
             instance: None,
         };
         let assignment = Assignment {
-            apps: [app("here", Some(backup)), app("built", None)].into(),
-            catalog: ["here", "built", "other"]
-                .map(|app| (name(app), CatalogEntry::default()))
-                .into(),
+            apps: Arc::new([app("here", Some(backup)), app("built", None)].into()),
+            catalog: Arc::new(
+                ["here", "built", "other"]
+                    .map(|app| (name(app), CatalogEntry::default()))
+                    .into(),
+            ),
             ..Assignment::default()
         };
         Permissions {

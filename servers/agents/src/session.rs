@@ -2,16 +2,17 @@
 
 use onward_agent_protocol::frame::{self, AGENT_BYTES_MAX};
 use onward_agent_protocol::{AgentStatus, Instruction, Mux};
-use onward_node::{CallError, Live, Stream};
+use onward_node::{AppLoads, CallError, Live, Stream};
 use onward_runner::AssignedRelease;
-use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::files::Digest;
+use onward_statemachine::{NodeId, Revision};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -24,6 +25,10 @@ pub(crate) struct Session {
     pub(crate) node: NodeId,
     mux: Mux,
     pub(crate) heard: Live<Instant>,
+    /// The loads in the last heartbeat.
+    pub(crate) loads: Live<AppLoads>,
+    /// The revision that the agent waits for.
+    pub(crate) awaited: watch::Sender<Revision>,
     pub(crate) closed: CancellationToken,
     /// The last status that the agent sent.
     pub(crate) status: Live<AgentStatus>,
@@ -45,6 +50,8 @@ impl Session {
             node,
             mux,
             heard: Live::new(Instant::now()),
+            loads: Live::default(),
+            awaited: watch::Sender::default(),
             closed,
             status: Live::default(),
             grants: Mutex::default(),

@@ -2,32 +2,33 @@
 
 use onward_access::KeyRing;
 use onward_access::visitors::Signer;
-use onward_agent_protocol::{AppRoutes, Peer, Site};
+use onward_agent_protocol::{Peer, Site, private_routes};
 use onward_appliers_deployments::Config;
 use onward_node::NodeContext;
 use onward_node::settings::Setting;
-use onward_servers_ingress::routes::read_exposures;
-use onward_statemachine::deployments::agents::{self, Agent};
+
+use onward_statemachine::deployments::agents::Agent;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::{self, instances};
-use onward_statemachine::{Fault, NodeId, Revision, View, access, certificates, settings};
+use onward_statemachine::deployments::instances::AppRoutes;
+use onward_statemachine::{NodeId, access, certificates, settings};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The agents and the routes as of one change to deployments.
-#[derive(Default)]
+/// The agents and the routes. The parts that have not changed keep their addresses, so that sessions need not compare them.
+#[derive(Clone, Default)]
 pub(crate) struct Directory {
-    pub(crate) revision: Revision,
-    pub(crate) agents: BTreeMap<NodeId, Agent>,
+    pub(crate) agents: Arc<BTreeMap<NodeId, Agent>>,
     pub(crate) peers: Arc<BTreeMap<NodeId, Peer>>,
-    pub(crate) routes: Arc<BTreeMap<Name, AppRoutes>>,
+    pub(crate) routes: Arc<BTreeMap<Name, Arc<AppRoutes>>>,
     /// The routes for agents without an ingress.
-    pub(crate) private_routes: Arc<BTreeMap<Name, AppRoutes>>,
+    pub(crate) private_routes: Arc<BTreeMap<Name, Arc<AppRoutes>>>,
 }
 
 impl Directory {
-    pub(crate) fn read(view: &dyn View) -> Result<Self, Fault> {
-        let agents = agents::list(view)?;
+    pub(crate) fn set_agents(&mut self, agents: Arc<BTreeMap<NodeId, Agent>>) {
+        if Arc::ptr_eq(&agents, &self.agents) {
+            return;
+        }
         let peers = agents.iter().filter_map(|(node, agent)| {
             let address = agent.registration.as_ref()?.address.clone();
             Some((
@@ -38,19 +39,30 @@ impl Directory {
                 },
             ))
         });
-        let routes = AppRoutes::split(instances::routing(view)?, read_exposures(view)?);
-        Ok(Directory {
-            revision: deployments::changed(view)?,
-            peers: Arc::new(peers.collect()),
-            private_routes: Arc::new(
-                routes
-                    .iter()
-                    .map(|(name, app)| (name.clone(), app.private()))
-                    .collect(),
-            ),
-            routes: Arc::new(routes),
-            agents,
-        })
+        replace_if_changed(&mut self.peers, peers.collect());
+        self.agents = agents;
+    }
+
+    pub(crate) fn set_routes(&mut self, routes: Arc<BTreeMap<Name, Arc<AppRoutes>>>) {
+        if Arc::ptr_eq(&routes, &self.routes) {
+            return;
+        }
+        let private = routes.iter().map(|(name, app)| {
+            let mut private = self.private_routes.get(name).cloned().unwrap_or_default();
+            if self.routes.get(name).is_none_or(|old| !Arc::ptr_eq(old, app)) {
+                replace_if_changed(&mut private, private_routes(app));
+            }
+            (name.clone(), private)
+        });
+        let private = private.collect();
+        replace_if_changed(&mut self.private_routes, private);
+        self.routes = routes;
+    }
+}
+
+fn replace_if_changed<T: Eq>(shared: &mut Arc<T>, new: T) {
+    if **shared != new {
+        *shared = Arc::new(new);
     }
 }
 

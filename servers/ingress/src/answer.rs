@@ -27,6 +27,7 @@ pub(crate) struct Exchange {
     pub(crate) link: Option<Link>,
     pub(crate) counted: InFlight,
     pub(crate) _slot: OwnedSemaphorePermit,
+    pub(crate) _busy: Option<crate::load::Busy>,
 }
 
 impl Exchange {

@@ -11,7 +11,7 @@
 //! replaced before it responded.
 //!
 //! Routing depends only on the log. A request for an app with no instance is rejected, except that requests are held
-//! while a single-instance app is being replaced.
+//! while a single-instance app is being replaced, and while an app that was scaled to zero wakes ([`load`]).
 //!
 //! Limits: [`REQUESTS_MAX`] requests in flight, [`HEADER_BYTES_MAX`], and the timeouts in [`clients`] and [`proxy`].
 
@@ -22,6 +22,7 @@ mod headers;
 mod hints;
 mod https;
 mod link;
+pub mod load;
 mod proxy;
 pub mod published;
 mod rates;
@@ -44,14 +45,13 @@ use onward_node::Live;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Ordinal;
-use onward_statemachine::deployments::instances::Routing;
-use routes::Routes;
 pub use routes::deployments_changed;
-use std::collections::HashMap;
+use routes::{Routes, Routing};
+
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
-use table::{Key, Table};
+use table::Table;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -77,8 +77,8 @@ struct Shared {
     routes: Arc<dyn Routes>,
     reach: Reach,
     table: watch::Sender<Arc<Table>>,
-    /// Every instance that is in the table, or has requests under way.
-    known: Mutex<HashMap<Key, Arc<Upstream>>>,
+    /// The instances that have left the table with requests in flight. Held while the table is replaced.
+    retired: Mutex<Vec<Arc<Upstream>>>,
     slots: Arc<Semaphore>,
     settings: Live<Settings>,
     traffic: Traffic,
@@ -127,7 +127,7 @@ impl Ingress {
             routes: reach.routes(),
             reach,
             table: watch::Sender::new(Arc::default()),
-            known: Mutex::default(),
+            retired: Mutex::default(),
             slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
             settings: Live::new(settings),
             traffic: Traffic::default(),
@@ -143,9 +143,9 @@ impl Ingress {
 
     /// Serves by these settings from the next request on, but for the number of connections.
     pub fn configure(&self, settings: Settings) {
-        let mut known = self.known();
+        let mut retired = self.retired();
         self.shared.settings.set(settings);
-        self.swap(&mut known, self.shared.routes.routing());
+        self.swap(&mut retired, &self.shared.routes.routing());
     }
 
     /// The domain below which every app is reachable by its name.
@@ -164,8 +164,8 @@ impl Ingress {
         &self.shared.traffic
     }
 
-    fn known(&self) -> MutexGuard<'_, HashMap<Key, Arc<Upstream>>> {
-        self.shared.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn retired(&self) -> MutexGuard<'_, Vec<Arc<Upstream>>> {
+        self.shared.retired.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The revision that requests are routed by.
@@ -175,42 +175,36 @@ impl Ingress {
 
     /// Requests, and connections to published ports, that this node has under way to an instance.
     pub fn in_flight(&self, app: &Name, ordinal: Ordinal) -> usize {
-        let known = self.known();
-        let own = known.iter().filter(|(key, _)| key.0 == *app && key.1 == ordinal);
-        let requests: usize = own.map(|(_, upstream)| upstream.in_flight()).sum();
+        let retired = self.retired();
+        let table = Arc::clone(&self.shared.table.borrow());
+        let all = retired.iter().chain(table.upstreams(app));
+        let own = all.filter(|upstream| upstream.key().1 == ordinal && upstream.app() == app);
+        let requests: usize = own.map(|upstream| upstream.in_flight()).sum();
         requests + self.shared.reach.under_way(app, ordinal)
     }
 
     /// Rebuilds the table if the routes have changed.
     fn refresh(&self) {
         // Held until the swap, so that no older table replaces a newer one.
-        let mut known = self.known();
+        let mut retired = self.retired();
         if self.shared.routes.revision() > self.revision() {
-            self.swap(&mut known, self.shared.routes.routing());
+            self.swap(&mut retired, &self.shared.routes.routing());
         }
     }
 
     /// Replaces the table with that of a routing.
-    fn swap(&self, known: &mut HashMap<Key, Arc<Upstream>>, routing: Routing) {
-        let table = Arc::new(Table::new(routing, self.domain(), known));
+    fn swap(&self, retired: &mut Vec<Arc<Upstream>>, routing: &Routing) {
+        let old = Arc::clone(&self.shared.table.borrow());
+        let table = Arc::new(Table::new(routing, self.domain(), &old, &self.shared.reach.meter));
         self.shared.table.send_replace(Arc::clone(&table));
-        let mut kept: HashMap<Key, Arc<Upstream>> = table
-            .upstreams()
-            .map(|upstream| (upstream.key().clone(), Arc::clone(upstream)))
-            .collect();
-        for (key, upstream) in known.drain() {
-            if kept.contains_key(&key) {
-                continue;
-            }
+        retired.extend(old.dropped_in(&table));
+        retired.retain(|upstream| {
             upstream.retire();
             if table.awaits(upstream.app()) {
                 upstream.tunnels.cancel();
             }
-            if upstream.in_flight() > 0 {
-                kept.insert(key, upstream);
-            }
-        }
-        *known = kept;
+            upstream.in_flight() > 0
+        });
     }
 
     /// Keeps the table up to date until `token` is cancelled.

@@ -6,7 +6,8 @@ use crate::clients::Client;
 use crate::headers::{self, Sender};
 use crate::hints::Hints;
 use crate::https::CHALLENGES;
-use crate::respond::{Refusal, allowed, problem};
+use crate::load::{Busy, Gauge};
+use crate::respond::{Refusal, allowed, asleep, problem};
 use crate::sign_in::{self, Cookies};
 use crate::table::{Options, RouteMatch};
 use crate::traffic::Visit;
@@ -17,8 +18,10 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use hyper::body::{Body as _, Incoming};
 use hyper::upgrade::OnUpgrade;
 use onward_statemachine::deployments::apps::Name;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 /// How long an unreachable instance is retried, with a new table lookup each time.
@@ -28,10 +31,14 @@ const HOLD: Duration = Duration::from_secs(30);
 /// The time between two such tries, unless the table changes earlier.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 
+/// How much of a path is recorded as the cause of waking an app.
+const CAUSE_PATH_BYTES_MAX: usize = 80;
+
 /// What became of a request that has a route.
 enum Outcome {
-    Answered(Answer, InFlight),
-    Redirected(Response<Body>),
+    Answered(Answer, InFlight, Option<Busy>),
+    /// The ingress responds itself.
+    Local(Response<Body>),
 }
 
 impl Ingress {
@@ -143,14 +150,15 @@ impl Ingress {
             return Ok(response);
         }
         match self.send(&host, request, &cookies, hints, app).await? {
-            Outcome::Redirected(response) => Ok(response),
-            Outcome::Answered((response, link), counted) => relay(
+            Outcome::Local(response) => Ok(response),
+            Outcome::Answered((response, link), counted, busy) => relay(
                 response,
                 client_upgrade,
                 Exchange {
                     link,
                     counted,
                     _slot: slot,
+                    _busy: busy,
                 },
             ),
         }
@@ -198,6 +206,23 @@ impl Ingress {
         let _ = tokio::time::timeout(CONNECT_PAUSE, self.shared.table.subscribe().changed()).await;
     }
 
+    async fn wake(
+        &self,
+        app: &Name,
+        gauge: &Gauge,
+        host: &str,
+        path: &str,
+        client: Option<IpAddr>,
+    ) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
+        let from = client.map(|client| format!(" from {client}")).unwrap_or_default();
+        let cause = format!(
+            "a request{from} for {host}{}",
+            &path[..path.floor_char_boundary(CAUSE_PATH_BYTES_MAX)]
+        );
+        let woken = gauge.until_awake(&*self.shared.routes, app, &cause).await;
+        woken.map_err(|error| (StatusCode::SERVICE_UNAVAILABLE, format!("app `{app}`: {error}")))
+    }
+
     /// Sends a request to the instance that the table has for it.
     async fn send(
         &self,
@@ -207,12 +232,17 @@ impl Ingress {
         hints: Option<&Hints>,
         app: &mut Option<Name>,
     ) -> Result<Outcome, Refusal> {
-        let (began, upload, mut is_admitted) = (Instant::now(), request.body().progress(), false);
+        let mut began = Instant::now();
+        let upload = request.body().progress();
+        let mut is_admitted = false;
+        let mut busy = None;
+        let mut _released = None;
         loop {
             let found = self.find(host, &request);
             *app = found.app().cloned();
-            let (upstream, options) = match found {
-                RouteMatch::Upstream(upstream, options) => (upstream, options),
+            let (name, upstream, options) = match &found {
+                RouteMatch::Upstream(upstream, options) => (upstream.app(), Some(upstream), options),
+                RouteMatch::Dormant(app, options) => (app, None, options),
                 RouteMatch::Awaited(_) if began.elapsed() < HOLD => {
                     self.pause().await;
                     continue;
@@ -238,22 +268,40 @@ impl Ingress {
                 && !request.uri().path().starts_with(CHALLENGES)
                 && let Some(response) = self.redirect(&request)
             {
-                return Ok(Outcome::Redirected(response));
+                return Ok(Outcome::Local(response));
             }
             if !std::mem::replace(&mut is_admitted, true) {
-                self.admit(upstream.app(), &options, &mut request)?;
+                self.admit(name, options, &mut request)?;
             }
             // A retry may find another app at this route, so every attempt is checked.
             if let Some(rules) = &options.auth
-                && let Some(response) =
-                    self.authenticate((upstream.app(), rules), host, &mut request, cookies)?
+                && let Some(response) = self.authenticate((name, rules), host, &mut request, cookies)?
             {
-                return Ok(Outcome::Redirected(response));
+                return Ok(Outcome::Local(response));
             }
-            let (counted, (name, copy, _)) = (upstream.enter(), upstream.key());
+            // Only requests that have passed sign-in count as load, or wake the app.
+            if busy.is_none() {
+                busy = options.gauge.as_ref().map(Gauge::enter);
+            }
+            let Some(upstream) = upstream else {
+                let Some(gauge) = &options.gauge else {
+                    return Ok(Outcome::Local(asleep()));
+                };
+                _released = Box::pin(self.wake(
+                    name,
+                    gauge,
+                    host,
+                    request.uri().path(),
+                    headers::client(request.headers()),
+                ))
+                .await?;
+                began = Instant::now();
+                continue;
+            };
+            let (counted, (_, copy, _)) = (upstream.enter(), upstream.key());
             let is_new = options.is_sticky && headers::earlier_copy(request.headers(), name) != Some(*copy);
             let attempt = Attempt {
-                upstream: &upstream,
+                upstream,
                 reach: &self.shared.reach,
                 upload: &upload,
                 hints,
@@ -278,7 +326,7 @@ impl Ingress {
                     {
                         headers.entry(header::STRICT_TRANSPORT_SECURITY).or_insert(value);
                     }
-                    return Ok(Outcome::Answered(answer, counted));
+                    return Ok(Outcome::Answered(answer, counted, busy));
                 }
                 Err(Failed::Answered(refusal)) => return Err(refusal),
                 Err(Failed::NotConnected(unsent, error)) => {

@@ -5,11 +5,11 @@
 
 use crate::notice_loss;
 use crate::reach::Reach;
-use crate::routes::Exposure;
 use ipnet::{IpNet, Ipv4Net};
 use nix::sys::socket::{setsockopt, sockopt};
 use onward_node::{Live, Task};
 use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::instances::Exposure;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -90,7 +90,7 @@ impl Published {
         let mut open: BTreeMap<SocketAddr, Open> = BTreeMap::new();
         loop {
             let seen = routes.revision();
-            let declared = routes.exposures();
+            let declared = routes.routing().exposures();
             let (permitted, gateways) = (self.permitted.get(), self.gateways.get());
             let mut alarms = BTreeMap::new();
             let mut wanted = published(&declared, &permitted, &mut alarms);
@@ -309,11 +309,20 @@ async fn accept(listener: TcpListener, target: Target, reach: Reach, places: Arc
             continue;
         };
         let place = Arc::clone(&places).acquire_owned().await;
-        let (Target { app, port, .. }, reach) = (target.clone(), reach.clone());
+        let (
+            Target {
+                app, port, clients, ..
+            },
+            reach,
+        ) = (target.clone(), reach.clone());
         tokio::spawn(async move {
             let passed = async {
                 notice_loss(&client)?;
-                let (mut instance, _counted) = reach.connect_any(&app, port).await?;
+                let cause = || match clients {
+                    Some(_) => format!("a connection to {app}.internal on node {}", reach.node()),
+                    None => format!("a connection from {} to port {}", from.ip(), local.port()),
+                };
+                let (mut instance, _counted) = reach.connect_any(&app, port, cause).await?;
                 tokio::io::copy_bidirectional(&mut client, &mut instance).await
             };
             if let Err(error) = passed.await {

@@ -5,6 +5,7 @@
 //! container than the one that it serves on. The other one answers with one byte once the instance has taken the connection,
 //! and closes it where that fails.
 
+use crate::load::{Busy, Meter};
 use crate::routes::{Endpoint, Routes};
 use onward_node::{Members, Stream};
 use onward_statemachine::NodeId;
@@ -38,6 +39,7 @@ pub struct Reach {
     members: Arc<dyn Members>,
     routes: Arc<dyn Routes>,
     under_way: Arc<UnderWay>,
+    pub meter: Arc<Meter>,
 }
 
 /// Counts of this node's connections to published ports, by instance; a drain waits for them.
@@ -48,6 +50,7 @@ struct UnderWay(Mutex<HashMap<(Name, Ordinal), usize>>);
 pub struct ConnectionGuard {
     under_way: Arc<UnderWay>,
     key: (Name, Ordinal),
+    _busy: Option<Busy>,
 }
 
 impl UnderWay {
@@ -55,12 +58,13 @@ impl UnderWay {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn count(self: &Arc<Self>, app: &Name, ordinal: Ordinal) -> ConnectionGuard {
+    fn count(self: &Arc<Self>, app: &Name, ordinal: Ordinal, busy: Option<Busy>) -> ConnectionGuard {
         let key = (app.clone(), ordinal);
         *self.lock().entry(key.clone()).or_default() += 1;
         ConnectionGuard {
             under_way: Arc::clone(self),
             key,
+            _busy: busy,
         }
     }
 }
@@ -99,6 +103,7 @@ impl Reach {
             members,
             routes,
             under_way,
+            meter: Arc::default(),
         }
     }
 
@@ -108,6 +113,10 @@ impl Reach {
             members,
             ..self.clone()
         }
+    }
+
+    pub(crate) fn node(&self) -> NodeId {
+        self.node
     }
 
     pub fn routes(&self) -> Arc<dyn Routes> {
@@ -120,19 +129,44 @@ impl Reach {
         all.get(&(app.clone(), ordinal)).copied().unwrap_or_default()
     }
 
+    /// Wakes an app if it sleeps. The result keeps it awake, and is `None` for an app without autoscaling.
+    pub async fn keep_awake(&self, app: &Name, cause: impl Fn() -> String) -> io::Result<Option<Busy>> {
+        let routing = self.routes.routing();
+        let Some(routes) = routing.apps.get(app).filter(|routes| routes.scale.is_some()) else {
+            return Ok(None);
+        };
+        let gauge = self.meter.gauge(app);
+        let busy = gauge.enter();
+        if routes.availability.is_dormant() {
+            gauge
+                .until_awake(&*self.routes, app, &cause())
+                .await
+                .map_err(io::Error::other)?;
+        }
+        Ok(Some(busy))
+    }
+
     /// Connects to a copy of an app that takes the connection, and waits a while for one: between two releases of an app that
     /// never runs twice, there is none.
-    pub async fn connect_any(&self, app: &Name, port: Option<u16>) -> io::Result<(Stream, ConnectionGuard)> {
+    pub async fn connect_any(
+        &self,
+        app: &Name,
+        port: Option<u16>,
+        cause: impl Fn() -> String,
+    ) -> io::Result<(Stream, ConnectionGuard)> {
         static TURN: AtomicUsize = AtomicUsize::new(0);
-        let give_up = Instant::now() + RETRY;
+        let mut first_try = None;
         loop {
-            let mut copies = self.routes.replicas(app);
+            // The app may fall asleep between two tries.
+            let busy = self.keep_awake(app, &cause).await?;
+            let give_up = *first_try.get_or_insert_with(Instant::now) + RETRY;
+            let mut copies = self.routes.replicas(app).await;
             let first = TURN.fetch_add(1, Ordering::Relaxed) % copies.len().max(1);
             copies.rotate_left(first);
             let mut failure = io::Error::other("no replica is available");
             for active in &copies {
                 match self.connect_to(app, active, port).await {
-                    Ok(instance) => return Ok((instance, self.under_way.count(app, active.ordinal))),
+                    Ok(instance) => return Ok((instance, self.under_way.count(app, active.ordinal, busy))),
                     Err(error) => failure = error,
                 }
             }
@@ -203,7 +237,7 @@ async fn pass(stream: Stream, routes: &dyn Routes, under_way: &Arc<UnderWay>) ->
     within(CONNECT, naming).await?;
     let found = named(line.trim_end()).and_then(|(app, release, ordinal, port)| {
         let endpoint = routes.local_instance(&app, release, ordinal)?;
-        Some((endpoint, port, under_way.count(&app, ordinal)))
+        Some((endpoint, port, under_way.count(&app, ordinal, None)))
     });
     let (endpoint, port, _counted) = found.ok_or_else(|| {
         io::Error::other(format!(

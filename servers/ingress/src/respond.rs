@@ -45,3 +45,16 @@ pub(crate) fn allowed() -> Response<Body> {
     response.headers_mut().insert(header::ALLOW, methods);
     response
 }
+
+/// The response to a health check of an app that sleeps. An error would make a load balancer withhold the request that wakes it.
+pub(crate) fn asleep() -> Response<Body> {
+    let mut response = problem(
+        StatusCode::OK,
+        None,
+        "the app is scaled to zero, and health checks do not wake it",
+    );
+    response
+        .headers_mut()
+        .insert("onward-app-state", HeaderValue::from_static("asleep"));
+    response
+}

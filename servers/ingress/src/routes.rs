@@ -1,15 +1,19 @@
 //! The source of an ingress's routes. A server reads them from its replica, and an agent receives them from a server.
 
 use crate::POLL_INTERVAL;
-use ipnet::IpNet;
-use onward_node::{BoxFuture, Reader};
-use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::instances::{self, Active, Ordinal, PrivatePorts, Routing};
+use onward_node::{BoxFuture, CallError, Proposal, Proposer, Reader};
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::changes::Cursor;
+use onward_statemachine::deployments::instances::{self, Active, AppRoutes, Exposure, Ordinal};
 use onward_statemachine::deployments::{self, releases};
-use onward_statemachine::{Fault, NodeId, Revision, View, system};
-use serde::{Deserialize, Serialize};
+use onward_statemachine::{Actor, Command, Fault, NodeId, Revision, View, system};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError};
+
+const WAKE_DEADLINE_MS: u64 = 5_000;
+/// How many replicas a connection to a port may try.
+pub const SAMPLE_MAX: usize = 32;
 
 /// The routes and ports of the site's apps, as one node knows them.
 pub trait Routes: Send + Sync + 'static {
@@ -21,25 +25,58 @@ pub trait Routes: Send + Sync + 'static {
 
     fn routing(&self) -> Routing;
 
-    fn exposures(&self) -> BTreeMap<Name, Exposure>;
-
-    /// The active `web` replicas of an app.
-    fn replicas(&self, app: &Name) -> Vec<Active>;
+    /// The active `web` replicas of an app, or a sample of those of a large app.
+    fn replicas<'a>(&'a self, app: &'a Name) -> BoxFuture<'a, Vec<Active>>;
 
     /// Where an instance listens, if it is on this node and has not ended.
     fn local_instance(&self, app: &Name, release: releases::Number, ordinal: Ordinal) -> Option<Endpoint>;
 
     /// Whether other nodes accept connections to their instances. Those of the first release do not.
     fn connects_through_nodes(&self) -> bool;
+
+    /// Asks the cluster to start an app that sleeps.
+    fn wake(&self, app: Name, cause: String) -> BoxFuture<'_, Result<(), CallError>>;
 }
 
-/// How an app is reached apart from its routes. A stopped app has no ports.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Exposure {
-    pub published: BTreeMap<u16, Option<u16>>,
-    pub publish_at: Option<IpNet>,
-    pub private: Option<PrivatePorts>,
-    pub log_requests: bool,
+/// The routes of all apps. The entry of an app that has not changed keeps its address, so that changes are cheap to find.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Routing {
+    pub revision: Revision,
+    pub apps: Arc<BTreeMap<Name, Arc<AppRoutes>>>,
+}
+
+impl Routing {
+    pub fn exposures(&self) -> BTreeMap<Name, Exposure> {
+        self.apps
+            .iter()
+            .map(|(name, app)| (name.clone(), app.exposure.clone()))
+            .collect()
+    }
+
+    /// At most `count` replicas of an app, which are consecutive from a position that `turn` selects.
+    pub fn replicas(&self, app: &Name, turn: usize, count: usize) -> Vec<Active> {
+        let all = self.apps.get(app).map_or(&[][..], |app| &app.replicas);
+        let first = if all.len() > count { turn % all.len() } else { 0 };
+        let (before, after) = all.split_at(first);
+        after.iter().chain(before).take(count).cloned().collect()
+    }
+
+    fn update(&mut self, view: &dyn View, cursor: &mut Cursor) -> Result<(), Fault> {
+        let Some(changes) = cursor.advance(view)? else {
+            return Ok(());
+        };
+        self.revision = cursor.changed;
+        for name in changes.removed(self.apps.keys()) {
+            Arc::make_mut(&mut self.apps).remove(&name);
+        }
+        for (name, row) in changes.apps {
+            let routes = instances::app_routes(view, &name, &row)?;
+            if self.apps.get(&name).is_none_or(|old| **old != routes) {
+                Arc::make_mut(&mut self.apps).insert(name, Arc::new(routes));
+            }
+        }
+        Ok(())
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,33 +87,24 @@ pub struct Endpoint {
     pub is_contained: bool,
 }
 
-pub fn read_exposures(view: &dyn View) -> Result<BTreeMap<Name, Exposure>, Fault> {
-    let private = instances::private_ports(view)?;
-    let mut exposures = BTreeMap::new();
-    for (app, row) in apps::list(view, None, usize::MAX)?.items {
-        let mut exposure = Exposure {
-            log_requests: row.spec.log_requests,
-            ..Exposure::default()
-        };
-        if row.running && !row.deleting {
-            exposure.private = private.get(&app).copied();
-            exposure.published = row.spec.ports;
-            exposure.publish_at = row.spec.publish_at;
-        }
-        exposures.insert(app, exposure);
-    }
-    Ok(exposures)
-}
-
 /// The routes in a server's replica.
 pub struct ReplicaRoutes {
     node: NodeId,
     reader: Arc<dyn Reader>,
+    proposer: Arc<dyn Proposer>,
+    latest: Mutex<(Routing, Cursor)>,
+    turn: AtomicUsize,
 }
 
 impl ReplicaRoutes {
-    pub fn new(node: NodeId, reader: Arc<dyn Reader>) -> Self {
-        ReplicaRoutes { node, reader }
+    pub fn new(node: NodeId, reader: Arc<dyn Reader>, proposer: Arc<dyn Proposer>) -> Self {
+        ReplicaRoutes {
+            node,
+            reader,
+            proposer,
+            latest: Mutex::default(),
+            turn: 0.into(),
+        }
     }
 }
 
@@ -95,16 +123,17 @@ impl Routes for ReplicaRoutes {
     }
 
     fn routing(&self) -> Routing {
-        self.reader.read(instances::routing)
+        // Locked before the view is opened, so that an older state never replaces a newer one.
+        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let (routing, cursor) = &mut *latest;
+        self.reader.read(|view| routing.update(view, cursor));
+        routing.clone()
     }
 
-    fn exposures(&self) -> BTreeMap<Name, Exposure> {
-        self.reader.read(read_exposures)
-    }
-
-    fn replicas(&self, app: &Name) -> Vec<Active> {
-        let serving = self.reader.read(|view| instances::serving(view, app));
-        serving.unwrap_or_default().web().cloned().collect()
+    fn replicas<'a>(&'a self, app: &'a Name) -> BoxFuture<'a, Vec<Active>> {
+        // A prime step spreads consecutive samples over a large app.
+        let turn = self.turn.fetch_add(31, Relaxed);
+        Box::pin(async move { self.routing().replicas(app, turn, SAMPLE_MAX) })
     }
 
     fn local_instance(&self, app: &Name, release: releases::Number, ordinal: Ordinal) -> Option<Endpoint> {
@@ -124,6 +153,17 @@ impl Routes for ReplicaRoutes {
 
     fn connects_through_nodes(&self) -> bool {
         self.reader.read(system::gate).feature_level >= deployments::FEATURE_LEVEL
+    }
+
+    fn wake(&self, app: Name, cause: String) -> BoxFuture<'_, Result<(), CallError>> {
+        let actor = Actor::new(&format!("node:ingress@{}", self.node));
+        let command = Command::Instances(instances::Command::Wake { app, cause });
+        Box::pin(async move {
+            self.proposer
+                .propose(Proposal::new(actor, command), WAKE_DEADLINE_MS)
+                .await?;
+            Ok(())
+        })
     }
 }
 

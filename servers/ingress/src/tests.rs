@@ -1,6 +1,7 @@
 mod framing;
 mod options;
 mod sign_in;
+mod waking;
 
 use super::*;
 use bytes::Bytes;
@@ -9,12 +10,12 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use onward_node::Reader;
+
 use onward_node::Tasks;
 use onward_node::testing::{Alone, SingleNode};
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::{Protocol, Route};
-use onward_statemachine::deployments::instances::{Active, Routing, Target};
+use onward_statemachine::deployments::instances::{Active, AppRoutes, Availability};
 use onward_statemachine::deployments::releases;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -35,11 +36,11 @@ impl Bed {
     }
 
     async fn with(settings: Settings) -> Self {
-        let reader: Arc<dyn Reader> = Arc::new(SingleNode::new());
+        let node = Arc::new(SingleNode::new());
         let reach = Reach::new(
             NodeId(1),
             Arc::new(Alone),
-            Arc::new(crate::routes::ReplicaRoutes::new(NodeId(1), reader)),
+            Arc::new(crate::routes::ReplicaRoutes::new(NodeId(1), node.clone(), node)),
         );
         let ingress = Ingress::new(settings, reach);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -63,11 +64,17 @@ impl Bed {
 
     /// Leads host `h` to an instance on this port.
     fn route(&self, revision: u64, port: u16) {
-        self.swap(routing(revision, port));
+        self.swap(revision, Some(routes(revision, port)));
     }
 
-    fn swap(&self, routing: Routing) {
-        self.ingress.swap(&mut self.ingress.known(), routing);
+    /// Makes `web` the only app.
+    fn swap(&self, revision: u64, web: Option<AppRoutes>) {
+        let apps = web.map(|web| (Name("web".into()), Arc::new(web)));
+        let routing = Routing {
+            revision: Revision(revision),
+            apps: Arc::new(apps.into_iter().collect()),
+        };
+        self.ingress.swap(&mut self.ingress.retired(), &routing);
     }
 
     async fn get(&self, path: &str) -> (StatusCode, String) {
@@ -97,12 +104,11 @@ impl Drop for Bed {
     }
 }
 
-fn routing(revision: u64, port: u16) -> Routing {
+fn routes(revision: u64, port: u16) -> AppRoutes {
     let route = Route {
         host: "h".into(),
         path: "/".into(),
     };
-    let app = Name("web".into());
     let active = Active {
         process_name: Default::default(),
         release: releases::Number(revision),
@@ -111,18 +117,15 @@ fn routing(revision: u64, port: u16) -> Routing {
         address: "127.0.0.1".into(),
         port,
         protocol: Protocol::Http,
-        routes: vec![route.clone()],
+        routes: Vec::new(),
         since: Revision(revision),
     };
-    let target = Target {
-        app: app.clone(),
-        released: true,
-    };
-    Routing {
-        revision: Revision(revision),
-        routes: [(route, target)].into(),
-        active: [(app, vec![active])].into(),
-        ..Routing::default()
+    AppRoutes {
+        replicas: vec![active],
+        availability: Availability::Serving,
+        declared: [route.clone()].into(),
+        released: [route].into(),
+        ..AppRoutes::default()
     }
 }
 
@@ -182,9 +185,14 @@ async fn says_what_is_wrong() {
     let (status, text) = bed.get("/x").await;
     assert_eq!(status, StatusCode::NOT_FOUND);
     assert!(text.contains("host `h` and path `/x`"), "{text}");
-    let mut idle = routing(1, 1);
-    idle.active.clear();
-    bed.swap(idle);
+    bed.swap(
+        1,
+        Some(AppRoutes {
+            replicas: Vec::new(),
+            availability: Availability::Unavailable,
+            ..routes(1, 1)
+        }),
+    );
     let (status, text) = bed.get("/").await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert!(text.contains("app `web`"), "{text}");
@@ -291,7 +299,7 @@ async fn switching_under_load_loses_no_request() {
     }
     // An instance that lost its route is forgotten with its last request.
     bed.route(99, ports[0]);
-    assert_eq!(bed.ingress.shared.known.lock().unwrap().len(), 1);
+    assert_eq!(bed.ingress.retired().len(), 0);
 }
 
 #[tokio::test]
@@ -313,7 +321,7 @@ async fn a_drained_instance_finishes_what_it_was_sent() {
         while bed.ingress.in_flight(&app, old) == 0 {
             tokio::task::yield_now().await;
         }
-        bed.swap(Routing::default());
+        bed.swap(0, None);
         assert_eq!(bed.ingress.in_flight(&app, old), 1);
         release.cancel();
     });

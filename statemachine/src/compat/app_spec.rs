@@ -6,7 +6,7 @@
 use crate::deployments::apps::{
     self, Backup, Container, Env, Health, Lineage, Placement, Process, ProcessName, Route, Site, Source,
 };
-use crate::deployments::jobs::Job;
+use crate::deployments::jobs::{Job, QueueOptions};
 use crate::deployments::pushes;
 use crate::{deployments, secrets, system};
 use ipnet::IpNet;
@@ -84,6 +84,11 @@ enum Field {
     EnvironmentJobs(BTreeMap<String, BTreeSet<String>>),
     Auth(Vec<(Route, apps::Auth)>),
     LoginSecret(String),
+    Scale(apps::Scale),
+    RolloutBatch(u32),
+    Reserve(BTreeMap<ProcessName, apps::Reserve>),
+    /// Completes `Jobs`, which comes first.
+    JobQueues(BTreeMap<String, QueueOptions>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -186,6 +191,22 @@ fn auth_fields(spec: &apps::Spec) -> Vec<Field> {
     fields.into_iter().flatten().collect()
 }
 
+/// The fields of [`apps::SCALING_FEATURE_LEVEL`] that are set.
+fn scaling_fields(spec: &apps::Spec) -> Vec<Field> {
+    let queues = spec
+        .jobs
+        .iter()
+        .filter(|(_, job)| job.queue != QueueOptions::default());
+    let queues = BTreeMap::from_iter(queues.map(|(name, job)| (name.clone(), job.queue.clone())));
+    let fields = [
+        spec.scale.map(Field::Scale),
+        (spec.rollout_batch != 1).then_some(Field::RolloutBatch(spec.rollout_batch)),
+        (!spec.reserve.is_empty()).then(|| Field::Reserve(spec.reserve.clone())),
+        (!queues.is_empty()).then_some(Field::JobQueues(queues)),
+    ];
+    fields.into_iter().flatten().collect()
+}
+
 /// The fields of [`pushes::FEATURE_LEVEL`] that are set.
 fn delivery_fields(spec: &apps::Spec) -> Vec<Field> {
     let https = spec
@@ -226,7 +247,9 @@ fn later_fields(spec: &apps::Spec) -> Vec<Field> {
 /// The lowest feature level whose members all understand this declaration.
 pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
     let has_fields = matches!(Spec::from(spec.clone()).protocol, Protocol::With(..));
-    if !auth_fields(spec).is_empty() {
+    if !scaling_fields(spec).is_empty() {
+        apps::SCALING_FEATURE_LEVEL
+    } else if !auth_fields(spec).is_empty() {
         apps::AUTH_FEATURE_LEVEL
     } else if !detection_fields(spec).is_empty() {
         deployments::DETECTION_FEATURE_LEVEL
@@ -252,7 +275,8 @@ impl From<apps::Spec> for Spec {
             .chain(delivery_fields(&spec))
             .chain(isolation_fields(&spec))
             .chain(detection_fields(&spec))
-            .chain(auth_fields(&spec));
+            .chain(auth_fields(&spec))
+            .chain(scaling_fields(&spec));
         let Container {
             dockerfile,
             base_image,
@@ -358,6 +382,14 @@ impl From<Spec> for apps::Spec {
                 Field::Auth(rules) => spec.auth = rules.into_iter().collect(),
                 Field::LoginSecret(secret) => spec.login_secret = Some(secret),
                 Field::Detect => spec.detect = true,
+                Field::Scale(scale) => spec.scale = Some(scale),
+                Field::RolloutBatch(count) => spec.rollout_batch = count,
+                Field::Reserve(reserve) => spec.reserve = reserve,
+                Field::JobQueues(mut all) => {
+                    for (name, job) in &mut spec.jobs {
+                        job.queue = all.remove(name).unwrap_or_default();
+                    }
+                }
                 Field::Directory(directory) => spec.directory = Some(directory),
                 Field::SystemPackages(packages) => spec.system_packages = packages,
                 Field::Needs(addons) => spec.needs = addons,

@@ -11,6 +11,7 @@ pub mod addons;
 pub mod agents;
 pub mod apps;
 pub mod builds;
+pub mod changes;
 pub mod data;
 pub mod instances;
 pub mod jobs;

@@ -8,7 +8,7 @@ use super::query::{HOLDERS, app_of_holder, owner, quota_of, team_of};
 use super::types::*;
 use crate::Event as Logged;
 use crate::core::{Fault, Stop, View};
-use crate::deployments::apps::{self, Name, REPLICAS_MAX, Spec};
+use crate::deployments::apps::{self, Name, Spec};
 use crate::deployments::{addons, releases};
 use crate::{files, secrets, settings};
 use std::collections::BTreeSet;
@@ -17,6 +17,8 @@ const MIB: u64 = 1 << 20;
 /// The limits of a replica that declares none, in a team with a quota on that resource.
 const DEFAULT_MEMORY_MIB: u32 = 256;
 const DEFAULT_CPU_MILLI: u32 = 250;
+/// How many replicas a process with `every_node` counts as.
+const EVERY_NODE_REPLICAS: u32 = 100;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Usage {
@@ -54,15 +56,16 @@ impl Usage {
         }
         for name in spec.process_names() {
             let process = spec.process(&name);
-            let count = u64::from(if process.every_node {
-                REPLICAS_MAX
-            } else {
-                process.replicas
+            let count = u64::from(match spec.scale {
+                _ if process.every_node => EVERY_NODE_REPLICAS,
+                Some(scale) if name.is_web() => scale.max,
+                _ => process.replicas,
             });
+            let reserve = spec.reserve_of(&name);
             let memory_mib = process.memory_mib.into_iter().chain(memory_max_mib).min();
             self.replicas += count;
-            self.memory_mib += count * u64::from(memory_mib.unwrap_or(0));
-            self.cpu_milli += count * u64::from(process.cpu_milli.unwrap_or(0));
+            self.memory_mib += count * u64::from(memory_mib.unwrap_or(0).max(reserve.memory_mib));
+            self.cpu_milli += count * u64::from(process.cpu_milli.unwrap_or(0).max(reserve.cpu_milli));
         }
     }
 }

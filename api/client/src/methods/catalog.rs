@@ -1,12 +1,12 @@
 //! Services, for clients.
 
 use crate::endpoints::{
-    SERVICE_DEREGISTER, SERVICE_GET, SERVICE_INSTANCES, SERVICE_LIST, SERVICE_REGISTER, SERVICE_REGISTER_ALL,
-    SERVICE_RENEW, SERVICE_SET_HEALTH, SERVICE_SET_MAINTENANCE,
+    SERVICE_DELETE_CHECK, SERVICE_DEREGISTER, SERVICE_GET, SERVICE_INSTANCES, SERVICE_LIST, SERVICE_REGISTER,
+    SERVICE_REGISTER_ALL, SERVICE_RENEW, SERVICE_SET_CHECK, SERVICE_SET_HEALTH, SERVICE_SET_MAINTENANCE,
 };
 use crate::transport::{Answer, Client, Done, List, Paging};
 use crate::wire::catalog::{
-    Health, Instance, Register, Registration, Service, SetHealth, SetMaintenance, Spec,
+    Check, Health, Instance, Register, Registration, Service, SetHealth, SetMaintenance, Spec,
 };
 
 /// Services.
@@ -65,6 +65,20 @@ impl Client {
     pub async fn service_set_maintenance(&self, service: &str, instance: &str, on: bool) -> Done {
         let call = SERVICE_SET_MAINTENANCE.with(&[&service, &instance])?;
         self.call(call.json(&SetMaintenance { on })).await
+    }
+
+    /// Sets or removes the health check of an instance.
+    pub async fn service_set_check(&self, service: &str, instance: &str, check: Option<&Check>) -> Done {
+        match check {
+            Some(check) => {
+                self.call(SERVICE_SET_CHECK.with(&[&service, &instance])?.json(check))
+                    .await
+            }
+            None => {
+                self.call(SERVICE_DELETE_CHECK.with(&[&service, &instance])?)
+                    .await
+            }
+        }
     }
 
     /// Deregisters an instance.

@@ -199,6 +199,37 @@ pub struct Instance {
     pub modified: u64,
     /// The revision of the last health change.
     pub health_since: u64,
+    /// The instance's health check, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<Check>,
+    /// Why the instance is failing its health check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check_failure: Option<String>,
+}
+
+/// A health check that the cluster runs. An instance is critical after two consecutive failures, and passes again after one
+/// success.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+#[schema(as = ServiceCheck)]
+pub struct Check {
+    /// The path of an HTTP GET request, which must return a status from 200 to 399. If omitted, the check opens a TCP connection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http_path: Option<String>,
+    /// The time between two checks, in milliseconds (minimum 500). Default: 10000.
+    pub interval_ms: u64,
+    /// How long a check may take, in milliseconds (100 to 60000). Default: 2000.
+    pub timeout_ms: u64,
+}
+
+impl Default for Check {
+    fn default() -> Self {
+        Check {
+            http_path: None,
+            interval_ms: 10_000,
+            timeout_ms: 2_000,
+        }
+    }
 }
 
 /// Why an instance changed.
@@ -263,5 +294,15 @@ pub enum Event {
         instance: String,
         /// Why the instance changed.
         cause: Cause,
+    },
+    /// The health check of an instance was set or removed.
+    CheckSet {
+        /// The service's name.
+        service: String,
+        /// The instance's name.
+        instance: String,
+        /// The new check. Omitted if it was removed.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        check: Option<Check>,
     },
 }

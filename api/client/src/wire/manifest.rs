@@ -39,6 +39,9 @@ pub struct Plan {
     /// machine. Returned only when planning.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// Whether the changed apps that have reservations or a node selector fit on the nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fits: Vec<Fit>,
 }
 
 /// The effect of a manifest on one object.
@@ -118,6 +121,8 @@ pub enum Declaration {
     /// An instance of a service.
     #[serde(alias = "service")]
     ServiceInstance(ServiceInstance),
+    /// The health check of a service instance.
+    ServiceCheck(ServiceCheck),
     /// A DNS zone.
     Zone(zones::Spec),
     /// An entry in the key-value store.
@@ -127,12 +132,13 @@ pub enum Declaration {
 }
 
 /// The kinds of objects, as `kind` has them, in the order in which they are applied.
-pub const KINDS: [&str; 8] = [
+pub const KINDS: [&str; 9] = [
     "settings",
     "address_plan",
     "machine",
     "boot_template",
     "service_instance",
+    "service_check",
     "zone",
     "kv",
     "app",
@@ -152,6 +158,7 @@ impl Declaration {
             Declaration::AddressPlan(_) => ("address_plan", String::new()),
             Declaration::Machine(machine) => ("machine", machine.serial.clone()),
             Declaration::BootTemplate(template) => ("boot_template", template.name.clone()),
+            Declaration::ServiceCheck(it) => ("service_check", format!("{}/{}", it.service, it.instance)),
             Declaration::ServiceInstance(it) => {
                 ("service_instance", format!("{}/{}", it.service, it.instance))
             }
@@ -180,6 +187,37 @@ pub struct ServiceInstance {
     pub instance: String,
     /// The instance's address, port and service discovery options.
     pub spec: Spec,
+}
+
+/// The health check of a service instance.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = ManifestServiceCheck)]
+pub struct ServiceCheck {
+    /// The service's name.
+    pub service: String,
+    /// The name of the instance, which must be registered or be part of the same manifest.
+    pub instance: String,
+    /// What to check, and how often. Default: a TCP connection every 10 s.
+    #[serde(default)]
+    pub spec: super::catalog::Check,
+}
+
+/// An estimate of how many replicas of a process fit on the site's nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = PlanFit)]
+pub struct Fit {
+    /// The app's name.
+    pub app: String,
+    /// The name of the process.
+    pub process: String,
+    /// The number of replicas; with autoscaling, the maximum.
+    pub replicas: u32,
+    /// How many of them fit.
+    pub fitting: u32,
+    /// Which constraints exclude how many nodes, if some replicas do not fit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
 }
 
 /// An entry in the key-value store.

@@ -1,6 +1,7 @@
 //! Nodes as places for apps.
 
 use super::common::Time;
+use super::latest::apps::Reserve;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use utoipa::ToSchema;
@@ -37,6 +38,24 @@ pub struct Node {
     /// Details of an agent. Omitted for a server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<Agent>,
+    /// The resources that replicas can reserve on the node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<Capacity>,
+    /// The resources that replicas have reserved on the node.
+    #[serde(default, skip_serializing_if = "Reserve::is_empty")]
+    pub reserved: Reserve,
+}
+
+/// The resources that replicas can reserve on a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = NodeCapacity)]
+pub struct Capacity {
+    /// Memory, in MiB.
+    pub memory_mib: u32,
+    /// CPU, in thousandths of a core.
+    pub cpu_milli: u32,
+    /// The UUIDs of the node's GPUs.
+    pub gpus: Vec<String>,
 }
 
 /// A node's capabilities for running apps.

@@ -197,6 +197,7 @@ async fn metrics(app: App) -> Answer {
             .flat_map(|programs| programs.metrics()),
     );
     all.extend(condition::metrics(&app));
+    all.extend(crate::deployments::jobs::tasks::metrics(&app));
     all.extend(crate::deployments::figures::metrics(&app));
     all.extend(app.dependencies.agents.iter().flat_map(|agents| agents.metrics()));
     all.extend(metrics::metrics(&app, census(&app).await));

@@ -10,13 +10,13 @@ use onward_statemachine::{Fault, View};
 /// The most apps that have an alarm each; the others share one.
 const ALARMS_MAX: usize = 5;
 
-/// Two numbers for each app that should run and was deployed: five hundred apps make a thousand series.
+/// Three series for each app that should run and was deployed.
 pub(crate) fn metrics(app: &App) -> Vec<Metric> {
     let conditions = app.dependencies.reader.read(instances::conditions);
     let serving = conditions.iter().map(|condition| {
         Metric::new(
             "onward_app_serving",
-            "1 if the app has a serving replica, otherwise 0. Reported for deployed apps that should be \
+            "1 if the app has a serving replica or is scaled to zero, otherwise 0. Reported for deployed apps that should be \
              running.",
             Reading::Gauge(u64::from(condition.serves)),
         )
@@ -30,7 +30,15 @@ pub(crate) fn metrics(app: &App) -> Vec<Metric> {
         )
         .labelled("app", &condition.app)
     });
-    serving.chain(failures).collect()
+    let replicas = conditions.iter().map(|condition| {
+        Metric::new(
+            "onward_app_replicas",
+            "Serving replicas of the app, of all processes.",
+            Reading::Gauge(condition.replicas as u64),
+        )
+        .labelled("app", &condition.app)
+    });
+    serving.chain(failures).chain(replicas).collect()
 }
 
 /// The alarms for apps, each with the command that shows the cause. An app that waits for its data has a separate
@@ -73,7 +81,7 @@ fn alarms_of(conditions: &[Condition]) -> Vec<String> {
             Trouble::NodeLost { node } => format!(
                 "app `{app}` has a replica on agent {node}, which is lost or removed: see `onward rollout list {app}`"
             ),
-            Trouble::DeployFailed { rollout } => format!(
+            Trouble::Pending { reason } => format!("app `{app}`: {reason}; see `onward node list`"), Trouble::DeployFailed { rollout } => format!(
                 "the last deploy of app `{app}` failed, and the previous release is still serving: see \
                  `onward rollout get {app} {rollout}`"
             ),
@@ -109,6 +117,7 @@ mod tests {
             app: Name(format!("app-{number}")),
             serves: number % 2 == 0,
             failures: 3,
+            replicas: 1,
             trouble: Some(match number % 2 {
                 0 => Trouble::Crashing { crashes: 3 },
                 _ => Trouble::Down { crashes: 1 },

@@ -4,7 +4,7 @@ use super::repository_manifest;
 use crate::convert::{Convert, ConvertFrom, TryConvertFrom, time};
 use crate::wire::Invalid;
 use crate::wire::app_data::Data;
-use crate::wire::latest::apps::{App, AppName, Event, Previews, Set};
+use crate::wire::latest::apps::{App, AppName, Event, Previews, Scaling, Set};
 use onward_statemachine::deployments::{apps, data, instances, pushes};
 use onward_statemachine::{Fault, Revision, View};
 
@@ -36,8 +36,15 @@ pub(crate) fn read_app(view: &dyn View, name: apps::Name, row: apps::App) -> Res
             ));
         }
     }
+    let scaling = row.spec.scale.zip(instances::scaling(view, &name)?);
     Ok(App {
         notes,
+        pending: instances::pending(view, &name)?,
+        scaling: scaling.map(|(scale, it)| Scaling {
+            replicas: scale.clamp(it.replicas),
+            reason: it.reason,
+            since: time(it.since),
+        }),
         data: data.map(Data::convert_from),
         trouble: trouble.map(|trouble| trouble.as_str().to_owned()),
         needs_deploy,
@@ -74,6 +81,8 @@ impl ConvertFrom<(apps::Name, apps::App, Option<instances::Serving>)> for App {
             serving: serving.unwrap_or_default().convert(),
             data: None,
             trouble: None,
+            pending: None,
+            scaling: None,
             state: None,
             needs_deploy: false,
             rolled_back: Vec::new(),

@@ -3,6 +3,7 @@
 pub(crate) mod condition;
 mod convert;
 mod delivery;
+pub(crate) mod fit;
 pub(crate) mod manifest;
 mod parts;
 pub(crate) mod repository_manifest;

@@ -2,7 +2,9 @@
 
 use crate::convert::ConvertFrom;
 use crate::wire::Invalid;
-use crate::wire::latest::apps::{Auth, AuthMode, Backup, Instruction, Process, Resources, RouteOptions};
+use crate::wire::latest::apps::{
+    Auth, AuthMode, Backup, Instruction, Process, Reserve, Resources, RouteOptions, Scale,
+};
 use ipnet::IpNet;
 use onward_statemachine::deployments::apps;
 use std::net::IpAddr;
@@ -31,6 +33,54 @@ impl ConvertFrom<apps::Process> for Process {
                 memory_mib: process.memory_mib,
                 cpu_milli: process.cpu_milli,
             },
+            reserve: Reserve::default(),
+        }
+    }
+}
+
+const CONCURRENCY_DEFAULT: u32 = 20;
+const IDLE_S_DEFAULT: u32 = 300;
+
+impl ConvertFrom<Scale> for apps::Scale {
+    fn convert_from(scale: Scale) -> Self {
+        let min = scale.min.unwrap_or(1);
+        apps::Scale {
+            min,
+            max: scale.max.unwrap_or(min.max(1)),
+            concurrency: scale.concurrency.unwrap_or(CONCURRENCY_DEFAULT),
+            idle_s: scale.idle_s.unwrap_or(IDLE_S_DEFAULT),
+        }
+    }
+}
+
+impl ConvertFrom<apps::Scale> for Scale {
+    fn convert_from(scale: apps::Scale) -> Self {
+        Scale {
+            min: Some(scale.min),
+            max: Some(scale.max),
+            concurrency: Some(scale.concurrency),
+            idle_s: Some(scale.idle_s),
+        }
+    }
+}
+
+impl ConvertFrom<Reserve> for apps::Reserve {
+    fn convert_from(reserve: Reserve) -> Self {
+        apps::Reserve {
+            memory_mib: reserve.memory_mib.unwrap_or(0),
+            cpu_milli: reserve.cpu_milli.unwrap_or(0),
+            gpus: reserve.gpus.unwrap_or(0),
+        }
+    }
+}
+
+impl ConvertFrom<apps::Reserve> for Reserve {
+    fn convert_from(reserve: apps::Reserve) -> Self {
+        let set = |amount: u32| (amount > 0).then_some(amount);
+        Reserve {
+            memory_mib: set(reserve.memory_mib),
+            cpu_milli: set(reserve.cpu_milli),
+            gpus: set(reserve.gpus),
         }
     }
 }

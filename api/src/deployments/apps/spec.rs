@@ -4,7 +4,9 @@ use super::{delivery, parts};
 use crate::convert::{Convert, ConvertFrom, TryConvertFrom};
 use crate::deployments::jobs::convert;
 use crate::wire::Invalid;
-use crate::wire::latest::apps::{Health, Placement, Protocol, PublishedPort, Resources, Route, Source, Spec};
+use crate::wire::latest::apps::{
+    Health, Placement, Process, Protocol, PublishedPort, Resources, Route, Source, Spec,
+};
 use onward_statemachine::compat;
 use onward_statemachine::deployments::apps::{self, Env, EnvValue};
 use std::collections::{BTreeMap, BTreeSet};
@@ -139,8 +141,19 @@ impl TryConvertFrom<Spec> for apps::Spec {
             let rule = "only applies to static sites; set `static` to the site's directory";
             return Err(Invalid::new("spa", rule));
         }
+        let reserves = spec
+            .processes
+            .iter()
+            .map(|(name, process)| (apps::ProcessName(name.clone()), process.reserve));
+        let reserves = reserves.chain([(apps::ProcessName::default(), spec.reserve)]);
+        let mut reserve =
+            BTreeMap::from_iter(reserves.map(|(name, it)| (name, apps::Reserve::convert_from(it))));
+        reserve.retain(|_, it| !it.is_empty());
         Ok(apps::Spec {
             source,
+            reserve,
+            scale: spec.scale.map(Convert::convert),
+            rollout_batch: spec.rollout_batch.unwrap_or(1),
             build: spec.build,
             build_env: with_secrets("build_secrets", spec.build_env, spec.build_secrets)?,
             run: spec.run,
@@ -166,7 +179,7 @@ impl TryConvertFrom<Spec> for apps::Spec {
             single: spec.single,
             paused: spec.paused,
             before: spec.before,
-            jobs: convert::to_log(spec.jobs)?,
+            jobs: convert::to_log(spec.jobs, spec.job_options)?,
             site,
             ports,
             placement: apps::Placement {
@@ -219,10 +232,15 @@ impl ConvertFrom<apps::Spec> for Spec {
             None => (None, false),
         };
         let (push, environments, previews) = delivery::from_log(*spec.delivery);
+        let reserve_of = |name| spec.reserve.get(&name).copied().unwrap_or_default().convert();
         Spec {
             push,
             environments,
             previews,
+            scale: spec.scale.map(Convert::convert),
+            reserve: reserve_of(apps::ProcessName::default()),
+            rollout_batch: Some(spec.rollout_batch).filter(|count| *count != 1),
+            job_options: convert::options_from_log(&spec.jobs),
             detect: spec.detect,
             directory: spec.directory,
             system_packages: spec.system_packages,
@@ -274,7 +292,15 @@ impl ConvertFrom<apps::Spec> for Spec {
             processes: spec
                 .workers
                 .into_iter()
-                .map(|(name, process)| (name.0, process.convert()))
+                .map(|(name, process)| {
+                    (
+                        name.0.clone(),
+                        Process {
+                            reserve: reserve_of(name),
+                            ..process.convert()
+                        },
+                    )
+                })
                 .collect(),
             every_node: spec.every_node,
             publish_at: spec.publish_at.map(|network| network.to_string()),

@@ -31,10 +31,12 @@ fn reason(view: &dyn View, name: &Name, serving: &Serving) -> Result<Option<Stri
     };
     Ok(match instances::trouble(view, name, &app, serving)? {
         None => None,
+        Some(Trouble::Pending { reason }) => Some(reason),
         Some(Trouble::NodeLost { node }) => Some(format!("agent {node} is lost or removed")),
         Some(Trouble::NeverServed { rollout } | Trouble::DeployFailed { rollout }) => {
             instances::rollout(view, name, rollout)?.and_then(|rollout| rollout.reason)
         }
+        Some(Trouble::Down { .. }) if let Some(reason) = instances::pending(view, name)? => Some(reason),
         // It was stopped and started again, or lost its node: an old failure is not the cause.
         Some(Trouble::Down { crashes: 0 }) => match serving.rollout {
             Some(rollout) => instances::rollout(view, name, rollout)?.and_then(|rollout| rollout.reason),

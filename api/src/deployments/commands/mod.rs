@@ -4,7 +4,7 @@ mod convert;
 mod relay;
 mod serve;
 
-use crate::deployments::{agents, missing};
+use crate::deployments::{agents, keep_awake, missing};
 use crate::server::access::SUBPROTOCOL;
 use crate::server::answer::Answer;
 use crate::server::app::App;
@@ -103,6 +103,11 @@ async fn exec(app: App, Path(name): Path<String>, Params(which): Params<Where>, 
     if which.new == Some(true) && which.instance.is_some() {
         return Err(QUERY_INVALID.because("query parameters `instance` and `new` cannot be combined"));
     }
+    let awake = if which.new == Some(true) {
+        None
+    } else {
+        keep_awake(&app, &name, "`onward exec`".to_owned()).await?
+    };
     let find = |view: &onward_access::AuthorizedView<'_>| {
         let known = apps::get(view, &name)?.is_some();
         Ok((known, find(view, &name, &which)?))
@@ -123,7 +128,7 @@ async fn exec(app: App, Path(name): Path<String>, Params(which): Params<Where>, 
     let (upgrade, permit) = (upgrade(&app, request).await?, app.stream_permit()?);
     Ok(upgrade.on_upgrade(async move |socket| {
         serve::serve(&app, name, found.within, agent, socket).await;
-        drop(permit);
+        drop((permit, awake));
     }))
 }
 

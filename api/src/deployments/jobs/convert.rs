@@ -2,16 +2,26 @@
 
 use crate::convert::{TryConvertFrom, time};
 use crate::wire::jobs::{Job, Run, RunJob, Spec};
+use crate::wire::latest::apps::JobOptions;
 use crate::wire::{Invalid, Time};
 use chrono_tz::Tz;
 use croner::Cron;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::jobs::{self, Number, Times};
+use onward_statemachine::deployments::jobs::{self, Number, QueueOptions, Times};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
 /// The jobs of an app, as the log has them.
-pub(crate) fn to_log(jobs: BTreeMap<String, Spec>) -> Result<BTreeMap<String, jobs::Job>, Invalid> {
+pub(crate) fn to_log(
+    jobs: BTreeMap<String, Spec>,
+    mut options: BTreeMap<String, JobOptions>,
+) -> Result<BTreeMap<String, jobs::Job>, Invalid> {
+    if let Some(name) = options.keys().find(|name| !jobs.contains_key(*name)) {
+        return Err(Invalid::new(
+            format!("job_options.{name}"),
+            "the app has no such job; add it to `jobs`, or remove its options",
+        ));
+    }
     let checked = jobs.into_iter().map(|(name, spec)| {
         let unsound = |field: &str, rule: String| Invalid::new(format!("jobs.{name}.{field}"), rule);
         let parsed = spec.schedule.as_deref().map(Cron::from_str).transpose();
@@ -37,10 +47,39 @@ pub(crate) fn to_log(jobs: BTreeMap<String, Spec>) -> Result<BTreeMap<String, jo
             timezone: spec.timezone,
             run: spec.run,
             timeout_s: spec.timeout_s,
+            queue: options_to_log(options.remove(&name).unwrap_or_default()),
         };
         Ok((name, job))
     });
     checked.collect()
+}
+
+fn options_to_log(options: JobOptions) -> QueueOptions {
+    let defaults = QueueOptions::default();
+    QueueOptions {
+        concurrency: options.concurrency.unwrap_or(defaults.concurrency),
+        rate_per_minute: options.rate_per_minute,
+        retries: options.retries.unwrap_or(defaults.retries),
+        backoff_s: options.backoff_s.unwrap_or(defaults.backoff_s),
+        selector: options.selector,
+    }
+}
+
+/// The options that differ from their defaults.
+pub(crate) fn options_from_log(jobs: &BTreeMap<String, jobs::Job>) -> BTreeMap<String, JobOptions> {
+    let defaults = QueueOptions::default();
+    let unless = |value: u32, default: u32| (value != default).then_some(value);
+    let options = |queue: &QueueOptions| JobOptions {
+        concurrency: unless(queue.concurrency, defaults.concurrency),
+        rate_per_minute: queue.rate_per_minute,
+        retries: unless(queue.retries, defaults.retries),
+        backoff_s: unless(queue.backoff_s, defaults.backoff_s),
+        selector: queue.selector.clone(),
+    };
+    let changed = jobs.iter().filter(|(_, job)| job.queue != defaults);
+    changed
+        .map(|(name, job)| (name.clone(), options(&job.queue)))
+        .collect()
 }
 
 pub(crate) fn from_log(jobs: BTreeMap<String, jobs::Job>) -> BTreeMap<String, Spec> {
@@ -65,6 +104,7 @@ pub(super) fn wire_job(name: String, job: jobs::Job, times: &Times, last: Option
         timezone: job.timezone,
         run: job.run,
         last,
+        queue: None,
         job: name,
     }
 }

@@ -1,9 +1,10 @@
 //! `/v1/apps/{app}/jobs` and `/v1/apps/{app}/runs`: the jobs of apps and their runs.
 
 pub(crate) mod convert;
+pub(crate) mod tasks;
 
 use crate::convert::{ConvertFrom, shown, time};
-use crate::deployments::{list_of, missing, one_of};
+use crate::deployments::{keep_awake, list_of, missing, one_of};
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
@@ -11,7 +12,7 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::problem::codes;
 use crate::server::request::{Call, Params, Path};
-use crate::wire::jobs::{Jobs, Run, Started};
+use crate::wire::jobs::{Enqueued, Job, Jobs, Queue, Run, Started, TaskCount};
 use crate::wire::latest::apps::Event;
 use convert::{wire_job, wire_run};
 use onward_statemachine::deployments::apps::{self, Name};
@@ -37,6 +38,14 @@ codes!(jobs::Refusal {
     Stale => 409 "job_stale",
     /// An app's job runs cannot be removed until the app is deleted.
     Kept => 409 "job_kept",
+    /// A task has too many arguments, or they are too large.
+    Arguments => 400 "job_arguments",
+    /// The job's queue is full.
+    QueueFull => 409 "job_queue_full",
+    /// The task does not exist.
+    TaskNotFound => 404 "job_task_not_found",
+    /// No available node matches the job's selector.
+    NoNode => 409 "job_no_node",
 });
 
 endpoints! {
@@ -60,8 +69,21 @@ endpoints! {
 }
 
 /// A command's reply, as its own route would return it.
-pub(crate) fn reply(jobs::Reply::Number(number): &jobs::Reply) -> Value {
-    shown(&Started { run: number.0 })
+pub(crate) fn reply(reply: &jobs::Reply) -> Value {
+    match *reply {
+        jobs::Reply::Number(number) => shown(&Started { run: number.0 }),
+        jobs::Reply::Task(number) => shown(&Enqueued { task: number.0 }),
+        jobs::Reply::Count(tasks) => shown(&TaskCount { tasks }),
+    }
+}
+
+fn tasks_event(app: Name, tasks: &[jobs::TaskNumber], step: &str, job: Option<String>) -> Event {
+    Event::Tasks {
+        app: app.0,
+        tasks: tasks.iter().map(|task| task.0).collect(),
+        step: step.to_owned(),
+        job,
+    }
 }
 
 impl ConvertFrom<jobs::Event> for Event {
@@ -92,18 +114,45 @@ impl ConvertFrom<jobs::Event> for Event {
                 run: number.0,
                 reason: failure,
             },
+            jobs::Event::TaskStarted {
+                app,
+                number,
+                job,
+                release,
+                node,
+                ..
+            } => Event::JobStarted {
+                app: app.0,
+                run: number.0,
+                job,
+                release: release.0,
+                node: node.0,
+                due_at: None,
+            },
+            jobs::Event::Enqueued { app, task, job, .. } => tasks_event(app, &[task], "queued", Some(job)),
+            jobs::Event::AttemptEnded {
+                app,
+                task,
+                state: jobs::TaskState::Waiting { .. },
+                ..
+            } => tasks_event(app, &[task], "retried", None),
+            jobs::Event::AttemptEnded { app, task, state, .. } => {
+                tasks_event(app, &[task], tasks::state_name(state), None)
+            }
+            jobs::Event::TasksRetried { app, job, tasks } => tasks_event(app, &tasks, "retried", Some(job)),
+            jobs::Event::TasksCanceled { app, job, tasks } => tasks_event(app, &tasks, "canceled", Some(job)),
             jobs::Event::Forgotten { app } => Event::JobsForgotten { app: app.0 },
         }
     }
 }
 
-/// The alarms for scheduled jobs that failed, since no user watches them.
+/// The alarms for scheduled jobs and queued tasks that failed, since no user watches them.
 pub(crate) fn alarms_by_app(view: &dyn View) -> Result<Vec<(Name, String)>, Fault> {
     let alarms = jobs::failing(view)?.into_iter().map(|(app, job, run)| {
         let text = format!("job `{job}` of app `{app}` failed: see `onward logs {app} --run {run}`");
         (app, text)
     });
-    Ok(alarms.collect())
+    Ok(alarms.chain(tasks::alarms(view)?).collect())
 }
 
 /// The first few of [`alarms_by_app`], and one for the rest.
@@ -136,12 +185,22 @@ fn found(view: &dyn View, app: &Name, declared: apps::Spec) -> Result<Jobs, Faul
     };
     let jobs = release.map_or(declared.jobs, |release| release.spec.jobs);
     let times = jobs::times(view, app)?;
+    let queues = jobs::queues(view, app)?;
     let runs = jobs::list(view, app, None, usize::MAX)?.items;
     let now = time(system::clock(view)?.now);
     let job = |(name, job): (String, jobs::Job)| {
         let last = runs.iter().find(|(_, run)| run.job == name);
         let last = last.map(|(number, run)| wire_run(app, *number, run.clone()));
-        wire_job(name, job, &times, last, now)
+        let queue = queues.jobs.get(&name).map(|queue| Queue {
+            waiting: queue.waiting.into(),
+            running: queue.running.len() as u64,
+            failed: queue.failed.len() as u64,
+            succeeded: queue.succeeded_total,
+        });
+        Job {
+            queue,
+            ..wire_job(name, job, &times, last, now)
+        }
     };
     Ok(Jobs {
         jobs: jobs.into_iter().map(job).collect(),
@@ -149,11 +208,26 @@ fn found(view: &dyn View, app: &Name, declared: apps::Spec) -> Result<Jobs, Faul
 }
 
 async fn run(app: App, Path((name, job)): Path<(String, String)>, call: Call) -> Answer {
-    let command = jobs::Command::Start {
-        app: Name(name),
-        job,
-        due: None,
-    };
+    let name = Name(name);
+    let _awake = keep_awake(
+        &app,
+        &name,
+        format!("`onward job run` for job `{}`", job.escape_debug()),
+    )
+    .await?;
+    propose(
+        &app,
+        call,
+        jobs::Command::Start {
+            app: name,
+            job,
+            due: None,
+        },
+    )
+    .await
+}
+
+async fn propose(app: &App, call: Call, command: jobs::Command) -> Answer {
     let done = app.propose(call, Command::Jobs(command)).await?;
     match &done.reply {
         Reply::Jobs(reply) => done.answer_with(&self::reply(reply)),

@@ -127,6 +127,8 @@ impl ConvertFrom<(catalog::Id, catalog::Instance)> for Instance {
             modified: instance.modified.0,
             health_since: instance.health_since.0,
             spec: instance.spec.convert(),
+            check: None,
+            check_failure: None,
         }
     }
 }
@@ -156,6 +158,18 @@ impl ConvertFrom<catalog::Event> for Event {
                 instance,
                 health: health.convert(),
                 cause: cause.convert(),
+            },
+            catalog::Event::CheckSet { check, .. } => Event::CheckSet {
+                service,
+                instance,
+                check: check.map(Convert::convert),
+            },
+            // Existing clients know no other cause, and must see the change.
+            catalog::Event::CheckFailed { .. } => Event::HealthChanged {
+                service,
+                instance,
+                health: Health::Critical,
+                cause: Cause::Expired,
             },
             catalog::Event::MaintenanceSet { on, .. } => Event::MaintenanceSet {
                 service,

@@ -1,5 +1,6 @@
 //! Services and their instances.
 
+pub(crate) mod checks;
 mod convert;
 mod manifest;
 mod routes;
@@ -42,6 +43,8 @@ codes!(catalog::Refusal {
     BulkLength => 400 "catalog_bulk_length",
     /// The service already has the maximum number of instances.
     ServiceFull => 409 "catalog_service_full",
+    /// The health check is invalid, or cannot be combined with the registration.
+    Check => 400 "catalog_check",
 });
 
 pub(crate) fn renew(id: wire::Id) -> Result<Command, Invalid> {
@@ -113,6 +116,8 @@ impl HistoryObject for Id {
         Ok(catalog::get(view, self)?.map(|instance| (instance.created, None)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
-        Ok(catalog::get(view, self)?.map(|row| shown(&wire::Instance::convert_from((self.clone(), row)))))
+        let row = catalog::get(view, self)?;
+        row.map(|row| Ok(shown(&checks::read_instance(view, self.clone(), row)?)))
+            .transpose()
     }
 }

@@ -1,5 +1,6 @@
 //! `/v1/services`: services and their instances.
 
+use super::checks::read_instance;
 use crate::convert::{Convert, ConvertFrom};
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
@@ -105,14 +106,22 @@ async fn instances(app: App, Path(service): Path<String>, Params(which): Params<
         .read(which.fresh, |view| {
             let listing = catalog::instances(view, &service, &filter, after.as_deref(), limit)?;
             let exists = catalog::service(view, &service)?.is_some();
-            Ok(exists.then_some(listing))
+            let items = listing
+                .items
+                .into_iter()
+                .map(|(id, row)| read_instance(view, id, row));
+            let items = items.collect::<Result<Vec<_>, _>>()?;
+            Ok(exists.then_some((items, listing.next)))
         })
         .await?;
     let listing = listing.or_else(|| NOT_FOUND.because(format!("service `{service}` has no instances")))?;
     listing
-        .map(|listing| {
-            let next = listing.next.map(|id| INSTANCES.cursor(id.instance.as_bytes()));
-            page(listing.items, next, Instance::convert_from)
+        .map(|(items, next)| {
+            page(
+                items,
+                next.map(|id| INSTANCES.cursor(id.instance.as_bytes())),
+                |item| item,
+            )
         })
         .answer()
 }
@@ -123,9 +132,15 @@ async fn instance(
     Params(read): Params<Read>,
 ) -> Answer {
     let id = Id::new(service, instance);
-    let found = app.read(read.fresh, |view| catalog::get(view, &id)).await?;
+    let found = app
+        .read(read.fresh, |view| {
+            catalog::get(view, &id)?
+                .map(|row| read_instance(view, id.clone(), row))
+                .transpose()
+        })
+        .await?;
     let found = found.or_else(|| NOT_FOUND.because(format!("service instance `{id}` is not registered")))?;
-    found.map(|row| Instance::convert_from((id, row))).answer()
+    found.answer()
 }
 
 async fn register_all(app: App, call: Call, LargeJson(register): LargeJson<Register>) -> Answer {

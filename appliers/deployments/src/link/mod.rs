@@ -1,14 +1,14 @@
 //! The server's end of a runner's link: assignments come from the replica, and reports go into the log.
 
 pub(crate) mod assignment;
+pub(crate) mod batches;
 pub(crate) mod queries;
 mod reports;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use assignment::Assignments;
-
 use crate::addons::Sources;
+use crate::snapshot::Snapshots;
 use crate::{ACTOR, PROPOSE_DEADLINE};
 use onward_node::{
     BoxFuture, CallError, Freshness, NodeContext, Proposal, Proposer, ReadError, Reader, Secrets, Unsealed,
@@ -29,19 +29,26 @@ pub(crate) struct ReplicaLink {
     reader: Arc<dyn Reader>,
     proposer: Arc<dyn Proposer>,
     secrets: Option<Arc<dyn Secrets>>,
-    assignments: Arc<Assignments>,
+    snapshots: Arc<Snapshots>,
+    batches: batches::Reports,
     latest: Mutex<Arc<Assignment>>,
 }
 
 impl ReplicaLink {
-    pub(crate) fn new(node: NodeId, context: &NodeContext, assignments: Arc<Assignments>) -> Self {
+    pub(crate) fn new(
+        node: NodeId,
+        context: &NodeContext,
+        snapshots: Arc<Snapshots>,
+        batches: batches::Reports,
+    ) -> Self {
         ReplicaLink {
             node,
             reader: Arc::clone(&context.reader),
             proposer: Arc::clone(&context.proposer),
             secrets: context.secrets.clone(),
-            latest: Mutex::new(Arc::new(assignments.current().0.of(node))),
-            assignments,
+            latest: Mutex::new(Arc::new(snapshots.current().0.assignment(node))),
+            snapshots,
+            batches,
         }
     }
 
@@ -49,9 +56,9 @@ impl ReplicaLink {
     fn refresh(&self) -> (Arc<Assignment>, Revision) {
         // Locked first, so that an older assignment never replaces a newer one.
         let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
-        let (all, applied) = self.assignments.current();
-        if (all.revision, all.feature_level) != (latest.revision, latest.feature_level) {
-            *latest = Arc::new(all.of(self.node));
+        let (all, applied) = self.snapshots.current();
+        if (all.revision, all.desired.feature_level) != (latest.revision, latest.feature_level) {
+            *latest = Arc::new(all.assignment(self.node));
         }
         (Arc::clone(&latest), applied)
     }
@@ -75,7 +82,7 @@ impl ReplicaLink {
             .proposer
             .propose(Proposal::new(actor, command), deadline_ms)
             .await?;
-        self.applied(outcome.revision()).await?;
+        applied(&*self.reader, outcome.revision()).await?;
         Ok(match outcome {
             Outcome::Accepted { reply, .. } => match reply {
                 Reply::Builds(builds::Reply::Number(build)) => Receipt::Build(build),
@@ -93,18 +100,6 @@ impl ReplicaLink {
         })
     }
 
-    /// Waits for the replica. Unlike a barrier, this does not fail when clients overload the node with reads.
-    async fn applied(&self, wanted: Revision) -> Result<(), ReadError> {
-        let reached = self.reader.changed(Revision(wanted.0.saturating_sub(1)));
-        match tokio::time::timeout(PROPOSE_DEADLINE, reached).await {
-            Ok(_) => Ok(()),
-            Err(_) => Err(ReadError::NotApplied {
-                wanted,
-                applied: self.reader.stamp().applied,
-            }),
-        }
-    }
-
     fn build_attempt(&self, app: &Name, build: builds::Number) -> Receipt {
         match self.reader.read(|view| builds::get(view, app, build)) {
             Some(row) if row.state == (builds::State::Running { node: self.node }) => {
@@ -115,6 +110,18 @@ impl ReplicaLink {
                 self.node
             )),
         }
+    }
+}
+
+/// Waits for the replica. Unlike a barrier, this does not fail when clients overload the node with reads.
+async fn applied(reader: &dyn Reader, wanted: Revision) -> Result<(), ReadError> {
+    let reached = reader.changed(Revision(wanted.0.saturating_sub(1)));
+    match tokio::time::timeout(PROPOSE_DEADLINE, reached).await {
+        Ok(_) => Ok(()),
+        Err(_) => Err(ReadError::NotApplied {
+            wanted,
+            applied: reader.stamp().applied,
+        }),
     }
 }
 
@@ -150,6 +157,12 @@ impl Link for ReplicaLink {
 
     fn report(&self, report: Report) -> Call<'_, Receipt> {
         Box::pin(async move {
+            if let Report::Instances(reports) = report {
+                let submitted = self
+                    .batches
+                    .submit(reports.into_iter().map(|report| (self.node, report)).collect());
+                return submitted.await.map(|()| Receipt::Accepted);
+            }
             let mut receipt = Receipt::Accepted;
             for command in self
                 .reader

@@ -4,7 +4,7 @@ use super::queries::files_quota;
 use onward_runner::{Report, StepId};
 use onward_statemachine::deployments::apps::{self, Findings, Name};
 use onward_statemachine::deployments::data::{self, BackupCommand};
-use onward_statemachine::deployments::instances::{self, Ending, Fence};
+use onward_statemachine::deployments::instances::{self, Fence};
 use onward_statemachine::deployments::{builds, jobs, nodes, releases};
 use onward_statemachine::{Command, Fault, NodeId, View, files};
 
@@ -19,7 +19,11 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
     };
     let backups = |app, command| Command::AppData(data::Command::Backups { app, command });
     let command = match report {
-        Report::Offer(offer) => Command::Nodes(nodes::Command::ReportOffer { node, offer }),
+        Report::Offer(offer, None) => Command::Nodes(nodes::Command::ReportOffer { node, offer }),
+        Report::Offer(offer, Some(capacity)) => Command::Batch(vec![
+            Command::Nodes(nodes::Command::ReportOffer { node, offer }),
+            Command::Nodes(nodes::Command::ReportCapacity { node, capacity }),
+        ]),
         Report::StepDone { step, progress } => Command::Instances(instances::Command::Advance {
             fence: fence(step),
             progress,
@@ -73,16 +77,8 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
                 findings,
             }
         }),
-        Report::InstanceEnded { id, crashed, reason } => {
-            Command::Instances(instances::Command::ReportEnded {
-                app: id.app,
-                release: id.release,
-                ordinal: id.ordinal,
-                node,
-                ending: if crashed { Ending::Exited } else { Ending::Stopped },
-                reason,
-            })
-        }
+        // These are batched with the reports of other nodes.
+        Report::Instances(_) => return Ok(Vec::new()),
         Report::InstanceUnhealthy { id, reason } => Command::Instances(instances::Command::ReportUnwell {
             app: id.app,
             ordinal: id.ordinal,

@@ -8,8 +8,15 @@ use onward_statemachine::deployments::instances::{self, Step};
 #[tokio::test]
 async fn a_step_is_assigned_to_one_node_which_can_report_it_once() {
     let bed = Bed::new();
-    let assignments = Arc::new(Assignments::new(bed.reader()));
-    let [own, other] = [1, 2].map(|node| ReplicaLink::new(NodeId(node), &bed.context(), assignments.clone()));
+    let assignments = Arc::new(crate::snapshot::Snapshots::new(bed.reader()));
+    let [own, other] = [1, 2].map(|node| {
+        ReplicaLink::new(
+            NodeId(node),
+            &bed.context(),
+            assignments.clone(),
+            batches::start(&bed.context()),
+        )
+    });
     let app = Name("web".into());
     bed.declare("web", spec(&bed.repository())).await;
     let rollout = bed.deploy("web").await;

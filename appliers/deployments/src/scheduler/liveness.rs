@@ -40,7 +40,7 @@ impl LostAfter {
 }
 
 /// How long each member has been silent. A leader has not heard from anyone before it led.
-pub(super) fn contacts(status: &ClusterStatus, leads_ms: u64) -> BTreeMap<NodeId, u64> {
+pub(crate) fn contacts(status: &ClusterStatus, leads_ms: u64) -> BTreeMap<NodeId, u64> {
     let members = status.members.iter().map(|member| {
         let silent_ms = match member.last_contact_ms {
             _ if member.id == status.node => 0,

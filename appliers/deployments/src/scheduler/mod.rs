@@ -5,20 +5,25 @@ mod builders;
 mod liveness;
 mod placement;
 mod plan;
+mod queues;
 mod replicas;
+mod rollouts;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use liveness::LostAfter;
+pub(crate) use liveness::{LostAfter, contacts};
 
 use crate::config::Apps;
-use crate::state::{self, Desired};
+use crate::desired::Desired;
+use crate::snapshot::{Snapshot, Snapshots};
+use futures::future::join_all;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_node::{Live, Reader};
 use onward_runner::InFlight;
 use onward_runner_drivers::InstanceId;
 use onward_servers_ingress::deployments_changed;
-use onward_statemachine::deployments::{self, instances::State};
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::instances::State;
 use onward_statemachine::{NodeId, Revision, codec};
 use plan::Observed;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -28,67 +33,92 @@ use tokio::time::Instant;
 
 pub(crate) struct Scheduler {
     reader: Arc<dyn Reader>,
+    snapshots: Arc<Snapshots>,
     lost_after: LostAfter,
     config: Live<Apps>,
     /// The agents that have missed heartbeats.
     unresponsive: Live<BTreeSet<NodeId>>,
-    desired: Desired,
-    /// The last change to deployments that `desired` includes; `None` on a follower.
-    seen: Option<Revision>,
-    /// The revision of the replica before the last pass.
-    applied: Revision,
-    /// When the scheduler first saw each instance draining.
+    /// `None` on a follower.
+    last: Option<LastPass>,
+    /// When the scheduler first saw each instance of a single-instance process draining.
     draining: BTreeMap<InstanceId, Instant>,
     /// Keyed by the encoded command. A slow proposal must not delay other apps.
     proposals: InFlight<Vec<u8>>,
 }
 
+struct LastPass {
+    snapshot: Arc<Snapshot>,
+    /// The revision of the replica before the pass.
+    applied: Revision,
+    observed: Observed,
+    settled: BTreeSet<Name>,
+}
+
+/// The apps that were `settled` and need not be planned again.
+fn still_settled(
+    mut settled: BTreeSet<Name>,
+    (old, before): (&Desired, &Observed),
+    (new, now): (&Desired, &Observed),
+) -> BTreeSet<Name> {
+    let nodes = |it: &Observed| {
+        (
+            it.spares_servers,
+            Vec::from_iter(it.contacts.keys().map(|node| (*node, it.in_contact(*node)))),
+        )
+    };
+    if !Arc::ptr_eq(&old.nodes, &new.nodes)
+        || nodes(before) != nodes(now)
+        || before.unresponsive != now.unresponsive
+    {
+        return BTreeSet::new();
+    }
+    settled.retain(|name| old.apps().get(name).map(Arc::as_ptr) == new.apps().get(name).map(Arc::as_ptr));
+    settled
+}
+
 impl Scheduler {
     pub(crate) fn new(
         reader: Arc<dyn Reader>,
+        snapshots: Arc<Snapshots>,
         lost_after: LostAfter,
         config: Live<Apps>,
         unresponsive: Live<BTreeSet<NodeId>>,
     ) -> Self {
         Scheduler {
             reader,
+            snapshots,
             lost_after,
             config,
             unresponsive,
-            desired: Desired::default(),
-            seen: None,
-            applied: Revision(0),
+            last: None,
             draining: BTreeMap::new(),
             proposals: InFlight::default(),
         }
     }
 
-    fn observe(&mut self, pass: &Pass) -> Observed {
-        self.applied = pass.status.applied;
-        pass.read(|view| {
-            let changed = Some(deployments::changed(view)?);
-            if self.seen != changed {
-                self.desired = state::desired(view)?;
-                self.seen = changed;
-            }
-            Ok(())
-        });
+    fn observe(&mut self, pass: &Pass, desired: &Desired) -> Observed {
         let now = Instant::now();
-        let live = self.desired.apps.values().flat_map(|app| &app.live);
-        self.draining = live
-            .filter(|(_, instance)| instance.state == State::Draining)
+        let single = desired
+            .apps()
+            .values()
+            .filter(|app| app.processes.iter().any(|process| process.single));
+        let draining = single.flat_map(|app| {
+            app.live
+                .iter()
+                .filter(|(_, row)| row.state == State::Draining && app.process(&row.process_name).single)
+        });
+        self.draining = draining
             .map(|(id, _)| (id.clone(), *self.draining.get(id).unwrap_or(&now)))
             .collect();
-        let mut contacts =
-            liveness::contacts(&pass.status, pass.led_for.unwrap_or_default().as_millis() as u64);
+        let mut contacts = contacts(&pass.status, pass.led_for.unwrap_or_default().as_millis() as u64);
         // The log says which agents are lost, so a new leader neither gives up nor revives any.
-        let ready = self.desired.agents.iter().filter(|(_, agent)| agent.is_ready());
+        let ready = desired.nodes.agents.iter().filter(|(_, agent)| agent.is_ready());
         contacts.extend(ready.map(|(node, _)| (*node, 0)));
-        Observed {
+        let mut observed = Observed {
             node: pass.status.node,
             unresponsive: BTreeSet::clone(&self.unresponsive.get()),
             spares_servers: self.config.get().run_on_servers == Some(false)
-                && !self.desired.agents.is_empty(),
+                && !desired.nodes.agents.is_empty(),
             now: pass.now(),
             contacts,
             lost_after_ms: self.lost_after.get().as_millis() as u64,
@@ -97,7 +127,16 @@ impl Scheduler {
                 .iter()
                 .map(|(id, since)| (id.clone(), (now - *since).as_millis() as u64))
                 .collect(),
+            settled: BTreeSet::new(),
+        };
+        if let Some(last) = self.last.take() {
+            observed.settled = still_settled(
+                last.settled,
+                (&last.snapshot.desired, &last.observed),
+                (desired, &observed),
+            );
         }
+        observed
     }
 }
 
@@ -112,8 +151,9 @@ impl Applier for Scheduler {
         for error in self.proposals.take_errors() {
             pass.failed(error);
         }
-        let observed = self.observe(pass);
-        let plan = plan::plan(&self.desired, &observed);
+        let (snapshot, applied) = self.snapshots.current();
+        let observed = self.observe(pass, &snapshot.desired);
+        let plan = plan::plan(&snapshot.desired, &observed);
         pass.set_alarms("apps", plan.alarms.into_iter());
         let mut planned = HashSet::new();
         for (app, command) in plan.commands {
@@ -127,26 +167,32 @@ impl Applier for Scheduler {
                 });
         }
         self.proposals.retain(|key| planned.contains(key));
+        for outcome in join_all(plan.launches.into_iter().map(|launch| pass.propose(launch))).await {
+            outcome?;
+        }
         let delay_ms = plan.wake_at.map_or(u64::MAX, |at| at.since(observed.now).max(1));
+        self.last = Some(LastPass {
+            snapshot,
+            applied,
+            observed,
+            settled: plan.settled,
+        });
         Ok(Next::new(self.proposals.summary()).after(Self::INTERVAL.min(Duration::from_millis(delay_ms))))
     }
 
     fn step_down(&mut self) {
-        *self = Scheduler::new(
-            Arc::clone(&self.reader),
-            self.lost_after.clone(),
-            self.config.clone(),
-            self.unresponsive.clone(),
-        );
+        self.last = None;
+        self.draining.clear();
+        self.proposals = InFlight::default();
     }
 
     async fn woken(&mut self) {
-        let Some(seen) = self.seen else {
+        let Some(last) = &self.last else {
             return std::future::pending().await;
         };
         tokio::select! {
             () = self.proposals.finished() => {}
-            () = deployments_changed(&*self.reader, self.applied, Some(seen)) => {}
+            () = deployments_changed(&*self.reader, last.applied, Some(last.snapshot.revision)) => {}
         }
     }
 }

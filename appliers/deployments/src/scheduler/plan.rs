@@ -2,20 +2,23 @@
 //!
 //! The plan ignores proposals in flight: a command stays planned until its effect has reached the state.
 
-use super::placement::choose;
-use super::{backups, builders, replicas};
-use crate::state::{App, Desired};
+use super::placement::Placer;
+use super::{backups, queues, replicas, rollouts};
+use crate::desired::Desired;
+use crate::state::{App, Demand};
 use onward_runner_drivers::InstanceId;
-use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::instances::{
-    self, Ending, Instance, Kind, Rollout, RolloutNumber, State, Step,
-};
+use onward_statemachine::deployments::apps::{self, Name, SCALING_FEATURE_LEVEL};
+use onward_statemachine::deployments::instances::{self, EndReport, Ending, LAUNCH_MAX, State, Step};
+use onward_statemachine::deployments::nodes::Exclusions;
 use onward_statemachine::deployments::{builds, data, jobs, releases};
 use onward_statemachine::{Command, Millis, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// For how long a starting replica counts toward the site's limit of [`LAUNCH_MAX`]. Slow builds must not stall other apps.
+const LAUNCH_COUNTED_MS: u64 = 10_000;
+
 /// What the leader knows beyond the state.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Observed {
     /// The leader.
     pub(super) node: NodeId,
@@ -28,8 +31,10 @@ pub(super) struct Observed {
     pub(super) spares_servers: bool,
     /// A node that was out of contact for longer than this, in ms, is given up.
     pub(super) lost_after_ms: u64,
-    /// How long each draining instance has been draining, as far as this node saw it, in ms.
+    /// How long each draining instance of a single-instance process has been draining, as far as this node saw it, in ms.
     pub(super) draining_ms: BTreeMap<InstanceId, u64>,
+    /// The apps of an earlier [`Plan::settled`] that have not changed since, provided that no node has.
+    pub(super) settled: BTreeSet<Name>,
 }
 
 impl Observed {
@@ -44,190 +49,253 @@ impl Observed {
 pub(super) struct Plan {
     /// Each with the app that it concerns.
     pub(super) commands: Vec<(Name, Command)>,
+    /// The commands that launch replicas. The next plan must see their effect.
+    pub(super) launches: Vec<Command>,
     /// Why apps cannot be placed.
     pub(super) alarms: Vec<String>,
     /// When to plan again even if nothing changes.
     pub(super) wake_at: Option<Millis>,
+    /// The apps whose replicas need nothing until the app or a node changes.
+    pub(super) settled: BTreeSet<Name>,
 }
 
-impl Plan {
-    fn push(&mut self, app: &Name, command: Command) {
-        self.commands.push((app.clone(), command));
+/// A plan in the making.
+pub(super) struct Planner<'a> {
+    pub(super) plan: Plan,
+    pub(super) placer: Placer<'a>,
+    pub(super) observed: &'a Observed,
+    /// Whether the cluster is at [`SCALING_FEATURE_LEVEL`].
+    pub(super) can_batch: bool,
+    /// How many more replicas may be launched. Limiting the replicas that start keeps each report and each update of an agent to
+    /// a few apps.
+    pub(super) launch_budget: usize,
+    /// Why work of the current app fits nowhere.
+    pub(super) pending: Vec<String>,
+}
+
+impl Planner<'_> {
+    pub(super) fn push(&mut self, app: &Name, command: Command) {
+        self.plan.commands.push((app.clone(), command));
     }
 
-    fn wake(&mut self, at: Millis) {
-        self.wake_at = Some(self.wake_at.map_or(at, |before| before.min(at)));
+    pub(super) fn push_instances(&mut self, app: &Name, command: instances::Command) {
+        self.push(app, Command::Instances(command));
+    }
+
+    pub(super) fn wake(&mut self, at: Millis) {
+        self.plan.wake_at = Some(self.plan.wake_at.map_or(at, |before| before.min(at)));
+    }
+
+    pub(super) fn note_pending(&mut self, app: &App, process: &Demand, count: usize, excluded: &Exclusions) {
+        // An app that waits for its data has its own alarm.
+        if app.home().is_some_and(|node| !self.observed.in_contact(node)) {
+            return;
+        }
+        let replicas = if count == 1 {
+            "1 replica".to_owned()
+        } else {
+            format!("{count} replicas")
+        };
+        let mut text = format!("no node for {replicas} of `{}`: {excluded}", process.name);
+        let is_replacing = app
+            .live
+            .iter()
+            .any(|(id, row)| row.process_name == process.name && app.is_leaving(id, row));
+        if excluded.lack_resources() && is_replacing && process.replicas == 1 && !process.single {
+            text += "; with `single: true`, the old replica stops first and frees its reservation";
+        }
+        self.pending.push(text);
+    }
+
+    fn plan_app(&mut self, name: &Name, app: &App) {
+        let size = |plan: &Plan| plan.commands.len() + plan.launches.len() + plan.alarms.len();
+        let before = size(&self.plan);
+        if self.observed.settled.contains(name) {
+            self.plan.settled.insert(name.clone());
+        } else {
+            self.plan_instances(name, app);
+            if size(&self.plan) == before
+                && self.pending.is_empty()
+                && app.rollout.is_none()
+                && app.live.len() == app.serving.active.len()
+            {
+                self.plan.settled.insert(name.clone());
+            }
+        }
+        self.plan_jobs(name, app);
+        queues::plan(self, name, app);
+        if let Some(command) = backups::next(&self.placer, app) {
+            self.push(
+                name,
+                Command::AppData(data::Command::Backups {
+                    app: name.clone(),
+                    command,
+                }),
+            );
+        }
+        let reason = Some(std::mem::take(&mut self.pending).join("; ")).filter(|text| !text.is_empty());
+        if self.can_batch && reason != app.pending && !app.deleting {
+            self.push_instances(
+                name,
+                instances::Command::SetPending {
+                    app: name.clone(),
+                    reason,
+                },
+            );
+        }
+    }
+
+    fn plan_instances(&mut self, name: &Name, app: &App) {
+        let observed = self.observed;
+        let lost = |node: NodeId| !observed.in_contact(node);
+        self.give_up_instances(name, app);
+        if !app.running {
+            if !app.serving.active.is_empty() || app.rollout.is_some() {
+                self.push_instances(name, instances::Command::Halt { app: name.clone() });
+            } else if app.deleting && app.live.is_empty() {
+                self.push(name, forget(name, app));
+            }
+            return;
+        }
+        if let Some(replica) = app.serving.active.iter().find(|replica| lost(replica.node))
+            && app.data.is_none()
+            && self.placer.candidates(app, &app.selector, None).nodes.is_empty()
+        {
+            self.plan.alarms.push(format!(
+                "no node can replace the replicas of app `{name}` on node {}; see `onward node list`",
+                replica.node
+            ));
+        }
+        if let Some(data) = &app.data {
+            let stands = match (&app.rollout, app.serving.active.as_slice()) {
+                (Some((_, rollout)), _) => rollout.step != Step::Draining,
+                (None, []) => app.serving.release.is_some(),
+                (None, copies) => copies.iter().all(|active| lost(active.node)),
+            };
+            let waits = stands && lost(data.node);
+            if waits != data.waiting_since.is_some() {
+                self.push(
+                    name,
+                    Command::AppData(data::Command::Await {
+                        app: name.clone(),
+                        node: data.node,
+                        waits,
+                    }),
+                );
+            }
+        }
+        match &app.rollout {
+            Some((number, rollout)) => rollouts::plan(self, name, app, (*number, rollout)),
+            None => replicas::plan(self, name, app),
+        }
+    }
+
+    /// Reports the instances on lost nodes that do not serve. A serving instance is replaced first: its process may well be alive
+    /// on a node that is not.
+    fn give_up_instances(&mut self, name: &Name, app: &App) {
+        let observed = self.observed;
+        let mut reports = Vec::new();
+        for (id, instance) in &app.live {
+            let given_up = match instance.state {
+                State::Draining => true,
+                State::Starting | State::Healthy => app
+                    .rollout
+                    .as_ref()
+                    .is_none_or(|(_, rollout)| rollout.is_launching()),
+                State::Active | State::Stopped | State::Lost => false,
+            };
+            // Until then it may run: its lease is renewed no more.
+            let is_leased = || {
+                observed
+                    .draining_ms
+                    .get(id)
+                    .is_some_and(|ms| *ms < observed.lost_after_ms)
+            };
+            if given_up && !observed.in_contact(instance.node) && !is_leased() {
+                reports.push(EndReport {
+                    release: id.release,
+                    ordinal: id.ordinal,
+                    node: instance.node,
+                    ending: Ending::Lost,
+                    reason: format!("node {} is unreachable", instance.node),
+                });
+            }
+        }
+        for command in instances::Command::endings(name, reports, self.can_batch) {
+            self.push_instances(name, command);
+        }
+    }
+
+    fn plan_jobs(&mut self, name: &Name, app: &App) {
+        for (run, node) in &app.runs {
+            let reason = if !app.running {
+                "the app was stopped".to_owned()
+            } else if self.observed.in_contact(*node) {
+                continue;
+            } else {
+                format!("node {node} is unreachable")
+            };
+            self.push(
+                name,
+                Command::Jobs(jobs::Command::Finish {
+                    app: name.clone(),
+                    number: *run,
+                    failure: Some(reason),
+                }),
+            );
+        }
+        if !app.running || (app.serving.active.is_empty() && !app.is_asleep()) {
+            return;
+        }
+        for scheduled in app.scheduled.iter() {
+            let (due, next) = scheduled.due(self.observed.now);
+            let job = scheduled.job.clone();
+            if due.is_some() && app.serving.active.is_empty() {
+                self.push_instances(
+                    name,
+                    instances::Command::Wake {
+                        app: name.clone(),
+                        cause: format!("job `{job}`"),
+                    },
+                );
+            } else if due.is_some() {
+                self.push(
+                    name,
+                    Command::Jobs(jobs::Command::Start {
+                        app: name.clone(),
+                        job,
+                        due,
+                    }),
+                );
+            }
+            if let Some(next) = next {
+                self.wake(next);
+            }
+        }
     }
 }
 
 pub(super) fn plan(desired: &Desired, observed: &Observed) -> Plan {
-    let mut plan = Plan::default();
-    for (name, app) in &desired.apps {
-        plan_instances(&mut plan, desired, observed, name, app);
-        plan_jobs(&mut plan, observed, name, app);
-        if let Some(command) = backups::next(desired, observed, app) {
-            let app = name.clone();
-            plan.push(name, Command::AppData(data::Command::Backups { app, command }));
-        }
-    }
-    plan
-}
-
-fn plan_instances(plan: &mut Plan, desired: &Desired, observed: &Observed, name: &Name, app: &App) {
-    let lost = |node: NodeId| !observed.in_contact(node);
-    for (id, instance) in &app.live {
-        // A serving instance is replaced first: its process may well be alive on a node that is not.
-        let given_up = match instance.state {
-            State::Draining => true,
-            State::Starting | State::Healthy => app.rollout.is_none(),
-            State::Active | State::Stopped | State::Lost => false,
-        };
-        // Until then it may run: its lease is renewed no more.
-        let leased = app.process(&instance.process_name).single
-            && observed
-                .draining_ms
-                .get(id)
-                .is_some_and(|ms| *ms < observed.lost_after_ms);
-        if given_up && !leased && lost(instance.node) {
-            let lose = instances::Command::ReportEnded {
-                app: name.clone(),
-                release: id.release,
-                ordinal: id.ordinal,
-                node: instance.node,
-                ending: Ending::Lost,
-                reason: format!("node {} is unreachable", instance.node),
-            };
-            plan.push(name, Command::Instances(lose));
-        }
-    }
-    if !app.running {
-        if !app.serving.active.is_empty() || app.rollout.is_some() {
-            plan.push(
-                name,
-                Command::Instances(instances::Command::Halt { app: name.clone() }),
-            );
-        } else if app.deleting && app.live.is_empty() {
-            plan.push(name, forget(name, app));
-        }
-        return;
-    }
-    if let Some(replica) = app.serving.active.iter().find(|replica| lost(replica.node))
-        && app.data.is_none()
-        && choose(desired, observed, app).is_none()
-    {
-        plan.alarms.push(format!(
-            "no node can replace the replicas of app `{name}` on node {}; see `onward node list`",
-            replica.node
-        ));
-    }
-    if let Some(data) = &app.data {
-        let stands = match (&app.rollout, app.serving.active.as_slice()) {
-            (Some((_, rollout)), _) => rollout.step != Step::Draining,
-            (None, []) => app.serving.release.is_some(),
-            (None, copies) => copies.iter().all(|active| lost(active.node)),
-        };
-        let waits = stands && lost(data.node);
-        if waits != data.waiting_since.is_some() {
-            let command = data::Command::Await {
-                app: name.clone(),
-                node: data.node,
-                waits,
-            };
-            plan.push(name, Command::AppData(command));
-        }
-    }
-    if let Some((number, rollout)) = &app.rollout {
-        let is_stuck = |node| {
-            builders::is_stuck(desired, app, node) && builders::choose(desired, observed, node).is_some()
-        };
-        let unassigned = rollout.node.is_none_or(|node| lost(node) || is_stuck(node));
-        let switched =
-            |(_, row): &(InstanceId, Instance)| row.rollout == *number && row.state == State::Active;
-        let waits =
-            app.paused && matches!(rollout.kind, Kind::Deploy { .. }) && app.live.iter().any(switched);
-        if unassigned && !waits && rollout.step != Step::Draining {
-            if rollout.node.is_none() && observed.now < rollout.next_attempt_at {
-                plan.wake(rollout.next_attempt_at);
-            } else if let Some(node) = choose(desired, observed, app) {
-                assign(plan, desired, observed, (name, app), (*number, rollout), node);
-            }
-        }
-        return;
-    }
-    if let Some(command) = replicas::next(desired, observed, name, app)
-        && choose(desired, observed, app).is_some()
-    {
-        plan.push(name, Command::Instances(command));
-    }
-}
-
-/// Assigns a rollout to the node that is to run it, or first to a builder.
-fn assign(
-    plan: &mut Plan,
-    desired: &Desired,
-    observed: &Observed,
-    (name, app): (&Name, &App),
-    (number, rollout): (RolloutNumber, &Rollout),
-    node: NodeId,
-) {
-    let is_needed = builders::is_needed(desired, app, node);
-    let command = match builders::choose(desired, observed, node) {
-        Some(builder) if is_needed => instances::Command::Delegate {
-            app: name.clone(),
-            rollout: number,
-            builder,
-            instead_of: rollout.node,
-        },
-        None if is_needed && rollout.release.is_none() => {
-            plan.alarms.push(format!(
-                "app `{name}` is waiting for a builder, because all of them are unreachable or drained; see `onward node list`, or add one with `onward node set NODE --builder true`"
-            ));
-            return;
-        }
-        // Without a builder, the node may still be able to copy an existing release from another node.
-        _ => instances::Command::Assign {
-            app: name.clone(),
-            rollout: number,
-            node,
-            instead_of: rollout.node,
-        },
+    let launching = desired.apps().values().filter(|app| {
+        app.rollout
+            .as_ref()
+            .is_some_and(|(_, rollout)| rollout.is_launching())
+    });
+    let starting = launching.flat_map(|app| &app.live).filter(|(_, row)| {
+        row.state == State::Starting && observed.now.since(row.placed_at) < LAUNCH_COUNTED_MS
+    });
+    let mut planner = Planner {
+        plan: Plan::default(),
+        placer: Placer::new(desired, observed),
+        observed,
+        can_batch: desired.feature_level >= SCALING_FEATURE_LEVEL,
+        launch_budget: LAUNCH_MAX.saturating_sub(starting.count()),
+        pending: Vec::new(),
     };
-    plan.push(name, Command::Instances(command));
-}
-
-fn plan_jobs(plan: &mut Plan, observed: &Observed, name: &Name, app: &App) {
-    for (run, node) in &app.runs {
-        let reason = if !app.running {
-            "the app was stopped".to_owned()
-        } else if observed.in_contact(*node) {
-            continue;
-        } else {
-            format!("node {node} is unreachable")
-        };
-        let finish = jobs::Command::Finish {
-            app: name.clone(),
-            number: *run,
-            failure: Some(reason),
-        };
-        plan.push(name, Command::Jobs(finish));
+    for (name, app) in desired.apps() {
+        planner.plan_app(name, app);
     }
-    if !app.running || app.serving.active.is_empty() {
-        return;
-    }
-    for scheduled in app.scheduled.iter() {
-        let (due, next) = scheduled.due(observed.now);
-        if let Some(due) = due {
-            let start = jobs::Command::Start {
-                app: name.clone(),
-                job: scheduled.job.clone(),
-                due: Some(due),
-            };
-            plan.push(name, Command::Jobs(start));
-        }
-        if let Some(next) = next {
-            plan.wake(next);
-        }
-    }
+    planner.plan
 }
 
 /// Removes all rows of a deleted app atomically.

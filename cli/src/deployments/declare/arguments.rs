@@ -1,10 +1,11 @@
 //! The arguments of `app set` and `app scale`.
 
 use crate::deployments::follow::Wait;
-use crate::shell::{LabelChange, label_change};
+use crate::shell::{LabelChange, duration, label_change};
 use clap::Args;
 use onward_api_client::wire::latest::apps::PublishedPort;
 use std::path::PathBuf;
+use std::time::Duration;
 
 pub(super) const CRLF_ADVICE: &str =
     "if it comes from a .env file with Windows line endings, import the file with --env-file";
@@ -78,9 +79,14 @@ pub struct Set {
     /// A shell command to run once before a new release starts, such as a database migration (manifest field: `before`)
     #[arg(long = "release-command", alias = "before", value_name = "COMMAND")]
     pub(super) before: Option<String>,
-    /// Run a shell command on a cron schedule in UTC, as in `--job backup '0 3 * * *' ./backup.sh`; may be repeated
+    /// Run a shell command on a cron schedule in UTC, as in `--job backup '0 3 * * *' ./backup.sh`; with the schedule '',
+    /// the job runs only on demand or from its queue; may be repeated
     #[arg(long, num_args = 3, value_names = ["NAME", "SCHEDULE", "COMMAND"])]
     pub(super) job: Vec<String>,
+    /// Set an option of a job: concurrency, rate_per_minute, retries, backoff_s or selector, as in `--job-option convert
+    /// concurrency=4`; may be repeated
+    #[arg(long, num_args = 2, value_names = ["JOB", "NAME=VALUE"])]
+    pub(super) job_option: Vec<String>,
     /// Set a runtime environment variable; `NAME-` removes it; may be repeated
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = change)]
     pub(super) env: Vec<LabelChange>,
@@ -173,6 +179,30 @@ pub struct Set {
     /// The number of replicas to run across the cluster [default: 1]
     #[arg(long, value_name = "COUNT")]
     pub(super) replicas: Option<u32>,
+    /// Autoscale the app, with at least this many replicas; 0 stops it while it is idle; `--unset scale` ends autoscaling
+    #[arg(long, value_name = "COUNT", conflicts_with = "replicas")]
+    pub(super) min_replicas: Option<u32>,
+    /// Autoscale the app, with at most this many replicas
+    #[arg(long, value_name = "COUNT", conflicts_with = "replicas")]
+    pub(super) max_replicas: Option<u32>,
+    /// The number of requests in flight per replica that autoscaling aims for [default: 20]
+    #[arg(long, value_name = "COUNT")]
+    pub(super) concurrency: Option<u32>,
+    /// How long the load must stay low before autoscaling removes replicas, such as 10m [default: 5m]
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub(super) idle: Option<Duration>,
+    /// How many serving replicas a rollout replaces at a time [default: 1]
+    #[arg(long, value_name = "COUNT")]
+    pub(super) rollout_batch: Option<u32>,
+    /// Reserve this much of a node's memory for each `web` replica, in MiB
+    #[arg(long, value_name = "MIB")]
+    pub(super) reserve_memory: Option<u32>,
+    /// Reserve this many of a node's CPUs for each `web` replica; 0.5 is half a CPU
+    #[arg(long, value_name = "COUNT", value_parser = cpus)]
+    pub(super) reserve_cpus: Option<u32>,
+    /// Reserve this many of a node's GPUs for each `web` replica
+    #[arg(long, value_name = "COUNT")]
+    pub(super) reserve_gpus: Option<u32>,
     /// Never run two instances at the same time, even during a deploy; use this for databases [default: true for apps
     /// with a `--volume`]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
@@ -225,6 +255,14 @@ fn change(text: &str) -> std::result::Result<LabelChange, String> {
             "expected NAME=VALUE to set a value, or NAME- to remove it".to_owned()
         }
     })
+}
+
+/// A number of CPUs, in thousandths.
+fn cpus(text: &str) -> std::result::Result<u32, String> {
+    match text.parse::<f64>() {
+        Ok(cpus) if (0.0..=1e6).contains(&cpus) => Ok((cpus * 1000.0).round() as u32),
+        _ => Err("expected a number of CPUs, such as 0.5 or 2".to_owned()),
+    }
 }
 
 /// A port, and whether it is to be open.

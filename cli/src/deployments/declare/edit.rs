@@ -38,6 +38,11 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
                 set.app
             )));
         }
+        if let Some(job) = path.strip_prefix("jobs.") {
+            put(&mut spec, &format!("job_options.{job}"), Value::Null);
+        } else if path == "jobs" {
+            put(&mut spec, "job_options", Value::Null);
+        }
     }
     let had_command = !(spec["image"].is_null() && spec["dockerfile"].is_null());
     if set.image.as_ref().or(set.dockerfile.as_ref()).is_some() && !had_command {
@@ -53,7 +58,7 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
     for names in [&mut set.uses, &mut set.needs].into_iter().flatten() {
         names.retain(|name| !name.is_empty());
     }
-    let named: [(&str, Value, &[&str]); 40] = [
+    let named: [(&str, Value, &[&str]); 48] = [
         (
             "image",
             json!(set.image),
@@ -85,7 +90,15 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
             json!(set.cpus.map(|cpus| (cpus * 1000.0).round() as u32)),
             &[],
         ),
-        ("replicas", json!(set.replicas), &["every_node"]),
+        ("replicas", json!(set.replicas), &["every_node", "scale"]),
+        ("scale.min", json!(set.min_replicas), &["every_node"]),
+        ("scale.max", json!(set.max_replicas), &["every_node"]),
+        ("scale.concurrency", json!(set.concurrency), &[]),
+        ("scale.idle_s", json!(set.idle.map(|idle| idle.as_secs())), &[]),
+        ("rollout_batch", json!(set.rollout_batch), &[]),
+        ("reserve.memory_mib", json!(set.reserve_memory), &[]),
+        ("reserve.cpu_milli", json!(set.reserve_cpus), &[]),
+        ("reserve.gpus", json!(set.reserve_gpus), &[]),
         ("single", json!(set.single), &[]),
         ("publish_at", json!(set.publish_at), &[]),
         ("log_requests", json!(set.log_requests), &[]),
@@ -121,7 +134,17 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
         .map(|[name, schedule, run]| (name.clone(), (schedule, run)));
     for (name, (schedule, run)) in unique("job", jobs.collect())? {
         let job = &mut spec["jobs"][name];
-        (job["schedule"], job["run"]) = (json!(schedule), json!(run));
+        (job["schedule"], job["run"]) = (json!(Some(schedule).filter(|it| !it.is_empty())), json!(run));
+    }
+    for [job, option] in set.job_option.as_chunks().0 {
+        let (name, value) = option
+            .split_once('=')
+            .ok_or_else(|| Failure::usage(format!("invalid job option `{option}`: expected NAME=VALUE")))?;
+        spec["job_options"][job][name] = value
+            .parse::<u32>()
+            .ok()
+            .filter(|_| name != "selector")
+            .map_or(json!(value), Value::from);
     }
     let mut spec = parsed(spec)?;
     set.env.append(&mut set.variables);

@@ -58,6 +58,11 @@ pub(super) async fn scale(session: &mut Session<'_>, Scale { app, copies }: Scal
             crate::shell::count(u64::from(count), "replica")
         });
         if name == "web" {
+            if spec.scale.is_some() {
+                return Err(Failure::Refused(format!(
+                    "app `{app}` has autoscaling; change its limits with `onward app set {app} --min-replicas N --max-replicas N`, or end it with `onward app set {app} --replicas N`"
+                )));
+            }
             (spec.replicas, spec.every_node) = (count.unwrap_or(1), count.is_none());
             said.push(number);
         } else {

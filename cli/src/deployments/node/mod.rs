@@ -7,7 +7,7 @@ use crate::shell::{
     label_change,
 };
 use clap::Args;
-use onward_api_client::wire::nodes::{Labels, Nodes};
+use onward_api_client::wire::nodes::{Labels, Node, Nodes};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -121,10 +121,32 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
     session.output.show(&nodes, |nodes| table(&nodes.value))
 }
 
+/// What replicas have reserved of a node's capacity; `None` if they reserve nothing and the node has no GPUs.
+fn reserved(node: &Node) -> Option<String> {
+    let capacity = node.capacity.as_ref()?;
+    let cpus = |milli: u32| f64::from(milli) / 1000.0;
+    let parts = [
+        node.reserved
+            .memory_mib
+            .map(|mib| format!("{mib} of {} MiB", capacity.memory_mib)),
+        node.reserved
+            .cpu_milli
+            .map(|milli| format!("{} of {} CPUs", cpus(milli), cpus(capacity.cpu_milli))),
+        (!capacity.gpus.is_empty()).then(|| {
+            format!(
+                "{} of {} GPUs",
+                node.reserved.gpus.unwrap_or(0),
+                capacity.gpus.len()
+            )
+        }),
+    ];
+    Some(Vec::from_iter(parts.into_iter().flatten()).join(", ")).filter(|text| !text.is_empty())
+}
+
 fn table(nodes: &Nodes) -> Table {
     let mut table = Table::new(
         &[
-            "NODE", "NAME", "KIND", "STATE", "APPS", "LABELS", "RUNS", "MEMORY", "DRAINED",
+            "NODE", "NAME", "KIND", "STATE", "APPS", "LABELS", "RUNS", "MEMORY", "RESERVED", "DRAINED",
         ],
         &["BY", "ADDRESS", "VERSION"],
     );
@@ -150,6 +172,7 @@ fn table(nodes: &Nodes) -> Table {
                 node.offer
                     .map(|offer| format!("{} of {} MiB", node.promised_mib, offer.memory_mib)),
             ),
+            Cell::maybe(reserved(node)),
             Cell::maybe(node.drained_since.map(exact)),
             Cell::maybe(node.drained_by.as_ref()),
             Cell::maybe(agent.and_then(|agent| agent.address.as_ref())),

@@ -49,6 +49,8 @@ pub struct Contained {
     /// Whether the image has files where the app's data usually are.
     pub fills_data: bool,
     pub limits: AppLimits,
+    /// The UUIDs of its GPUs.
+    pub gpus: Vec<String>,
 }
 
 impl Contained {
@@ -291,6 +293,14 @@ impl ContainerDriver {
                     .memory_for(order.container.memory_mib)
                     .map(|mib| i64::from(mib) << 20),
                 pids_limit: Some(order.limits.pids.into()),
+                // The same request as `docker run --gpus device=UUID`.
+                device_requests: (!order.gpus.is_empty()).then(|| {
+                    vec![bollard::models::DeviceRequest {
+                        device_ids: Some(order.gpus.clone()),
+                        capabilities: Some(vec![vec!["gpu".to_owned()]]),
+                        ..Default::default()
+                    }]
+                }),
                 oom_score_adj: Some(OOM_SCORE_ADJ),
                 nano_cpus: order
                     .container

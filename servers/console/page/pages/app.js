@@ -322,17 +322,20 @@ function jobList(app, jobs, may) {
     Job: (one) => one.job,
     "Last run": ({ last }) => last && state(last.state, { succeeded: "well", failed: "bad" }[last.state] ?? "fair"),
     "Next run": (one) => when(one.next_at),
+    Queue: ({ queue }) => queue && `${queue.waiting} waiting, ${queue.running} running, ${queue.failed} failed`,
     actions: may && ((one) => rowButton("Run", one.job, () => run(one))),
   });
   return section("Jobs", list);
 }
 
-function declaration({ spec, data, parent, children = [], expires }) {
+function declaration({ spec, data, parent, children = [], expires, scaling }) {
+  const scaled = spec.scale && `${scaling?.replicas ?? 1} (autoscaling from ${spec.scale.min} to ${spec.scale.max})`;
   const known = facts({
     Source: name(shortened(spec.image ?? spec.archive ?? `${spec.source.repository} ${spec.source.ref}`, 200)),
     Build: spec.build && h("code", shortened(spec.build, 200)),
     Run: spec.run && h("code", shortened(spec.run, 200)),
-    Replicas: spec.every_node ? "one on every node" : (spec.replicas ?? 1),
+    Replicas: spec.every_node ? "one on every node" : (scaled ?? spec.replicas ?? 1),
+    
     Data: data && `on node ${data.node}`,
     "Parent app": parent && link("app", parent),
     "Child apps": children.slice(0, LISTED_MAX).map((child) => h("div", link("app", child))),
@@ -360,7 +363,7 @@ function actions(app) {
   return [
     act("Deploy", deploy, { class: "primary" }),
     canRollBack && button("Roll back", () => rollBack(app)),
-    !app.parent && act("Scale", { fields: { replicas }, review: scale }),
+    !app.parent && !app.spec.scale && act("Scale", { fields: { replicas }, review: scale }),
     app.serving.active &&
       act("Restart", { about: "Replaces the running replicas with new ones.", apply: () => order(app.name, "restart") }),
     app.running

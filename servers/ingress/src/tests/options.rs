@@ -7,21 +7,18 @@ use std::fmt::Write;
 
 /// Leads host `h` to instances on these ports, with options by path.
 fn route_with(bed: &Bed, ports: &[u16], options: &[(&str, RouteOptions)]) {
-    let (mut all, app) = (routing(1, 0), Name("web".into()));
+    let mut web = routes(1, 0);
     let copies = ports
         .iter()
         .zip(1..)
-        .flat_map(|(port, number)| routing(number, *port).active.into_values().flatten());
-    all.active.insert(app.clone(), copies.collect());
+        .flat_map(|(port, number)| routes(number, *port).replicas);
+    web.replicas = copies.collect();
     let of_path = |path: &str| Route {
         host: String::new(),
         path: path.into(),
     };
-    all.options.insert(
-        app,
-        options.iter().map(|(path, it)| (of_path(path), *it)).collect(),
-    );
-    bed.swap(all);
+    web.options = options.iter().map(|(path, it)| (of_path(path), *it)).collect();
+    bed.swap(1, Some(web));
 }
 
 /// Sends the rest of a request behind its first line, and returns all that comes back.

@@ -7,11 +7,11 @@ use onward_statemachine::deployments::apps::{Auth, AuthMode};
 
 const PAGE: (&str, &str) = ("sec-fetch-mode", "navigate");
 
-fn signer(secret: &str) -> Signer {
+pub(super) fn signer(secret: &str) -> Signer {
     Signer::derive(secret.as_bytes(), "https://id.test", "https://onward.test")
 }
 
-fn ann() -> Visitor {
+pub(super) fn ann() -> Visitor {
     Visitor {
         aud: "https://h".to_owned(),
         sub: "7".to_owned(),
@@ -24,7 +24,7 @@ fn ann() -> Visitor {
     }
 }
 
-fn cookies(token: &str) -> String {
+pub(super) fn cookies(token: &str) -> String {
     format!("__Host-onward-browser=mine; cart=3; __Host-onward-token={token}")
 }
 
@@ -46,14 +46,18 @@ async fn protected() -> Bed {
         let allow = allow.into_iter().collect();
         (route, Auth { mode, allow })
     });
-    let mut all = routing(1, port);
-    all.auth.insert(Name("web".into()), rules.into());
-    bed.swap(all);
+    bed.swap(
+        1,
+        Some(AppRoutes {
+            auth: rules.into(),
+            ..routes(1, port)
+        }),
+    );
     bed.ingress.trust(Some(signer("key").issuer));
     bed
 }
 
-async fn send(bed: &Bed, line: &str, headers: &[(&str, &str)]) -> (u16, String) {
+pub(super) async fn send(bed: &Bed, line: &str, headers: &[(&str, &str)]) -> (u16, String) {
     let (method, path) = line.split_once(' ').unwrap();
     let mut request = Request::builder().method(method).uri(path).header("host", "h");
     for (name, value) in headers.iter().chain(&[("x-forwarded-proto", "https")]) {

@@ -67,8 +67,8 @@ pub(super) const REFUSALS: &[(&str, &str)] = &[
         "secret `{secret}` not found (needed for `{variable}`); create it with `onward secret put {secret}`",
     ),
     (
-        "replicas is {replicas}; it takes 1 to {REPLICAS_MAX} (`onward app stop` lets none run)",
-        "replicas must be between 1 and {REPLICAS_MAX} (got {replicas}); to stop the app, run `onward app stop`",
+        "replicas is {replicas}; it takes 1 to 100 (`onward app stop` lets none run)",
+        "replicas must be between 1 and 10000, or 100 below feature level 11 (got {replicas}); to stop the app, run `onward app stop`",
     ),
     (
         "ref `{reference}` is no content of an archive: it takes `latest`, or the digest that `onward file list -o wide` shows",
@@ -186,6 +186,7 @@ pub(super) const REFUSALS: &[(&str, &str)] = &[
     ("it takes at least 10", "must be at least 10"),
     ("it takes 1 to 100", "must be between 1 and 100"),
     ("it takes 0 to 100", "must be between 0 and 100"),
+    ("it takes 0 to 10000", "must be between 0 and 10000"),
     ("it takes 1 to 65535", "must be between 1 and 65535"),
     ("each takes 1 to 65535", "each port must be between 1 and 65535"),
     ("an app has at most 16", "too many entries (maximum 16 per app)"),

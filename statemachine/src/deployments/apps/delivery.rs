@@ -271,6 +271,14 @@ impl Spec {
         });
         spec.replicas = environment.replicas.unwrap_or(spec.replicas);
         spec.every_node &= environment.replicas.is_none();
+        if let Some(replicas) = environment.replicas {
+            // A fixed number of replicas ends autoscaling, but an environment of an app that sleeps may sleep too.
+            let sleeping = spec.scale.filter(super::Scale::may_sleep);
+            spec.scale = sleeping.map(|scale| super::Scale {
+                max: replicas,
+                ..scale
+            });
+        }
         for (name, &replicas) in &environment.processes {
             let worker = spec.workers.entry(name.clone()).or_default();
             worker.replicas = replicas;

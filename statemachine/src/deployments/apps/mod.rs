@@ -28,6 +28,7 @@ mod processes;
 mod query;
 mod refusal;
 mod route_options;
+mod scaling;
 mod site;
 mod source;
 #[cfg(test)]
@@ -56,6 +57,8 @@ pub use processes::{Process, ProcessName, Procfile, check_procfile};
 pub use query::{children, get, list, route_owner, routes};
 pub use refusal::Refusal;
 pub use route_options::{HttpsOptions, RouteOptions};
+
+pub use scaling::{GPUS_MAX, Reserve, Resource, SCALING_FEATURE_LEVEL, Scale};
 pub use site::Site;
 pub use source::{Source, pushed_to};
 pub(crate) use types::TABLES;

@@ -4,8 +4,9 @@
 //! Texts that this file puts into refusals or events are frozen: see `core::wording`.
 
 use super::container::{check_limits, refuse};
+use super::scaling::{SCALING_FEATURE_LEVEL, replicas_max};
 use super::validate::check_command;
-use super::{REPLICAS_MAX, Refusal, Spec};
+use super::{Refusal, Spec};
 use crate::core::check_label;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -167,6 +168,7 @@ impl Spec {
             .filter(|(name, worker)| self.is_orphan(name, worker));
         let orphans: Vec<ProcessName> = orphans.map(|(name, _)| name.clone()).collect();
         self.workers.retain(|name, _| !orphans.contains(name));
+        self.reserve.retain(|name, _| !orphans.contains(name));
         orphans
     }
 
@@ -175,6 +177,8 @@ impl Spec {
         let mut spec = Spec {
             replicas: declared.replicas,
             every_node: declared.every_node,
+            scale: declared.scale,
+            rollout_batch: declared.rollout_batch,
             placement: declared.placement.clone(),
             ports: declared.ports.clone(),
             publish_at: declared.publish_at,
@@ -221,7 +225,7 @@ impl Spec {
     }
 }
 
-pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
+pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
     if spec.workers.len() > WORKERS_MAX {
         return refuse("processes", "an app has at most 16 besides `web`");
     }
@@ -250,8 +254,13 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
         if !worker.run.is_empty() || !(spec.reads_procfile() || spec.has_command()) {
             check_command(&field(".run"), &worker.run)?;
         }
-        if worker.replicas > REPLICAS_MAX {
-            return refuse(&field(".replicas"), "it takes 0 to 100");
+        if worker.replicas > replicas_max(level) {
+            let rule = if level >= SCALING_FEATURE_LEVEL {
+                "it takes 0 to 10000"
+            } else {
+                "it takes 0 to 100"
+            };
+            return refuse(&field(".replicas"), rule);
         }
         if process.is_single() && (worker.replicas > 1 || worker.every_node) {
             return refuse(

@@ -247,9 +247,9 @@ impl Refusal {
             ),
             Self::Image { image, rule } => format!("image `{image}` is not allowed: {rule}"),
             Self::Container { field, rule } => format!("{field}: {rule}"),
-            Self::Replicas { replicas } => format!(
-                "replicas is {replicas}; it takes 1 to {REPLICAS_MAX} (`onward app stop` lets none run)"
-            ),
+            Self::Replicas { replicas } => {
+                format!("replicas is {replicas}; it takes 1 to 100 (`onward app stop` lets none run)")
+            }
             Self::ArchiveReference { reference } => format!(
                 "ref `{reference}` is no content of an archive: it takes `latest`, or the digest that `onward file list -o wide` shows"
             ),

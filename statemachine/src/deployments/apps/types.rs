@@ -28,8 +28,8 @@ pub const REFERENCE_BYTES_MAX: usize = 255;
 pub const PORTS_MAX: usize = 32;
 /// The maximum number of apps in [`Spec::uses`].
 pub const USES_MAX: usize = 128;
-/// The most copies of an app.
-pub const REPLICAS_MAX: u32 = 100;
+/// The maximum number of replicas of a process.
+pub const REPLICAS_MAX: u32 = 10_000;
 /// The longest path prefix of a route, and the longest path of a health check, in bytes.
 pub const PATH_BYTES_MAX: usize = 1024;
 
@@ -151,6 +151,12 @@ pub struct Spec {
     pub auth: BTreeMap<Route, super::Auth>,
     /// The secret with the login or the SSH key for the app's repository.
     pub login_secret: Option<String>,
+    /// Autoscaling, which overrides `replicas`. A change needs no deploy.
+    pub scale: Option<super::Scale>,
+    /// How many serving replicas a rollout replaces at a time. A change needs no deploy.
+    pub rollout_batch: u32,
+    /// What each replica holds on its node, by process.
+    pub reserve: BTreeMap<ProcessName, super::Reserve>,
 }
 
 impl Spec {
@@ -195,6 +201,9 @@ impl Spec {
             repository_manifest: None,
             auth: BTreeMap::new(),
             login_secret: None,
+            scale: None,
+            rollout_batch: 1,
+            reserve: BTreeMap::new(),
         }
     }
 

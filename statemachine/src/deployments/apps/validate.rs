@@ -3,10 +3,10 @@
 //! Texts that this file puts into refusals or events are frozen: see `core::wording`.
 
 use super::types::*;
-use super::{Refusal, Source, backup, container, processes, site};
+use super::{Refusal, Source, backup, container, processes, scaling, site};
 use crate::core::{check_label, check_label_key, check_length};
 use crate::deployments::addons::ADDONS_MAX;
-use crate::deployments::jobs::{JOBS_MAX, Job, SCHEDULE_BYTES_MAX};
+use crate::deployments::jobs::{self, JOBS_MAX, Job, SCHEDULE_BYTES_MAX};
 use crate::machines::registry::Selector;
 use crate::{compat, deployments, files, secrets};
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     super::detection::check(spec)?;
     check_needs(spec)?;
     check_placement(&spec.placement)?;
-    if !(1..=REPLICAS_MAX).contains(&spec.replicas) {
+    if !(1..=scaling::replicas_max(level)).contains(&spec.replicas) {
         return Err(Refusal::Replicas {
             replicas: spec.replicas,
         });
@@ -56,7 +56,8 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     if let Some(before) = &spec.before {
         check_command("before", before)?;
     }
-    processes::check(spec)?;
+    processes::check(spec, level)?;
+    scaling::check(spec)?;
     super::route_options::check(spec)?;
     super::auth::check(spec)?;
     if spec.login_secret.is_some() && (source.repository().is_none() || source.pushed_to().is_some()) {
@@ -255,8 +256,35 @@ fn check_jobs(jobs: &BTreeMap<String, Job>) -> Result<(), Refusal> {
             check_length("time zone of a job", timezone, SCHEDULE_BYTES_MAX)?;
         }
         check_command("jobs.run", &job.run)?;
+        check_queue(name, &job.queue)?;
     }
     Ok(())
+}
+
+fn check_queue(job: &str, queue: &jobs::QueueOptions) -> Result<(), Refusal> {
+    let ranges = [
+        ("concurrency", queue.concurrency, 1, jobs::CONCURRENCY_MAX),
+        (
+            "rate_per_minute",
+            queue.rate_per_minute.unwrap_or(1),
+            1,
+            jobs::RATE_PER_MINUTE_MAX,
+        ),
+        ("retries", queue.retries, 0, jobs::RETRIES_MAX),
+        ("backoff_s", queue.backoff_s, 0, jobs::BACKOFF_S_MAX),
+    ];
+    for (field, value, min, max) in ranges {
+        if !(min..=max).contains(&value) {
+            return container::refuse(
+                &format!("job_options.{job}.{field}"),
+                &format!("must be between {min} and {max} (got {value})"),
+            );
+        }
+    }
+    match queue.selector.as_deref().map(Selector::parse) {
+        Some(Err(error)) => container::refuse(&format!("job_options.{job}.selector"), &error.stored_text()),
+        _ => Ok(()),
+    }
 }
 
 /// Whether an app may have a variable of this name.

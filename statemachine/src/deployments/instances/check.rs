@@ -50,6 +50,12 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
     for ((app, _), _) in FAILURES.list(view, &Range::all(), usize::MAX)? {
         owned(&app, "a failure");
     }
+    for (app, _) in super::scaling::SCALING.list(view, &Range::all(), usize::MAX)? {
+        owned(&app, "a replica count");
+    }
+    for (app, _) in super::scaling::PENDING.list(view, &Range::all(), usize::MAX)? {
+        owned(&app, "a pending replica");
+    }
     let mut ports = BTreeSet::new();
     for (app, private) in super::private_ports(view)? {
         if !names.contains(&app)
@@ -66,7 +72,7 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
         }
     }
     violations.extend(broken.into_iter().map(|what| Violation::new("instances", what)));
-    Ok(())
+    super::reservations::check(view, violations)
 }
 
 fn check_rollouts(
@@ -101,10 +107,14 @@ fn check_rollouts(
                 row.step
             ));
         }
-        let working = matches!(
-            row.step,
-            Step::Starting | Step::Checking | Step::Switching | Step::Draining
-        );
+        let is_batch = row.node.is_none()
+            && row.release.is_some()
+            && matches!(row.step, Step::Starting | Step::Draining);
+        let working = !is_batch
+            && matches!(
+                row.step,
+                Step::Starting | Step::Checking | Step::Switching | Step::Draining
+            );
         if working && (row.instance.is_none() || row.release.is_none() || row.node.is_none()) {
             broken.push(format!(
                 "stored rollout data is inconsistent: rollout {number} is at step {} but has no app \

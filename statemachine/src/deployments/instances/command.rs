@@ -1,11 +1,15 @@
 use super::types::*;
-use super::{Code, Event, delegation, hooks, report, request, switch};
+use super::{
+    Code, EndReport, Event, Launch, LaunchReport, batch, delegation, endings, hooks, report, request,
+    scaling, switch,
+};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Context, Decision, DiskEffect, NodeId, Properties, Stop, View};
 use crate::deployments::apps::{self, Detection, Name, ProcessName, SourceId};
 use crate::deployments::{self, builds, releases};
 use crate::log::system::FEATURE_LEVEL_OLDEST;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// [`Deploy`](Command::Deploy), [`Rollback`](Command::Rollback), [`Cancel`](Command::Cancel) and
 /// [`Restart`](Command::Restart) are for users (and the leader's applier, which restarts what crashed); the others are the
@@ -116,6 +120,31 @@ pub enum Command {
     },
     /// A delegated build is done, and the rollout waits for the node that will run it.
     HandBack { fence: Fence },
+    /// Replace these active replicas, and start the missing ones. From feature level 11 on, as those below.
+    Replace {
+        app: Name,
+        replaces: BTreeSet<Ordinal>,
+        reason: String,
+    },
+    /// Start several replicas of a rollout together.
+    Launch { app: Name, launch: Launch },
+    /// Launched replicas are healthy, or have failed.
+    ReportLaunches { app: Name, reports: Vec<LaunchReport> },
+    /// Instances have ended.
+    ReportEndings { app: Name, reports: Vec<EndReport> },
+    /// End a rollout that cannot or need not start more replicas.
+    Settle { app: Name, rollout: RolloutNumber },
+    /// Set the number of `web` replicas of an autoscaled app, if it still is `from`. `None` forgets the number.
+    Scale {
+        app: Name,
+        from: Option<u32>,
+        to: Option<u32>,
+        reason: String,
+    },
+    /// Start an app that sleeps.
+    Wake { app: Name, cause: String },
+    /// Record why replicas fit on no node, or that none are pending.
+    SetPending { app: Name, reason: Option<String> },
 }
 
 impl Properties for Command {
@@ -130,6 +159,11 @@ impl Properties for Command {
             | Command::Delegate { .. }
             | Command::HandBack { .. }
             | Command::ReportHook { .. }
+            | Command::Replace { .. }
+            | Command::Launch { .. }
+            | Command::Scale { .. }
+            | Command::Wake { .. }
+            | Command::SetPending { .. }
             | Command::ReportUnwell { .. } => DiskEffect::Keeps,
             // Deleting an app waits until its instances have ended and are forgotten.
             Command::Advance { .. }
@@ -140,6 +174,9 @@ impl Properties for Command {
             | Command::Trim { .. }
             | Command::Retire { .. }
             | Command::Finish { .. }
+            | Command::ReportLaunches { .. }
+            | Command::ReportEndings { .. }
+            | Command::Settle { .. }
             | Command::Forget { .. } => DiskEffect::Frees,
         }
     }
@@ -148,6 +185,14 @@ impl Properties for Command {
         match self {
             Command::Fill { .. } | Command::Trim { .. } => deployments::FEATURE_LEVEL,
             Command::Cancel { .. } => FEATURE_LEVEL,
+            Command::Replace { .. }
+            | Command::Launch { .. }
+            | Command::ReportLaunches { .. }
+            | Command::ReportEndings { .. }
+            | Command::Settle { .. }
+            | Command::Scale { .. }
+            | Command::Wake { .. }
+            | Command::SetPending { .. } => apps::SCALING_FEATURE_LEVEL,
             Command::Detect { .. } | Command::ReportHook { .. } => deployments::DETECTION_FEATURE_LEVEL,
             Command::Delegate { .. } | Command::HandBack { .. } => deployments::agents::FEATURE_LEVEL,
             Command::Release { .. }
@@ -174,6 +219,7 @@ impl Needs for Command {
             Command::Deploy { app, .. }
             | Command::Rollback { app, .. }
             | Command::Restart { app, .. }
+            | Command::Wake { app, .. }
             | Command::Cancel { app } => need(Verb::Write, Kind::App, Objects::named(&app.0)),
             Command::Release { app, code } => {
                 need(Verb::Write, Kind::App, Objects::named(&app.0));
@@ -198,6 +244,13 @@ impl Needs for Command {
             | Command::ReportHook { .. }
             | Command::Delegate { .. }
             | Command::HandBack { .. }
+            | Command::Replace { .. }
+            | Command::Launch { .. }
+            | Command::ReportLaunches { .. }
+            | Command::ReportEndings { .. }
+            | Command::Settle { .. }
+            | Command::Scale { .. }
+            | Command::SetPending { .. }
             | Command::Forget { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
         }
     }
@@ -399,6 +452,32 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             node,
             ending,
             reason,
-        } => report::ended(view, ctx, (app, *release, *ordinal), *node, ending, reason),
+        } => {
+            let report = EndReport {
+                release: *release,
+                ordinal: *ordinal,
+                node: *node,
+                ending: ending.clone(),
+                reason: reason.clone(),
+            };
+            endings::report_one(view, ctx, app, &report)
+        }
+        Command::ReportEndings { app, reports } => endings::report_all(view, ctx, app, reports),
+        Command::Replace {
+            app,
+            replaces,
+            reason,
+        } => batch::replace(view, app, replaces, reason),
+        Command::Launch { app, launch } => batch::launch(view, app, launch),
+        Command::ReportLaunches { app, reports } => batch::report(view, ctx, app, reports),
+        Command::Settle { app, rollout } => batch::settle(view, app, *rollout),
+        Command::Scale {
+            app,
+            from,
+            to,
+            reason,
+        } => scaling::scale(view, app, *from, *to, reason),
+        Command::Wake { app, cause } => scaling::wake(view, app, cause),
+        Command::SetPending { app, reason } => scaling::set_pending(view, app, reason.as_deref()),
     }
 }

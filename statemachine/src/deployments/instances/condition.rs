@@ -2,10 +2,12 @@
 
 use super::types::*;
 use super::wanted::{running_as, wanted};
+use super::{routing, scaling};
 use crate::core::{Fault, NodeId, Order, Range, View};
 use crate::deployments::apps::{self, App, Name, ProcessName, Spec};
 use crate::deployments::{agents, data, releases};
 use crate::log::system;
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 /// The number of consecutive crashes at which an app counts as crashing.
@@ -37,6 +39,8 @@ pub enum Trouble {
     DeployFailed { rollout: RolloutNumber },
     /// A replica is on an agent that was lost or removed, and has not been replaced yet.
     NodeLost { node: NodeId },
+    /// Replicas fit on no node.
+    Pending { reason: String },
 }
 
 impl Trouble {
@@ -50,6 +54,7 @@ impl Trouble {
             Trouble::Unwell { .. } => "unwell",
             Trouble::DeployFailed { .. } => "deploy_failed",
             Trouble::NodeLost { .. } => "node_lost",
+            Trouble::Pending { .. } => "pending",
         }
     }
 }
@@ -60,20 +65,25 @@ pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Re
         return Ok(None);
     }
     let crashes = serving.crashes;
+    let pending = scaling::pending(view, name)?.map(|reason| Trouble::Pending { reason });
+    let is_dormant = routing::availability(view, name, app, serving)?.is_dormant();
     let Some(active) = serving.active.last() else {
         if serving.release.is_some() {
             let replaced =
                 is_being_replaced(view, name, serving)? || is_worker_restarting(view, name, serving)?;
+            if is_dormant {
+                return Ok(failed_deploy(view, name)?.map(|rollout| Trouble::DeployFailed { rollout }));
+            }
             return Ok((!replaced).then_some(Trouble::Down { crashes }));
         }
         let rollout = serving.last_rollout;
         let last = ROLLOUTS.get(view, &(name.clone(), rollout))?;
         let failed = last.is_some_and(|row| row.step == Step::Failed);
-        return Ok(failed.then_some(Trouble::NeverServed { rollout }));
+        return Ok(failed.then_some(Trouble::NeverServed { rollout }).or(pending));
     };
-    for replica in &serving.active {
-        if agents::is_gone(view, replica.node)? {
-            return Ok(Some(Trouble::NodeLost { node: replica.node }));
+    for node in BTreeSet::from_iter(serving.active.iter().map(|replica| replica.node)) {
+        if agents::is_gone(view, node)? {
+            return Ok(Some(Trouble::NodeLost { node }));
         }
     }
     let now = system::clock(view)?.now;
@@ -91,6 +101,7 @@ pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Re
         let lacking = spec.process_names().into_iter().find(lacks);
         if let Some(process) = lacking
             && serving.release == Some(active.release)
+            && !(process.is_web() && is_dormant)
             && (process.is_web() || !is_worker_restarting(view, name, serving)?)
         {
             return Ok(Some(Trouble::Incomplete { process }));
@@ -104,7 +115,7 @@ pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Re
             return Ok(Some(Trouble::Crashing { crashes }));
         }
     }
-    Ok(failed_deploy(view, name)?.map(|rollout| Trouble::DeployFailed { rollout }))
+    Ok(pending.or(failed_deploy(view, name)?.map(|rollout| Trouble::DeployFailed { rollout })))
 }
 
 /// The last deploy or rollback of an app, if it failed. Later restarts do not hide it.
@@ -158,12 +169,29 @@ pub(super) fn is_being_replaced(view: &dyn View, name: &Name, serving: &Serving)
     })
 }
 
+/// Whether an app that may sleep is about to get its first `web` replica, as opposed to failing to start.
+pub(super) fn is_waking(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Result<bool, Fault> {
+    if !app.running
+        || !app.spec.may_sleep()
+        || serving.release.is_none()
+        || scaling::pending(view, name)?.is_some()
+    {
+        return Ok(false);
+    }
+    let woken_at = scaling::scaling(view, name)?.map(|it| it.since);
+    let failure = FAILURES.get(view, &(name.clone(), serving.last_failure))?;
+    Ok(failure.is_none_or(|failure| Some(failure.at) < woken_at))
+}
+
 /// An app that should run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Condition {
     pub app: Name,
-    /// Whether an instance serves.
+    /// Whether an instance serves, or a request would wake the app.
     pub serves: bool,
+
+    /// The number of active replicas.
+    pub replicas: usize,
     /// How many steps and instances of it failed since it was declared.
     pub failures: u64,
     /// The app's problem, if any.
@@ -201,8 +229,11 @@ pub fn conditions(view: &dyn View) -> Result<Vec<Condition>, Fault> {
             if !app.running || app.deleting {
                 continue;
             }
+            let availability = routing::availability(view, &name, &app, &serving)?;
             found.push(Condition {
-                serves: serves(view, &name, &serving)?,
+                serves: availability.is_dormant() || serves(view, &name, &serving)?,
+
+                replicas: serving.active.len(),
                 failures: serving.last_failure,
                 trouble: trouble(view, &name, &app, &serving)?,
                 app: name,

@@ -126,6 +126,46 @@ pub enum Event {
     },
     /// The builder is done, and the rollout has no node.
     HandedBack { app: Name, rollout: RolloutNumber },
+    /// A replica of a batch is to be started.
+    Launched {
+        app: Name,
+        rollout: RolloutNumber,
+        release: releases::Number,
+        ordinal: Ordinal,
+        node: NodeId,
+        process: ProcessName,
+    },
+    /// A launched replica is healthy, and serves.
+    Activated {
+        app: Name,
+        rollout: RolloutNumber,
+        release: releases::Number,
+        ordinal: Ordinal,
+        process: Process,
+    },
+    /// A rollout that launched its replicas starts no more, and its release is the app's release.
+    Completed { app: Name, rollout: RolloutNumber },
+    /// A replica that was just placed holds resources of its node.
+    Reserved {
+        app: Name,
+        ordinal: Ordinal,
+        node: NodeId,
+        reservation: super::Reservation,
+    },
+    /// The release is there, but its replica no longer fits on the rollout's node.
+    Requeued {
+        app: Name,
+        rollout: RolloutNumber,
+        release: releases::Number,
+    },
+    /// The number of `web` replicas of an autoscaled app changed; `None` if autoscaling was turned off.
+    Scaled {
+        app: Name,
+        replicas: Option<u32>,
+        reason: String,
+    },
+    /// Why replicas fit on no node; `None` if none are pending any more.
+    PendingChanged { app: Name, reason: Option<String> },
 }
 
 impl Event {
@@ -151,6 +191,13 @@ impl Event {
             | Event::Superseded { app, .. }
             | Event::Draining { app, .. }
             | Event::Ended { app, .. }
+            | Event::Launched { app, .. }
+            | Event::Activated { app, .. }
+            | Event::Completed { app, .. }
+            | Event::Reserved { app, .. }
+            | Event::Requeued { app, .. }
+            | Event::Scaled { app, .. }
+            | Event::PendingChanged { app, .. }
             | Event::Forgotten { app } => app,
         }
     }

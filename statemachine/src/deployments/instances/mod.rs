@@ -19,47 +19,58 @@
 //! runs once all copies are switched. Until then a rollout that fails, or is cancelled, takes its copies with it, and what is
 //! missing of the release before is started again.
 //!
+//! Replicas that replace none, and those of an app with a `rollout_batch`, start together instead: see `batch`.
+//!
 //! An app with several processes has them replaced in the same way, its workers first: where one of them fails, `web` is
 //! untouched.
 //!
 //! For a process that never runs twice, the serving instance must stop before the next starts, and an instance on a lost
 //! node counts as gone only when it has ended there for certain.
 //!
-//! Owns the `rollouts`, `instances`, `failures`, `serving`, `private ports`, `post-deploy hooks` and
-//! `delegated builds` tables.
+//! Owns the `rollouts`, `instances`, `failures`, `serving`, `private ports`, `post-deploy hooks`,
+//! `delegated builds`, `reservations`, `app scaling` and `pending replicas` tables.
 //!
 //! Limits: [`ATTEMPTS_MAX`], [`FAILURES_KEPT_MAX`], [`ROLLOUTS_KEPT_MAX`], [`ENDED_KEPT_MAX`], [`TRAIL_MAX`],
 //! [`REASON_BYTES_MAX`].
 
+mod batch;
 mod check;
 mod code;
 mod command;
 mod condition;
 mod delegation;
+mod endings;
 mod event;
 mod evolve;
 mod hooks;
+mod placement;
 mod private;
 mod query;
 mod report;
 mod request;
+mod reservations;
+mod routing;
+mod scaling;
 mod switch;
 mod types;
 mod wanted;
+mod writer;
 
+pub use batch::{LAUNCH_MAX, Launch, LaunchReport, LaunchResult};
 pub(crate) use check::check;
 pub use code::{Code, rolled_back};
 pub use command::{Command, Fence, Progress, Refusal, decide};
 pub use condition::{Condition, Trouble, conditions, needs_deploy, trouble};
 pub use delegation::{Delegation, delegation};
+pub use endings::EndReport;
 pub use event::Event;
-pub(crate) use evolve::evolve;
+pub(crate) use evolve::{evolve, evolve_all};
 pub use hooks::{HookRun, last_hook_run};
-pub use private::{PRIVATE_PORTS, PrivatePorts, private_ports};
-pub use query::{
-    InstanceCursor, Routing, Target, failures, instance, instances, rollout, rollouts, routing, serving,
-    serving_page,
-};
+pub use private::{PRIVATE_PORTS, PrivatePorts, private_ports, private_ports_of};
+pub use query::{InstanceCursor, failures, instance, instances, rollout, rollouts, serving, serving_page};
+pub use reservations::{Reservation, reservation, reserved};
+pub use routing::{AppRoutes, Availability, Exposure, app_routes, availability};
+pub use scaling::{Scaling, is_asleep, pending, scaling};
 pub(crate) use types::TABLES;
 pub use types::*;
 pub use wanted::{next_process, running_as, wanted};

@@ -28,6 +28,10 @@ pub fn private_ports(view: &dyn View) -> Result<BTreeMap<Name, PrivatePorts>, Fa
     Ok(PORTS.list(view, &Range::all(), usize::MAX)?.into_iter().collect())
 }
 
+pub fn private_ports_of(view: &dyn View, app: &Name) -> Result<Option<PrivatePorts>, Fault> {
+    PORTS.get(view, app)
+}
+
 /// The ports that other apps publish, and that therefore cannot become private ports of `app`.
 fn published_by_others(view: &dyn View, app: &Name) -> Result<BTreeSet<u16>, Fault> {
     if !apps::enforces_isolation(view)? {

@@ -3,15 +3,13 @@
 //! Texts that this file puts into refusals or events are frozen: see `core::wording`.
 
 use super::command::{Fence, Progress, Refusal, refuse};
+use super::placement::place;
 use super::types::*;
-use super::wanted::{next_process, running_as};
-use super::{Event, query, switch};
+use super::wanted::running_as;
+use super::{Event, batch, query, switch};
 use crate::core::{Accepted, Context, Decision, Fault, NodeId, Stop, View};
 use crate::deployments::apps::{Detection, Name};
-use crate::deployments::{builds, knows_processes, releases};
-
-/// The most crashes that delay the restarts of an app with several processes, all of which wait for the one that crashes.
-const SHARED_CRASHES_MAX: u32 = 7;
+use crate::deployments::{builds, releases};
 
 /// The rollout of a report, if it is where the report says.
 pub(super) fn fenced(view: &dyn View, fence: &Fence) -> Result<Rollout, Stop<Refusal>> {
@@ -36,7 +34,7 @@ pub(super) fn existing(view: &dyn View, app: &Name, number: RolloutNumber) -> Re
     }
 }
 
-fn stale<T>(app: &Name, number: RolloutNumber, rollout: &Rollout) -> Result<T, Stop<Refusal>> {
+pub(super) fn stale<T>(app: &Name, number: RolloutNumber, rollout: &Rollout) -> Result<T, Stop<Refusal>> {
     refuse(Refusal::Stale {
         app: app.clone(),
         rollout: number,
@@ -53,7 +51,11 @@ pub(super) fn assign(
     instead_of: Option<NodeId>,
 ) -> Decision<Event, Refusal, Reply> {
     let rollout = existing(view, app, number)?;
-    if rollout.step.is_end() || rollout.step == Step::Draining || rollout.node != instead_of {
+    if rollout.step.is_end()
+        || rollout.step == Step::Draining
+        || rollout.node != instead_of
+        || !batch::launched(view, app, &rollout)?.is_empty()
+    {
         return stale(app, number, &rollout);
     }
     if rollout.node == Some(node) {
@@ -128,7 +130,7 @@ pub(super) fn advance(
             if !matches {
                 return out_of_place();
             }
-            Ok(Accepted::events(placed(view, fence, *release, rollout)?))
+            Ok(Accepted::events(place(view, fence, *release, rollout)?))
         }
         (Step::Starting, Progress::Started { process }) => Ok(Accepted::event(Event::Started {
             app,
@@ -195,71 +197,7 @@ pub(super) fn fail(
     if let (true, Step::Starting | Step::Checking | Step::Switching, Some(release)) =
         (again, rollout.step, rollout.release)
     {
-        events.extend(placed(view, fence, release, Rollout { failures, ..rollout })?);
-    }
-    Ok(Accepted::events(events))
-}
-
-pub(super) fn ended(
-    view: &dyn View,
-    ctx: &Context,
-    (app, release, ordinal): (&Name, releases::Number, Ordinal),
-    node: NodeId,
-    ending: &Ending,
-    reason: &str,
-) -> Decision<Event, Refusal, Reply> {
-    let row = query::instance(view, app, release, ordinal)?;
-    let Some(row) = row.filter(|row| row.node == node) else {
-        return refuse(Refusal::InstanceNotFound {
-            app: app.clone(),
-            release,
-            ordinal,
-            node,
-        });
-    };
-    if row.state.is_end() {
-        return Ok(Accepted::unchanged());
-    }
-    if row.state == State::Active && *ending == Ending::Lost {
-        let app = app.clone();
-        return refuse(Refusal::StillActive { app, ordinal });
-    }
-    let serving = SERVING.expect(view, app)?;
-    let is_alone = running_as(view, app, Some(release))?.process_names().len() == 1;
-    let was_halted = *ending == Ending::Stopped && knows_processes(view)?;
-    let restart_at = (row.state == State::Active && !was_halted).then(|| {
-        let crashes = crashes_with(&serving, &row, ctx.now);
-        ctx.now.plus(backoff_ms(if is_alone {
-            crashes
-        } else {
-            crashes.min(SHARED_CRASHES_MAX)
-        }))
-    });
-    let mut events = vec![Event::Ended {
-        app: app.clone(),
-        release,
-        ordinal,
-        ending: ending.clone(),
-        reason: bounded(reason, REASON_BYTES_MAX),
-        restart_at,
-    }];
-    let rest = Serving {
-        live: serving
-            .live
-            .iter()
-            .copied()
-            .filter(|live| *live != (release, ordinal))
-            .collect(),
-        ..serving
-    };
-    if let Some(number) = rest.rollout
-        && ROLLOUTS.expect(view, &(app.clone(), number))?.step == Step::Draining
-        && !switch::draining(view, app, &rest)?
-    {
-        events.push(Event::Finished {
-            app: app.clone(),
-            rollout: number,
-        });
+        events.extend(place(view, fence, release, Rollout { failures, ..rollout })?);
     }
     Ok(Accepted::events(events))
 }
@@ -275,57 +213,22 @@ pub(super) fn finish(view: &dyn View, app: &Name, number: RolloutNumber) -> Deci
     }))
 }
 
-/// Places a new instance for a rollout. If it has to be the only one of its process, the serving one must stop first.
-fn placed(
-    view: &dyn View,
-    fence: &Fence,
-    release: releases::Number,
-    mut row: Rollout,
-) -> Result<Vec<Event>, Fault> {
-    let (app, rollout, node) = (fence.app.clone(), fence.rollout, fence.node);
-    let serving = SERVING.expect(view, &app)?;
-    row.release = Some(release);
-    let process = next_process(view, &app, rollout, &row)?;
-    let mut events = Vec::new();
-    if running_as(view, &app, row.release)?.process(&process).is_single() {
-        events.extend(
-            serving
-                .copies_of(&process)
-                .map(|active| switch::drain(&app, active)),
-        );
-    }
-    let ordinal = serving.last_ordinal.next();
-    events.push(match process.is_web() {
-        true => Event::Placed {
-            app,
-            rollout,
-            release,
-            ordinal,
-            node,
-        },
-        false => Event::WorkerPlaced {
-            app,
-            rollout,
-            release,
-            ordinal,
-            node,
-            process,
-        },
-    });
-    Ok(events)
-}
-
-/// Stops a rollout's instance that will not become active.
+/// Stops the instances of a rollout that will not become active.
 pub(super) fn let_go(view: &dyn View, app: &Name, rollout: &Rollout) -> Result<Vec<Event>, Fault> {
-    let row = current_instance(view, app, rollout)?;
-    Ok(match (row, rollout.release, rollout.instance) {
-        (Some(row), Some(release), Some(ordinal)) if !row.state.is_end() => vec![Event::Draining {
-            app: app.clone(),
-            release,
-            ordinal,
-        }],
-        _ => Vec::new(),
-    })
+    let Some(release) = rollout.release else {
+        return Ok(Vec::new());
+    };
+    let is_live = current_instance(view, app, rollout)?.is_some_and(|row| !row.state.is_end());
+    let mut ordinals = Vec::from_iter(batch::launched(view, app, rollout)?.into_keys());
+    if is_live {
+        ordinals.extend(rollout.instance);
+    }
+    let drain = |ordinal| Event::Draining {
+        app: app.clone(),
+        release,
+        ordinal,
+    };
+    Ok(ordinals.into_iter().map(drain).collect())
 }
 
 pub(super) fn current_instance(

@@ -5,7 +5,7 @@
 use super::code::{self, Chosen, Code};
 use super::command::{Refusal, refuse};
 use super::types::*;
-use super::{Event, query, switch};
+use super::{Event, query, scaling, switch};
 use crate::core::{Accepted, Context, Decision, Fault, Millis, Order, Range, Stop, View};
 use crate::deployments::apps::{self, App, Name, Spec};
 use crate::deployments::data;
@@ -229,7 +229,12 @@ pub(super) fn restart(
         return refuse(Refusal::NotActive { app: name.clone() });
     }
     let reason = bounded(reason, REASON_BYTES_MAX);
-    run_again(view, name, &serving, Kind::Restart { reason })
+    let mut accepted = run_again(view, name, &serving, Kind::Restart { reason })?;
+    accepted.events.splice(
+        ..0,
+        scaling::waking(view, name, &running(view, name)?, "a restart")?,
+    );
+    Ok(accepted)
 }
 
 /// Restarts the current release of an app.
@@ -270,6 +275,10 @@ fn queue(
     let serving = query::serving(view, name)?.unwrap_or_default();
     let number = serving.last_rollout.next();
     let mut events = Vec::new();
+    // A new release has to prove healthy, even if the app sleeps.
+    if !kind.runs_again() {
+        events.extend(scaling::waking(view, name, app, &format!("rollout {number}"))?);
+    }
     if let Some(unfinished) = serving.rollout {
         events.extend(end_unfinished(
             view,

@@ -63,13 +63,8 @@ pub(super) fn switch(
 
 /// Whether an instance of the app is still to stop.
 pub(super) fn draining(view: &dyn View, app: &Name, serving: &Serving) -> Result<bool, Fault> {
-    for (release, ordinal) in &serving.live {
-        let row = INSTANCES.expect(view, &(app.clone(), *release, *ordinal))?;
-        if row.state == State::Draining {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    let inactive = query::inactive(view, app, serving)?;
+    Ok(inactive.values().any(|row| row.state == State::Draining))
 }
 
 pub(super) fn drain(app: &Name, active: &Active) -> Event {

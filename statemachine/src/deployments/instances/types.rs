@@ -128,12 +128,22 @@ pub enum Kind {
     },
     /// Run one more copy of a process that every node is to have. From feature level 9 on.
     Add { reason: String, process: ProcessName },
+    /// As `Fill`, for any number of replicas that are to be replaced. From feature level 11 on.
+    Replace {
+        reason: String,
+        replaces: BTreeSet<Ordinal>,
+    },
 }
 
 impl Kind {
     /// Whether the rollout reruns the present release, so that it is retried until it succeeds.
     pub fn runs_again(&self) -> bool {
-        matches!(self, Kind::Restart { .. } | Kind::Fill { .. } | Kind::Add { .. })
+        !matches!(self, Kind::Deploy { .. } | Kind::Rollback)
+    }
+
+    /// Whether the rollout replaces every replica that served before it.
+    pub fn replaces_all(&self) -> bool {
+        matches!(self, Kind::Deploy { .. } | Kind::Rollback | Kind::Restart { .. })
     }
 }
 
@@ -390,6 +400,9 @@ pub(crate) const TABLES: Tables = &[
     &super::private::PORTS,
     &super::hooks::HOOK_RUNS,
     &super::delegation::DELEGATIONS,
+    &super::reservations::RESERVATIONS,
+    &super::scaling::SCALING,
+    &super::scaling::PENDING,
 ];
 
 #[cfg(test)]

@@ -14,10 +14,15 @@ pub fn running_as(view: &dyn View, app: &Name, release: Option<releases::Number>
     let release = release
         .map(|number| releases::get(view, app, number))
         .transpose()?;
-    Ok(match release.flatten() {
+    let mut spec = match release.flatten() {
         Some(release) => release.spec.as_declared(&declared.spec),
         None => declared.spec,
-    })
+    };
+    if let Some(scale) = spec.scale {
+        let chosen = super::scaling(view, app)?.map_or(spec.replicas, |it| it.replicas);
+        spec.replicas = scale.clamp(chosen);
+    }
+    Ok(spec)
 }
 
 /// How many copies of a process are to run. Which nodes there are is for the leader to see: of a process for every node, as
@@ -30,6 +35,9 @@ pub fn wanted(spec: &Spec, serving: &Serving, name: &ProcessName) -> usize {
     if process.every_node {
         let nodes: BTreeSet<NodeId> = serving.copies_of(name).map(|active| active.node).collect();
         return nodes.len().max(1);
+    }
+    if name.is_web() && spec.may_sleep() {
+        return process.replicas as usize;
     }
     // An app of which nothing runs is a stopped one.
     let is_only = names[0] == *name && names.iter().all(|name| spec.process(name).replicas == 0);
@@ -53,6 +61,7 @@ impl<'a> Parted<'a> {
         for active in &serving.active {
             let stays = match kind {
                 Kind::Add { .. } => true,
+                Kind::Replace { replaces, .. } => !replaces.contains(&active.ordinal),
                 Kind::Fill { replaces, .. } => *replaces != Some(active.ordinal),
                 Kind::Deploy { .. } | Kind::Rollback | Kind::Restart { .. } => {
                     let key = (app.clone(), active.release, active.ordinal);
@@ -64,6 +73,13 @@ impl<'a> Parted<'a> {
         Ok(Parted { staying, leaving })
     }
 
+    pub(super) fn staying_of(&self, name: &ProcessName) -> usize {
+        self.staying
+            .iter()
+            .filter(|active| active.process_name == *name)
+            .count()
+    }
+
     /// The processes that lack copies, `web` first; a copy of `coming` counts as there.
     pub(super) fn short(
         &self,
@@ -73,8 +89,7 @@ impl<'a> Parted<'a> {
     ) -> Vec<ProcessName> {
         let mut names = spec.process_names();
         names.retain(|name| {
-            let staying = self.staying.iter().filter(|active| active.process_name == *name);
-            staying.count() + usize::from(coming == Some(name)) < wanted(spec, serving, name)
+            self.staying_of(name) + usize::from(coming == Some(name)) < wanted(spec, serving, name)
         });
         names
     }
@@ -105,10 +120,7 @@ pub fn next_process(
         false if spec.paused => short.first(),
         false => workers.first().or(web.first()),
     };
-    let replaced = parted
-        .leaving
-        .first()
-        .filter(|_| matches!(rollout.kind, Kind::Fill { .. }));
+    let replaced = parted.leaving.first().filter(|_| !rollout.kind.replaces_all());
     let next = next.or(replaced.map(|active| &active.process_name));
     Ok(next
         .cloned()

@@ -19,7 +19,7 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
         Ok(ControlFlow::Continue(()))
     })?;
     TIMES.scan(view, &Range::all(), Order::Ascending, |app, times| {
-        let running: BTreeSet<Number> = times.running.values().copied().collect();
+        let running = running(view, &app)?;
         let open = open.remove(&app).unwrap_or_default();
         if running != open || open.last().is_some_and(|last| *last > times.last) {
             broken(format!(
@@ -33,6 +33,20 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
         broken(format!(
             "stored job data is inconsistent: app `{app}` has job runs ({open:?}) but no scheduling state"
         ));
+    }
+    for (app, queues) in super::all_queues(view)? {
+        let tasks = super::tasks(view, &app, None, usize::MAX)?.items;
+        for (job, queue) in &queues.jobs {
+            let waiting = super::waiting(view, &app, job, usize::MAX)?.len();
+            let listed = waiting + queue.running.len() + queue.succeeded.len() + queue.failed.len();
+            if waiting != queue.waiting as usize
+                || listed != tasks.iter().filter(|(_, task)| task.job == *job).count()
+            {
+                broken(format!(
+                    "the queue of job `{job}` of app `{app}` does not match its tasks: {queue:?}"
+                ));
+            }
+        }
     }
     Ok(())
 }

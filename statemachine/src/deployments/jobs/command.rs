@@ -1,13 +1,15 @@
-use super::Event;
+use super::queue::*;
 use super::types::*;
+use super::{Event, dispatch};
 use crate::access::{Kind, Needs, Objects, Verb};
-use crate::core::{Accepted, Context, Decision, DiskEffect, Millis, NodeId, Properties, Stop, View};
+use crate::core::{Accepted, Context, Decision, DiskEffect, Fault, Millis, NodeId, Properties, Stop, View};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::instances::{self, bounded};
-use crate::deployments::{self, releases};
+use crate::deployments::{self, agents, nodes, releases};
+use crate::machines::registry::Selector;
 use serde::{Deserialize, Serialize};
 
-/// All but a [`Start`](Command::Start) without a time are reports of appliers.
+/// Users propose `Enqueue`, `Retry`, `Cancel` and a `Start` without a time. Appliers propose the others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// Run a job of the release that serves.
@@ -26,27 +28,62 @@ pub enum Command {
     },
     /// Forget all runs of an app that is being deleted.
     Forget { app: Name },
+    /// Add a task to a job's queue. From feature level 11 on, as those below.
+    Enqueue {
+        app: Name,
+        job: String,
+        arguments: Vec<String>,
+    },
+    /// Start waiting tasks, each on its node.
+    Dispatch {
+        app: Name,
+        job: String,
+        tasks: Vec<(TaskNumber, NodeId)>,
+    },
+    /// Queue a failed task again, or all of them.
+    Retry {
+        app: Name,
+        job: String,
+        task: Option<TaskNumber>,
+    },
+    /// Remove tasks, and stop them if they are running.
+    Cancel {
+        app: Name,
+        job: String,
+        which: Selection,
+    },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Start { .. } => DiskEffect::Grows,
-            Command::Finish { .. } => DiskEffect::Keeps,
-            Command::Forget { .. } => DiskEffect::Frees,
+            Command::Start { .. } | Command::Enqueue { .. } => DiskEffect::Grows,
+            Command::Finish { .. } | Command::Dispatch { .. } | Command::Retry { .. } => DiskEffect::Keeps,
+            Command::Forget { .. } | Command::Cancel { .. } => DiskEffect::Frees,
         }
     }
 
     fn feature_level(&self) -> u32 {
-        deployments::FEATURE_LEVEL
+        match self {
+            Command::Start { .. } | Command::Finish { .. } | Command::Forget { .. } => {
+                deployments::FEATURE_LEVEL
+            }
+            _ => apps::SCALING_FEATURE_LEVEL,
+        }
     }
 }
 
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
         match self {
-            Command::Start { app, due: None, .. } => need(Verb::Write, Kind::App, Objects::named(&app.0)),
-            Command::Start { .. } | Command::Finish { .. } | Command::Forget { .. } => {
+            Command::Start { app, due: None, .. }
+            | Command::Enqueue { app, .. }
+            | Command::Retry { app, .. }
+            | Command::Cancel { app, .. } => need(Verb::Write, Kind::App, Objects::named(&app.0)),
+            Command::Start { .. }
+            | Command::Finish { .. }
+            | Command::Dispatch { .. }
+            | Command::Forget { .. } => {
                 need(Verb::Write, Kind::Cluster, Objects::ONLY);
             }
         }
@@ -80,6 +117,22 @@ pub enum Refusal {
     /// The app is needed, or used.
     #[error("cannot remove the job runs of app `{app}`: the app has not been fully deleted")]
     Kept { app: Name },
+    #[error(
+        "invalid arguments: got {count} with {bytes} bytes (maximum {ARGUMENTS_MAX} with {ARGUMENTS_BYTES_MAX} bytes, and no NUL characters); pass a reference to larger input"
+    )]
+    Arguments { count: usize, bytes: usize },
+    #[error(
+        "the queue of job `{job}` of app `{app}` is full ({WAITING_MAX} tasks are waiting); retry later, or raise the job's `concurrency`"
+    )]
+    QueueFull { app: Name, job: String },
+    #[error("job `{job}` of app `{app}` has no task {task}; see `onward job tasks {app}`")]
+    TaskNotFound {
+        app: Name,
+        job: String,
+        task: TaskNumber,
+    },
+    #[error("no available node matches the selector `{selector}` of job `{job}`; see `onward node list`")]
+    NoNode { job: String, selector: String },
 }
 
 /// The reply to a command.
@@ -87,26 +140,39 @@ pub enum Refusal {
 pub enum Reply {
     /// The run that was started.
     Number(Number),
+    /// The task that was queued.
+    Task(TaskNumber),
+    /// How many tasks were retried or canceled.
+    Count(u64),
 }
 
-fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
+pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
     Err(Stop::Refuse(refusal))
 }
 
-pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
+pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
     match command {
         Command::Start { app, job, due } => decide_start(view, app, job, *due),
         Command::Finish { app, number, failure } => match get(view, app, *number)? {
-            Some(Run { end: None, .. }) => Ok(Accepted::event(Event::Ended {
-                app: app.clone(),
-                number: *number,
-                failure: failure.as_ref().map(|reason| bounded(reason, REASON_BYTES_MAX)),
-            })),
+            Some(run @ Run { end: None, .. }) => {
+                let failure = failure.as_ref().map(|reason| bounded(reason, REASON_BYTES_MAX));
+                let of_task = dispatch::attempt_ended(view, ctx, app, (*number, &run), failure.as_ref())?;
+                let ended = Event::Ended {
+                    app: app.clone(),
+                    number: *number,
+                    failure,
+                };
+                Ok(Accepted::events([ended].into_iter().chain(of_task).collect()))
+            }
             _ => refuse(Refusal::Stale {
                 app: app.clone(),
                 number: *number,
             }),
         },
+        Command::Enqueue { app, job, arguments } => dispatch::enqueue(view, app, job, arguments),
+        Command::Dispatch { app, job, tasks } => dispatch::dispatch(view, ctx, app, job, tasks),
+        Command::Retry { app, job, task } => dispatch::retry(view, app, job, *task),
+        Command::Cancel { app, job, which } => dispatch::cancel(view, ctx, app, job, *which),
         Command::Forget { app } => match apps::get(view, app)? {
             Some(row) if row.deleting && instances::serving(view, app)?.is_none() => {
                 Ok(Accepted::event(Event::Forgotten { app: app.clone() }))
@@ -137,24 +203,40 @@ fn decide_start(
     let number = times.last.next();
     // The copies take turns.
     let place = &active[number.0 as usize % active.len()];
-    let (release, node): (releases::Number, NodeId) = (place.release, place.node);
-    let known = releases::get(view, app, release)?.is_some_and(|row| row.spec.jobs.contains_key(job));
-    if !known {
-        return refuse(Refusal::NotFound {
-            app: app.clone(),
-            release,
-            job: job.to_owned(),
-        });
-    }
+    let release = place.release;
     let (app, job) = (app.clone(), job.to_owned());
-    match (times.running.get(&job), due) {
-        (Some(number), None) => refuse(Refusal::Running {
-            app,
-            job,
-            number: *number,
+    let Some(declared) = releases::get(view, &app, release)?.and_then(|mut row| row.spec.jobs.remove(&job))
+    else {
+        return refuse(Refusal::NotFound { app, release, job });
+    };
+    let node = match declared.queue.selector {
+        None => Ok(place.node),
+        Some(selector) => {
+            let nodes = matching_nodes(view, &selector)?;
+            let node = nodes.get(number.0 as usize % nodes.len().max(1));
+            node.copied().ok_or(Refusal::NoNode {
+                job: job.clone(),
+                selector,
+            })
+        }
+    };
+    let attempts = queues(view, &app)?.jobs.remove(&job).unwrap_or_default().running;
+    // The run counts toward the job's concurrency limit.
+    let blocking = times.running.get(&job).or(attempts
+        .keys()
+        .nth(declared.queue.concurrency.saturating_sub(1) as usize));
+    let node = match blocking {
+        Some(&number) => Err(Refusal::Running {
+            app: app.clone(),
+            job: job.clone(),
+            number,
         }),
-        (Some(_), Some(due)) => Ok(Accepted::event(Event::Skipped { app, job, due })),
-        (None, due) => Ok(Accepted {
+        None => node,
+    };
+    match (node, due) {
+        (Err(refusal), None) => refuse(refusal),
+        (Err(_), Some(due)) => Ok(Accepted::event(Event::Skipped { app, job, due })),
+        (Ok(node), due) => Ok(Accepted {
             events: vec![Event::Started {
                 app,
                 number,
@@ -166,4 +248,21 @@ fn decide_start(
             reply: Some(Reply::Number(number)),
         }),
     }
+}
+
+/// The nodes that match a selector, and are neither drained nor lost.
+fn matching_nodes(view: &dyn View, selector: &str) -> Result<Vec<NodeId>, Fault> {
+    let selector = Selector::parse(selector).unwrap_or_default();
+    let drained = nodes::drained(view)?;
+    let mut matching = Vec::new();
+    for (node, profile) in nodes::places(view)? {
+        if profile.offer.is_some()
+            && selector.matches_labels(&profile.labels)
+            && !drained.contains_key(&node)
+            && !agents::is_gone(view, node)?
+        {
+            matching.push(node);
+        }
+    }
+    Ok(matching)
 }

@@ -1,3 +1,4 @@
+use super::queue::{self, Task, TaskNumber, TaskState};
 use super::types::*;
 use crate::core::{Context, Fault, Millis, NodeId, Range, Txn};
 use crate::deployments::apps::Name;
@@ -25,6 +26,38 @@ pub enum Event {
     },
     /// All runs of an app were forgotten.
     Forgotten { app: Name },
+    Enqueued {
+        app: Name,
+        task: TaskNumber,
+        job: String,
+        arguments: Vec<String>,
+    },
+    /// A node is to make an attempt at a task, as the run `number`.
+    TaskStarted {
+        app: Name,
+        task: TaskNumber,
+        number: Number,
+        job: String,
+        release: releases::Number,
+        node: NodeId,
+    },
+    /// The state of a task after one of its runs has ended.
+    AttemptEnded {
+        app: Name,
+        task: TaskNumber,
+        state: TaskState,
+        failure: Option<String>,
+    },
+    TasksRetried {
+        app: Name,
+        job: String,
+        tasks: Vec<TaskNumber>,
+    },
+    TasksCanceled {
+        app: Name,
+        job: String,
+        tasks: Vec<TaskNumber>,
+    },
 }
 
 impl Event {
@@ -34,6 +67,11 @@ impl Event {
             Event::Started { app, .. }
             | Event::Skipped { app, .. }
             | Event::Ended { app, .. }
+            | Event::Enqueued { app, .. }
+            | Event::TaskStarted { app, .. }
+            | Event::AttemptEnded { app, .. }
+            | Event::TasksRetried { app, .. }
+            | Event::TasksCanceled { app, .. }
             | Event::Forgotten { app } => app,
         }
     }
@@ -62,29 +100,61 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             node,
             due,
         } => {
-            let run = Run {
-                job: job.clone(),
-                release: *release,
-                node: *node,
-                due: *due,
-                started_at: ctx.now,
-                end: None,
-                created: ctx.revision,
-                modified: ctx.revision,
-            };
-            RUNS.put(txn, &(app.clone(), *number), &run);
+            add_run(txn, app, *number, &Run::new(ctx, job, *release, *node, *due))?;
             times.last = *number;
             times.running.insert(job.clone(), *number);
             if let Some(due) = due {
                 times.due.insert(job.clone(), *due);
             }
             forget_oldest(&mut times);
-            // A run in progress keeps its row until it ends.
-            let old = number.0.checked_sub(RUNS_KEPT_MAX).map(Number);
-            if let Some(old) = old.filter(|old| !times.running.values().any(|running| running == old)) {
-                RUNS.delete(txn, &(app.clone(), old));
-            }
         }
+        Event::TaskStarted {
+            app,
+            task,
+            number,
+            job,
+            release,
+            node,
+        } => {
+            add_run(txn, app, *number, &Run::new(ctx, job, *release, *node, None))?;
+            times.last = *number;
+            change_tasks(txn, ctx, app, &[*task], |row| {
+                row.state = TaskState::Running;
+                row.attempts += 1;
+                row.run = Some(*number);
+            })?;
+        }
+        Event::Enqueued {
+            app,
+            task,
+            job,
+            arguments,
+        } => {
+            let new = Task {
+                job: job.clone(),
+                arguments: arguments.clone(),
+                state: TaskState::Waiting { due: ctx.now },
+                attempts: 0,
+                run: None,
+                failure: None,
+                enqueued_at: ctx.now,
+            };
+            queue::update(txn, ctx, app, &[*task], |row| *row = Some(new.clone()))?;
+        }
+        Event::AttemptEnded {
+            app,
+            task,
+            state,
+            failure,
+        } => change_tasks(txn, ctx, app, &[*task], |row| {
+            row.state = *state;
+            row.failure.clone_from(failure);
+        })?,
+        Event::TasksRetried { app, tasks, .. } => change_tasks(txn, ctx, app, tasks, |row| {
+            row.state = TaskState::Waiting { due: ctx.now };
+            row.attempts = 0;
+        })?,
+        Event::TasksCanceled { app, tasks, .. } => queue::update(txn, ctx, app, tasks, |row| *row = None)?,
         Event::Skipped { job, due, .. } => {
             times.due.insert(job.clone(), *due);
         }
@@ -108,9 +178,45 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 RUNS.delete(txn, &key);
             }
             TIMES.delete(txn, app);
-            return Ok(());
+            return queue::forget(txn, ctx, app);
         }
     }
     TIMES.put(txn, event.app(), &times);
     Ok(())
+}
+
+impl Run {
+    fn new(ctx: &Context, job: &str, release: releases::Number, node: NodeId, due: Option<Millis>) -> Self {
+        Run {
+            job: job.to_owned(),
+            release,
+            node,
+            due,
+            started_at: ctx.now,
+            end: None,
+            created: ctx.revision,
+            modified: ctx.revision,
+        }
+    }
+}
+
+/// Stores a new run, and deletes the oldest one unless it is still in progress.
+fn add_run(txn: &mut Txn<'_>, app: &Name, number: Number, run: &Run) -> Result<(), Fault> {
+    RUNS.put(txn, &(app.clone(), number), run);
+    if let Some(old) = number.0.checked_sub(RUNS_KEPT_MAX).map(Number)
+        && !running(txn, app)?.contains(&old)
+    {
+        RUNS.delete(txn, &(app.clone(), old));
+    }
+    Ok(())
+}
+
+fn change_tasks(
+    txn: &mut Txn<'_>,
+    ctx: &Context,
+    app: &Name,
+    tasks: &[TaskNumber],
+    change: impl Fn(&mut Task),
+) -> Result<(), Fault> {
+    queue::update(txn, ctx, app, tasks, |row| row.iter_mut().for_each(&change))
 }

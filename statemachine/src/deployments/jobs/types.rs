@@ -1,9 +1,10 @@
+use super::queue::{QUEUES, QueueOptions, TASKS, TaskNumber, WAITING, queues};
 use crate::core::{Fault, Millis, NodeId, Page, Range, Revision, Table, Tables, View};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::releases;
 use crate::keys;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most jobs of an app.
 pub const JOBS_MAX: usize = 32;
@@ -30,6 +31,17 @@ pub struct Job {
     pub run: String,
     /// How long it may take, in s.
     pub timeout_s: Option<u32>,
+    /// Stored as a separate field of the declaration.
+    #[serde(skip)]
+    pub queue: QueueOptions,
+}
+
+/// Tasks of one job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Selection {
+    Waiting,
+    Failed,
+    Task(TaskNumber),
 }
 
 /// One run of a job.
@@ -70,6 +82,15 @@ pub fn times(view: &dyn View, app: &Name) -> Result<Times, Fault> {
     Ok(TIMES.get(view, app)?.unwrap_or_default())
 }
 
+/// The runs of an app that have not ended, including the attempts at tasks.
+pub fn running(view: &dyn View, app: &Name) -> Result<BTreeSet<Number>, Fault> {
+    let attempts = queues(view, app)?
+        .jobs
+        .into_values()
+        .flat_map(|queue| queue.running.into_keys());
+    Ok(times(view, app)?.running.into_values().chain(attempts).collect())
+}
+
 /// A run.
 pub fn get(view: &dyn View, app: &Name, number: Number) -> Result<Option<Run>, Fault> {
     RUNS.get(view, &(app.clone(), number))
@@ -105,4 +126,4 @@ pub fn failing(view: &dyn View) -> Result<Vec<(Name, String, Number)>, Fault> {
 
 pub(super) const RUNS: Table<(Name, Number), Run> = Table::new(keys::JOB_RUNS, "job runs");
 pub(super) const TIMES: Table<Name, Times> = Table::new(keys::JOB_TIMES, "job times");
-pub(crate) const TABLES: Tables = &[&RUNS, &TIMES];
+pub(crate) const TABLES: Tables = &[&RUNS, &TIMES, &QUEUES, &TASKS, &WAITING];

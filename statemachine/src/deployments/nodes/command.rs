@@ -25,6 +25,8 @@ pub enum Command {
     ReportOffer { node: NodeId, offer: Offer },
     /// Delete the labels, the offer and the drain of a node that was removed. From feature level 11 on.
     Forget { node: NodeId },
+    /// A node reports what replicas can reserve on it. From feature level 11 on.
+    ReportCapacity { node: NodeId, capacity: Capacity },
 }
 
 impl Properties for Command {
@@ -35,6 +37,7 @@ impl Properties for Command {
     fn feature_level(&self) -> u32 {
         match self {
             Command::Forget { .. } => deployments::agents::FEATURE_LEVEL,
+            Command::ReportCapacity { .. } => deployments::apps::SCALING_FEATURE_LEVEL,
             _ => deployments::FEATURE_LEVEL,
         }
     }
@@ -57,6 +60,8 @@ pub enum Refusal {
     /// Too many labels.
     #[error("too many labels: {count} (maximum {LABELS_MAX} per node)")]
     Labels { count: usize },
+    #[error("invalid list of GPUs: expected at most 64 IDs of up to 128 letters, digits and `-_:./`")]
+    Gpus,
 }
 
 pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
@@ -64,6 +69,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
     | Command::Resume { node }
     | Command::SetLabels { node, .. }
     | Command::ReportOffer { node, .. }
+    | Command::ReportCapacity { node, .. }
     | Command::Forget { node }) = command;
     if node.0 == 0 {
         return Err(Stop::Refuse(Refusal::NoNode));
@@ -100,9 +106,23 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
                 }),
             }
         }
+        Command::ReportCapacity { capacity, .. } if !capacity.has_valid_gpus() => {
+            return Err(Stop::Refuse(Refusal::Gpus));
+        }
+        Command::ReportCapacity { node, capacity }
+            if CAPACITIES.get(view, &node.0)?.as_ref() != Some(capacity) =>
+        {
+            Accepted::event(Event::CapacityReported {
+                node: *node,
+                capacity: capacity.clone(),
+            })
+        }
         Command::Forget { node } if is_drained || PLACES.contains(view, &node.0)? => {
             Accepted::event(Event::Forgotten { node: *node })
         }
-        Command::Drain { .. } | Command::Resume { .. } | Command::Forget { .. } => Accepted::unchanged(),
+        Command::Drain { .. }
+        | Command::Resume { .. }
+        | Command::ReportCapacity { .. }
+        | Command::Forget { .. } => Accepted::unchanged(),
     })
 }

@@ -7,18 +7,31 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// A node runs no apps from here on.
-    Drained { node: NodeId },
+    Drained {
+        node: NodeId,
+    },
     /// A node takes apps again.
-    Resumed { node: NodeId },
+    Resumed {
+        node: NodeId,
+    },
     /// A node has these labels from here on.
     Relabelled {
         node: NodeId,
         labels: BTreeMap<String, String>,
     },
     /// A node offers this.
-    OfferReported { node: NodeId, offer: Offer },
+    OfferReported {
+        node: NodeId,
+        offer: Offer,
+    },
     /// The rows of a removed node were deleted.
-    Forgotten { node: NodeId },
+    Forgotten {
+        node: NodeId,
+    },
+    CapacityReported {
+        node: NodeId,
+        capacity: Capacity,
+    },
 }
 
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
@@ -36,7 +49,9 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         Event::Forgotten { node } => {
             DRAINED.delete(txn, &node.0);
             PLACES.delete(txn, &node.0);
+            CAPACITIES.delete(txn, &node.0);
         }
+        Event::CapacityReported { node, capacity } => CAPACITIES.put(txn, &node.0, capacity),
         Event::Relabelled { node, labels } => {
             let known = PLACES.get(txn, &node.0)?.unwrap_or_default();
             let place = NodeProfile {

@@ -6,16 +6,18 @@
 //! Users label nodes, for apps that run only on some of them. Each node reports its offer: containers, plain processes,
 //! memory.
 //!
-//! Owns the `drained nodes` and `node places` tables. Limits: [`LABELS_MAX`].
+//! Owns the `drained nodes`, `node places` and `node capacities` tables. Limits: [`LABELS_MAX`].
 
 mod check;
 mod command;
 mod event;
+mod exclusions;
 mod types;
 
 pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
+pub use exclusions::{Exclusion, Exclusions};
 pub(crate) use types::TABLES;
-pub use types::{Drained, LABELS_MAX, NodeProfile, Offer, drained, places};
+pub use types::{Capacity, Drained, LABELS_MAX, NodeProfile, Offer, capacities, capacity, drained, places};

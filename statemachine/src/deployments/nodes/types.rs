@@ -1,8 +1,9 @@
 use crate::core::{Actor, Fault, Millis, NodeId, Range, Revision, Table, Tables, View};
 use crate::deployments::agents;
+use crate::deployments::apps::{GPUS_MAX, Reserve};
 use crate::keys;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most labels of a node.
 pub const LABELS_MAX: usize = 64;
@@ -37,6 +38,45 @@ pub struct Offer {
     pub memory_mib: u32,
 }
 
+/// The resources of a node that replicas can reserve.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Capacity {
+    pub memory_mib: u32,
+    pub cpu_milli: u32,
+    /// The UUIDs of its GPUs.
+    pub gpus: BTreeSet<String>,
+}
+
+impl Capacity {
+    pub fn amount(&self) -> Reserve {
+        Reserve {
+            memory_mib: self.memory_mib,
+            cpu_milli: self.cpu_milli,
+            gpus: self.gpus.len() as u32,
+        }
+    }
+
+    /// The IDs of GPUs become part of a comma-separated variable.
+    pub fn has_valid_gpus(&self) -> bool {
+        let is_id = |id: &String| {
+            (1..=128).contains(&id.len())
+                && id
+                    .bytes()
+                    .all(|b| b.is_ascii_alphanumeric() || b"-_:./".contains(&b))
+        };
+        self.gpus.len() <= GPUS_MAX as usize && self.gpus.iter().all(is_id)
+    }
+}
+
+pub fn capacity(view: &dyn View, node: NodeId) -> Result<Option<Capacity>, Fault> {
+    CAPACITIES.get(view, &node.0)
+}
+
+pub fn capacities(view: &dyn View) -> Result<BTreeMap<NodeId, Capacity>, Fault> {
+    let rows = CAPACITIES.list(view, &Range::all(), usize::MAX)?;
+    Ok(rows.into_iter().map(|(node, row)| (NodeId(node), row)).collect())
+}
+
 /// The profiles of all nodes. Those of agents include the labels that they have from their machines or tokens.
 pub fn places(view: &dyn View) -> Result<BTreeMap<NodeId, NodeProfile>, Fault> {
     let rows = PLACES.list(view, &Range::all(), usize::MAX)?;
@@ -58,4 +98,6 @@ pub fn drained(view: &dyn View) -> Result<BTreeMap<NodeId, Drained>, Fault> {
 
 pub(super) const DRAINED: Table<u64, Drained> = Table::new(keys::DRAINED_NODES, "drained nodes");
 pub(super) const PLACES: Table<u64, NodeProfile> = Table::new(keys::NODE_PLACES, "node places");
-pub(crate) const TABLES: Tables = &[&DRAINED, &PLACES];
+pub(super) const CAPACITIES: Table<u64, Capacity> = Table::new(keys::NODE_CAPACITIES, "node capacities");
+
+pub(crate) const TABLES: Tables = &[&DRAINED, &PLACES, &CAPACITIES];

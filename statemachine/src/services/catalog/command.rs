@@ -1,5 +1,5 @@
 use super::types::*;
-use super::{Cause, Event, query};
+use super::{CHECKS_FEATURE_LEVEL, Cause, Check, CheckResult, Event, checks, query};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, NameError, Properties, Revision, Stop, View, check_label,
@@ -35,15 +35,20 @@ pub enum Command {
     /// Deadlines passed: of these instances, those whose deadline still is the one named, and is not after log time,
     /// become critical, or are deregistered where they were critical. The others are left alone.
     Expire { due: Vec<Due> },
+    /// Set or remove the health check of an instance. From feature level 11 on, as the next.
+    SetCheck { id: Id, check: Option<Check> },
+    /// Checks have found another health than the instances have.
+    ReportChecks { results: Vec<CheckResult> },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Register { .. } => DiskEffect::Grows,
-            Command::Renew { .. } | Command::SetHealth { .. } | Command::SetMaintenance { .. } => {
-                DiskEffect::Keeps
-            }
+            Command::Register { .. } | Command::SetCheck { .. } => DiskEffect::Grows,
+            Command::ReportChecks { .. }
+            | Command::Renew { .. }
+            | Command::SetHealth { .. }
+            | Command::SetMaintenance { .. } => DiskEffect::Keeps,
             Command::Deregister { .. } | Command::Expire { .. } => DiskEffect::Frees,
         }
     }
@@ -56,6 +61,7 @@ impl Properties for Command {
             | Command::SetHealth { .. }
             | Command::SetMaintenance { .. }
             | Command::Expire { .. } => FEATURE_LEVEL_OLDEST,
+            Command::SetCheck { .. } | Command::ReportChecks { .. } => CHECKS_FEATURE_LEVEL,
         }
     }
 }
@@ -71,8 +77,11 @@ impl Needs for Command {
             Command::Renew { id }
             | Command::Deregister { id, .. }
             | Command::SetHealth { id, .. }
+            | Command::SetCheck { id, .. }
             | Command::SetMaintenance { id, .. } => write(id),
-            Command::Expire { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
+            Command::ReportChecks { .. } | Command::Expire { .. } => {
+                need(Verb::Write, Kind::Cluster, Objects::ONLY);
+            }
         }
     }
 }
@@ -147,6 +156,8 @@ pub enum Refusal {
     /// Too many instances of one service.
     #[error("too many instances of service `{service}` (maximum {SERVICE_INSTANCES_MAX})")]
     ServiceFull { service: String },
+    #[error("cannot check the health of service instance `{id}`: {rule}")]
+    Check { id: Id, rule: String },
 }
 
 impl From<NameError> for Stop<Refusal> {
@@ -199,13 +210,17 @@ words! {
     }
 }
 
-fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
+pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
     Err(Stop::Refuse(refusal))
 }
 
 pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
     let event = match command {
         Command::Register { registrations } => return register(view, ctx, registrations),
+        Command::ReportChecks { results } => return checks::report(view, results),
+        Command::SetCheck { id, check } => {
+            checks::set(view, id, &existing(view, id, None)?.spec, check.as_ref())?
+        }
         Command::Expire { due } => return expire(view, ctx, due),
         Command::Renew { id } => {
             let instance = existing(view, id, None)?;
@@ -263,7 +278,12 @@ fn register(view: &dyn View, ctx: &Context, registrations: &[Registration]) -> D
                 }
                 continue;
             }
-            Some(_) => {}
+            // The instance keeps its check.
+            Some(_) => {
+                if let Some(state) = checks::check_of(view, id)? {
+                    checks::validate(id, spec, &state.check)?;
+                }
+            }
             None => *arriving.entry(&id.service).or_default() += 1,
         }
         events.push(Event::Registered {

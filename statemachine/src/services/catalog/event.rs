@@ -1,3 +1,4 @@
+use super::checks::{CHECKS, Check, CheckState};
 use super::types::*;
 use crate::core::{Context, Fault, Revision, Txn, mutant};
 use serde::{Deserialize, Serialize};
@@ -19,13 +20,17 @@ pub enum Event {
     },
     /// An instance is gone.
     Deregistered { id: Id, cause: Cause },
+    /// The health check of an instance was set or removed. The instance passes.
+    CheckSet { id: Id, check: Option<Check> },
+    /// An instance became critical because it failed its check.
+    CheckFailed { id: Id, reason: String },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cause {
     /// A client asked for it.
     Asked,
-    /// It renewed.
+    /// It renewed, or passed its health check.
     Renewed,
     /// It did not renew in time.
     Expired,
@@ -39,6 +44,8 @@ impl Event {
             | Event::Renewed { id }
             | Event::HealthChanged { id, .. }
             | Event::MaintenanceSet { id, .. }
+            | Event::CheckSet { id, .. }
+            | Event::CheckFailed { id, .. }
             | Event::Deregistered { id, .. } => id,
         }
     }
@@ -47,6 +54,7 @@ impl Event {
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
     let id = event.id();
     let before = INSTANCES.get(txn, &id.key())?;
+    evolve_check(txn, event)?;
     let mut after = match (event, &before) {
         (Event::Registered { spec, .. }, None) => Instance::new(ctx, spec),
         (_, Some(before)) => before.clone(),
@@ -68,9 +76,46 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             after.maintenance = *on;
             after.modified = ctx.revision;
         }
+        Event::CheckSet { .. } => {
+            after.modified = ctx.revision;
+            after.set_health(ctx, Health::Passing);
+        }
+        Event::CheckFailed { .. } => after.set_health(ctx, Health::Critical),
         Event::Deregistered { .. } => return replace(txn, ctx.revision, id, before.as_ref(), None),
     }
     replace(txn, ctx.revision, id, before.as_ref(), Some(&after))
+}
+
+fn evolve_check(txn: &mut Txn<'_>, event: &Event) -> Result<(), Fault> {
+    let key = event.id().key();
+    let failure = match event {
+        Event::CheckSet {
+            check: Some(check), ..
+        } => {
+            CHECKS.put(
+                txn,
+                &key,
+                &CheckState {
+                    check: check.clone(),
+                    failure: None,
+                },
+            );
+            return Ok(());
+        }
+        Event::CheckSet { check: None, .. } | Event::Deregistered { .. } => {
+            if CHECKS.contains(txn, &key)? {
+                CHECKS.delete(txn, &key);
+            }
+            return Ok(());
+        }
+        Event::CheckFailed { reason, .. } => Some(reason.clone()),
+        Event::HealthChanged { .. } | Event::Registered { .. } => None,
+        _ => return Ok(()),
+    };
+    if let Some(row) = CHECKS.get(txn, &key)? {
+        CHECKS.put(txn, &key, &CheckState { failure, ..row });
+    }
+    Ok(())
 }
 
 impl Instance {

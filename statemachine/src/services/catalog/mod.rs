@@ -1,7 +1,7 @@
 //! Instances of services: the addresses that a name leads to, and their health.
 //!
 //! Owns the instances, the index of their deadlines, and a summary row for each service. Never judges health itself:
-//! an instance renews itself, a client sets its health by [`Command::SetHealth`], or its deadline
+//! an instance renews itself, a client sets its health, the leader reports the result of its check, or its deadline
 //! passes and the leader's expiry loop names it in [`Command::Expire`]. All of it runs on log time.
 //!
 //! # Invariants
@@ -15,6 +15,7 @@
 //! [`METADATA_VALUE_BYTES_MAX`], [`TTL_MS_MIN`], [`TTL_MS_MAX`], [`DEREGISTER_AFTER_MS_MAX`].
 
 mod check;
+mod checks;
 mod command;
 mod event;
 mod query;
@@ -23,6 +24,7 @@ mod tests;
 mod types;
 
 pub(crate) use check::check;
+pub use checks::{CHECKS_FEATURE_LEVEL, Check, CheckResult, CheckState, check_of, checked};
 pub use command::{Command, Refusal, decide};
 pub(crate) use event::evolve;
 pub use event::{Cause, Event};

@@ -168,4 +168,4 @@ pub(super) const DEADLINES: Table<(u64, String, String), ()> =
 pub(super) const SERVICES: Table<String, Service> = Table::new(keys::SERVICES, "services");
 
 /// This area's tables.
-pub(crate) const TABLES: Tables = &[&INSTANCES, &DEADLINES, &SERVICES];
+pub(crate) const TABLES: Tables = &[&INSTANCES, &DEADLINES, &SERVICES, &super::checks::CHECKS];

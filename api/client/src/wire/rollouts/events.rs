@@ -177,6 +177,61 @@ pub enum RolloutEvent {
         /// The earliest time at which the app can restart, if the instance was serving.
         restart_at: Option<Time>,
     },
+    /// A replica that was started in a batch is healthy, and serves.
+    Ready {
+        /// The app's name.
+        app: String,
+        /// The rollout number.
+        rollout: u64,
+        /// The number of the release that the instance runs.
+        release: u64,
+        /// The instance number, unique within the app.
+        instance: u64,
+        /// The address at which the instance listens.
+        address: String,
+        /// The port on which the instance listens.
+        port: u16,
+    },
+    /// An instance reserved resources of its node.
+    Reserved {
+        /// The app's name.
+        app: String,
+        /// The instance number, unique within the app.
+        instance: u64,
+        /// The ID of the node.
+        node: u64,
+        /// The reserved memory, in MiB.
+        memory_mib: u32,
+        /// The reserved CPU, in thousandths of a core.
+        cpu_milli: u32,
+        /// The UUIDs of the reserved GPUs.
+        gpus: Vec<String>,
+    },
+    /// The next replica of a rollout no longer fit on its node, so the rollout waits for another.
+    Requeued {
+        /// The app's name.
+        app: String,
+        /// The rollout number.
+        rollout: u64,
+    },
+    /// The autoscaler changed the number of `web` replicas, or the app was woken.
+    Scaled {
+        /// The app's name.
+        app: String,
+        /// The new number. Omitted if autoscaling was turned off.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        replicas: Option<u32>,
+        /// Why the number changed.
+        reason: String,
+    },
+    /// Replicas or tasks fit on no node, or do again.
+    Pending {
+        /// The app's name.
+        app: String,
+        /// Which constraints exclude how many nodes. Omitted if nothing is pending any more.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason: Option<String>,
+    },
     /// Rollouts, failures and instances of an app were deleted.
     Forgotten {
         /// The app's name.

@@ -50,6 +50,13 @@ impl ConvertFrom<instances::Event> for RolloutEvent {
                 ordinal,
                 node,
                 ..
+            }
+            | Logged::Launched {
+                rollout,
+                release,
+                ordinal,
+                node,
+                ..
             } => RolloutEvent::Placed {
                 app,
                 rollout: rollout.0,
@@ -68,12 +75,12 @@ impl ConvertFrom<instances::Event> for RolloutEvent {
                 app,
                 rollout: rollout.0,
             },
-            Logged::Switched { rollout, .. } | Logged::CopySwitched { rollout, .. } => {
-                RolloutEvent::Switched {
-                    app,
-                    rollout: rollout.0,
-                }
-            }
+            Logged::Switched { rollout, .. }
+            | Logged::CopySwitched { rollout, .. }
+            | Logged::Completed { rollout, .. } => RolloutEvent::Switched {
+                app,
+                rollout: rollout.0,
+            },
             Logged::Finished { rollout, .. } => RolloutEvent::Finished {
                 app,
                 rollout: rollout.0,
@@ -151,6 +158,43 @@ impl ConvertFrom<instances::Event> for RolloutEvent {
                 reason: reword_reason(&reason),
                 restart_at: restart_at.map(time),
             },
+            Logged::Activated {
+                rollout,
+                release,
+                ordinal,
+                process,
+                ..
+            } => RolloutEvent::Ready {
+                app,
+                rollout: rollout.0,
+                release: release.0,
+                instance: ordinal.0,
+                address: process.address,
+                port: process.port,
+            },
+            Logged::Reserved {
+                ordinal,
+                node,
+                reservation,
+                ..
+            } => RolloutEvent::Reserved {
+                app,
+                instance: ordinal.0,
+                node: node.0,
+                memory_mib: reservation.memory_mib,
+                cpu_milli: reservation.cpu_milli,
+                gpus: reservation.gpus,
+            },
+            Logged::Requeued { rollout, .. } => RolloutEvent::Requeued {
+                app,
+                rollout: rollout.0,
+            },
+            Logged::Scaled { replicas, reason, .. } => RolloutEvent::Scaled {
+                app,
+                replicas,
+                reason,
+            },
+            Logged::PendingChanged { reason, .. } => RolloutEvent::Pending { app, reason },
             Logged::Forgotten { .. } => RolloutEvent::Forgotten { app },
         }
     }

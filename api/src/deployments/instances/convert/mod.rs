@@ -52,7 +52,8 @@ impl ConvertFrom<instances::Kind> for Kind {
             instances::Kind::Rollback => Kind::Rollback {},
             instances::Kind::Restart { reason }
             | instances::Kind::Fill { reason, .. }
-            | instances::Kind::Add { reason, .. } => Kind::Restart {
+            | instances::Kind::Add { reason, .. }
+            | instances::Kind::Replace { reason, .. } => Kind::Restart {
                 reason: reword_reason(&reason),
             },
         }

@@ -45,12 +45,15 @@ fn plan_for(release: Option<u64>, is_builder: bool, is_drained: bool) -> (Vec<Co
         }),
         modified: Revision(1),
     };
-    let desired = Desired {
-        profiles: [1001, 1002].map(|node| (NodeId(node), profile.clone())).into(),
-        agents: [(NodeId(1001), agent(false)), (NodeId(1002), agent(is_builder))].into(),
-        drained: is_drained.then_some(NodeId(1002)).into_iter().collect(),
-        ..of([(name(), app)].into())
-    };
+    let desired = site(
+        Nodes {
+            profiles: [1001, 1002].map(|node| (NodeId(node), profile.clone())).into(),
+            agents: BTreeMap::from([(NodeId(1001), agent(false)), (NodeId(1002), agent(is_builder))]).into(),
+            drained: is_drained.then_some(NodeId(1002)).into_iter().collect(),
+            ..Nodes::default()
+        },
+        [(name(), app)].into(),
+    );
     let observed = Observed {
         contacts: [1, 1001, 1002].map(|node| (NodeId(node), 0)).into(),
         spares_servers: true,

@@ -2,10 +2,12 @@
 
 mod builders;
 mod placement;
+mod simulation;
 
 use super::plan::{Observed, plan};
+use crate::desired::{Desired, Nodes};
 use crate::link::assignment::Share;
-use crate::state::{App, Demand, Desired, Runtime};
+use crate::state::{App, Demand, Runtime};
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::{self, Name, ProcessName, Protocol};
 use onward_statemachine::deployments::data::{self, Data};
@@ -107,11 +109,12 @@ fn observed() -> Observed {
         draining_ms: BTreeMap::new(),
         unresponsive: [].into(),
         spares_servers: false,
+        settled: [].into(),
     }
 }
 
 fn share(app: &App) -> Share {
-    Share::of(app, NodeId(1))
+    Share::all(app).remove(&NodeId(1)).unwrap_or_default()
 }
 
 fn commands(desired: &Desired, observed: &Observed) -> Vec<Command> {
@@ -134,10 +137,16 @@ fn lost_on_node_3(ordinal: u64) -> Command {
 }
 
 fn of(apps: BTreeMap<Name, App>) -> Desired {
-    Desired {
-        apps,
-        ..Desired::default()
+    site(Nodes::default(), apps)
+}
+
+fn site(nodes: Nodes, apps: BTreeMap<Name, App>) -> Desired {
+    let mut desired = Desired::default();
+    desired.nodes = nodes.into();
+    for (name, app) in apps {
+        desired.set(&name, Some(app.into()));
     }
+    desired
 }
 
 fn planned(app: App, observed: &Observed) -> Vec<Command> {

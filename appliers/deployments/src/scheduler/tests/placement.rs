@@ -56,10 +56,13 @@ fn copies_are_spread_filled_and_trimmed() {
 #[test]
 fn a_drained_node_gives_its_apps_to_others() {
     let drained = |app: App, nodes: &[u64]| {
-        let desired = Desired {
-            drained: nodes.iter().copied().map(NodeId).collect(),
-            ..of([(name(), app)].into())
-        };
+        let desired = site(
+            Nodes {
+                drained: nodes.iter().copied().map(NodeId).collect(),
+                ..Nodes::default()
+            },
+            [(name(), app)].into(),
+        );
         commands(&desired, &observed())
     };
     assert_eq!(drained(serving(1), &[2]), []);
@@ -86,10 +89,13 @@ fn apps_run_on_nodes_that_suit_them() {
         modified: Revision(1),
     };
     let planned = |app: App, observed: &Observed| {
-        let desired = Desired {
-            profiles: [(NodeId(1), place("a", false)), (NodeId(2), place("b", true))].into(),
-            ..of([(name(), app)].into())
-        };
+        let desired = site(
+            Nodes {
+                profiles: [(NodeId(1), place("a", false)), (NodeId(2), place("b", true))].into(),
+                ..Nodes::default()
+            },
+            [(name(), app)].into(),
+        );
         commands(&desired, observed)
     };
     let on = |selector: &str, contained| App {
@@ -131,10 +137,13 @@ fn apps_run_on_nodes_that_suit_them() {
             ..queued(on("", false))
         };
         let apps = [(name(), large), (Name("busy".into()), busy.clone())].into();
-        let desired = Desired {
-            profiles: [(NodeId(1), place("a", true)), (NodeId(2), place("b", true))].into(),
-            ..of(apps)
-        };
+        let desired = site(
+            Nodes {
+                profiles: [(NodeId(1), place("a", true)), (NodeId(2), place("b", true))].into(),
+                ..Nodes::default()
+            },
+            apps,
+        );
         commands(&desired, &observed())
     };
     assert_eq!(assigned(400), assign(1, None));
@@ -182,10 +191,13 @@ fn one_that_is_single_starts_once_the_other_has_ended_for_certain() {
 #[test]
 fn a_lost_replica_that_no_node_can_take_raises_an_alarm() {
     let alarms = |node, drained: &[u64]| {
-        let desired = Desired {
-            drained: drained.iter().copied().map(NodeId).collect(),
-            ..of([(name(), serving(node))].into())
-        };
+        let desired = site(
+            Nodes {
+                drained: drained.iter().copied().map(NodeId).collect(),
+                ..Nodes::default()
+            },
+            [(name(), serving(node))].into(),
+        );
         plan(&desired, &observed()).alarms.len()
     };
     assert_eq!(

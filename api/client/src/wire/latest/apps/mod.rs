@@ -2,15 +2,17 @@
 
 mod delivery;
 mod parts;
+mod scaling;
 mod spec;
 
 use crate::wire::app_data::Data;
 use crate::wire::common::Time;
 use crate::wire::known;
-use crate::wire::nodes::Offer;
+use crate::wire::nodes::{Capacity, Offer};
 use crate::wire::rollouts::Serving;
 pub use delivery::*;
 pub use parts::*;
+pub use scaling::*;
 use serde::{Deserialize, Serialize};
 pub use spec::*;
 use std::collections::BTreeMap;
@@ -44,10 +46,16 @@ pub struct App {
     /// The app's current problem, if any: `down` (previously serving, but no replica is serving now), `crashing`
     /// (serving, but crashing repeatedly), `never_served` (the last rollout failed and none has ever succeeded),
     /// `incomplete` (a process has no replica), `unwell` (a replica recently hung or exceeded its memory limit),
-    /// `node_lost` (a replica is on a lost or removed agent, and has not been replaced yet) or
+    /// `node_lost` (a replica is on a lost or removed agent, and has not been replaced yet), `pending` (see that field) or
     /// `deploy_failed` (serving, but the last deploy or rollback failed).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
+    /// Why replicas or tasks of the app fit on no node, if that is the case.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending: Option<String>,
+    /// The last decision of the autoscaler, if the app has `scale`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scaling: Option<Scaling>,
     /// The app's state for display; present only if the request has `state=true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<AppState>,
@@ -200,6 +208,13 @@ pub enum Event {
         /// The node's capabilities.
         offer: Offer,
     },
+    /// A node reported the resources that replicas can reserve on it.
+    NodeCapacityReported {
+        /// The ID of the node.
+        node: u64,
+        /// The node's reservable resources.
+        capacity: Capacity,
+    },
     /// The labels, capabilities and drain state of a removed node were deleted.
     NodeForgotten {
         /// The ID of the node.
@@ -259,6 +274,18 @@ pub enum Event {
         /// The failure reason, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
+    },
+    /// Tasks in a job's queue changed.
+    Tasks {
+        /// The app's name.
+        app: String,
+        /// The numbers of the tasks.
+        tasks: Vec<u64>,
+        /// What happened: `queued`, `succeeded`, `failed`, `retried` or `canceled`.
+        step: String,
+        /// The name of the job, unless the step is the result of a run.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        job: Option<String>,
     },
     /// The runs of the app's jobs were deleted.
     JobsForgotten {
@@ -325,6 +352,8 @@ impl App {
             Some("incomplete") => ("a process is down", Failing),
             Some("unwell") => ("serving, a replica was unhealthy", Failing),
             Some("node_lost") => ("a replica is on a lost node", Failing),
+            Some("pending") if is_serving => ("serving, some work is pending", Failing),
+            Some("pending") => ("pending", Failing),
             Some("never_served") => ("deploy failed", Failing),
             Some("deploy_failed") => ("serving, last deploy failed", Failing),
             // A problem that only a later release knows.
@@ -332,6 +361,21 @@ impl App {
             None if self.deleting => ("deleting", Changing),
             None if !self.running && is_serving => ("stopping", Changing),
             None if !self.running => ("stopped", Inactive),
+            None if let Some(scaling) = &self.scaling
+                && serving.release.is_some() =>
+            {
+                let count = serving.copies().filter(|copy| copy.process.is_none()).count();
+                match (count, scaling.replicas as usize) {
+                    (0, 0) => ("asleep", Healthy),
+                    (0, _) => ("waking", Changing),
+                    (_, wanted) => {
+                        return (
+                            format!("serving, {count} of {wanted}"),
+                            if count < wanted { Changing } else { Healthy },
+                        );
+                    }
+                }
+            }
             None if is_serving && self.spec.replicas > 1 && !self.spec.every_node => {
                 let count = serving.copies().filter(|copy| copy.process.is_none()).count();
                 let wanted = self.spec.replicas as usize;

@@ -1,5 +1,6 @@
 //! Parts of the declaration of an app: processes, backups, options of routes.
 
+use super::scaling::Reserve;
 use super::spec::Resources;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -29,6 +30,9 @@ pub struct Process {
     /// The resource limits for each replica.
     #[serde(skip_serializing_if = "Resources::is_empty")]
     pub resources: Resources,
+    /// The resources that each replica of the process holds on its node. Default: none; the app's `reserve` applies only to `web`.
+    #[serde(skip_serializing_if = "Reserve::is_empty")]
+    pub reserve: Reserve,
 }
 
 /// Backup options for an app's data.

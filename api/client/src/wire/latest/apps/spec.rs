@@ -2,6 +2,7 @@
 
 use super::delivery::{Environment, Previews, Push};
 use super::parts::{Auth, Backup, Instruction, Process, RouteOptions};
+use super::scaling::{JobOptions, Reserve, Scale};
 use crate::wire::{jobs, text};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,7 +54,7 @@ pub struct Spec {
     /// `$DATA_DIR`, volumes are local to their node. Maximum: 16 volumes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub volumes: BTreeMap<String, String>,
-    /// The total number of replicas across all nodes (1 to 100). Default: 1. Changes take effect without a deploy.
+    /// The total number of replicas across all nodes (1 to 10000). Default: 1. Changes take effect without a deploy.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub replicas: u32,
     /// Whether to guarantee that at most one instance runs at a time. A deploy stops the old instance before starting
@@ -187,6 +188,19 @@ pub struct Spec {
     /// delete the add-on.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub needs: BTreeSet<String>,
+    /// Autoscaling of the `web` replicas by the requests in flight, instead of a fixed number of `replicas`. Changes take
+    /// effect immediately.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scale: Option<Scale>,
+    /// The resources that each `web` replica holds on its node. A replica for which no node has them is pending. Default: none.
+    #[serde(default, skip_serializing_if = "Reserve::is_empty")]
+    pub reserve: Reserve,
+    /// How many serving replicas a rollout replaces at a time. Default: 1. Changes take effect immediately.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout_batch: Option<u32>,
+    /// The limits and the placement of jobs, keyed by the name of the job.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub job_options: BTreeMap<String, JobOptions>,
 }
 
 impl Default for Spec {
@@ -238,6 +252,10 @@ impl Default for Spec {
             directory: None,
             system_packages: BTreeSet::new(),
             needs: BTreeSet::new(),
+            scale: None,
+            reserve: Reserve::default(),
+            rollout_batch: None,
+            job_options: BTreeMap::new(),
         }
     }
 }

@@ -1,0 +1,123 @@
+//! Estimates whether the apps in a manifest fit on the site's nodes.
+
+use crate::wire::manifest::Fit;
+use onward_statemachine::deployments::apps::{self, Name, ProcessName, Reserve, Spec};
+use onward_statemachine::deployments::nodes::{self, Exclusion, Exclusions, NodeProfile};
+use onward_statemachine::deployments::{agents, data, instances};
+use onward_statemachine::{Command, Fault, NodeId, View, settings};
+use std::collections::BTreeMap;
+
+struct Node {
+    profile: NodeProfile,
+    free: Reserve,
+    /// Why it takes no apps at all.
+    excluded: Option<Exclusion>,
+}
+
+/// One estimate for each process with a reservation or a node selector. The current replicas of the apps count as replaced, and
+/// each app sees the reservations of those before it.
+pub(crate) fn estimate(view: &dyn View, commands: &[Command]) -> Result<Vec<Fit>, Fault> {
+    let declared = commands.iter().filter_map(|command| match command {
+        Command::Apps(apps::Command::Set { name, spec, .. }) => Some((name, &**spec)),
+        _ => None,
+    });
+    let declared = BTreeMap::from_iter(declared);
+    let is_constrained = |spec: &Spec| !spec.reserve.is_empty() || !spec.placement.selector.is_empty();
+    let mut fits = Vec::new();
+    if !declared.values().any(|spec| is_constrained(spec)) {
+        return Ok(fits);
+    }
+    let mut nodes = read_nodes(view, |app| !declared.contains_key(app))?;
+    for (name, spec) in declared.into_iter().filter(|(_, spec)| is_constrained(spec)) {
+        let home = data::get(view, name)?.map(|data| data.node);
+        fits.extend(
+            spec.process_names()
+                .iter()
+                .filter_map(|process| fit(&mut nodes, (name, spec), process, home)),
+        );
+    }
+    Ok(fits)
+}
+
+fn read_nodes(view: &dyn View, counts: impl Fn(&Name) -> bool) -> Result<BTreeMap<NodeId, Node>, Fault> {
+    let reserved = instances::reserved(view, counts)?;
+    let drained = nodes::drained(view)?;
+    let agents = agents::list(view)?;
+    let spares_servers = !agents.is_empty()
+        && settings::values_in_force(view, "apps.run_on_servers")?
+            .iter()
+            .any(|json| json == "false");
+    let mut all = BTreeMap::new();
+    for (id, profile) in nodes::places(view)? {
+        let excluded = match agents.get(&id) {
+            Some(agent) if !agent.is_ready() => Some(Exclusion::Unreachable),
+            _ if drained.contains_key(&id) => Some(Exclusion::Drained),
+            None if spares_servers => Some(Exclusion::Server),
+            _ => None,
+        };
+        let capacity = nodes::capacity(view, id)?.unwrap_or_default().amount();
+        let free = capacity.minus(reserved.get(&id).copied().unwrap_or_default());
+        all.insert(
+            id,
+            Node {
+                profile,
+                free,
+                excluded,
+            },
+        );
+    }
+    Ok(all)
+}
+
+/// Deals the replicas of a process to the nodes in turn, as the scheduler spreads them.
+fn fit(
+    nodes: &mut BTreeMap<NodeId, Node>,
+    (app, spec): (&Name, &Spec),
+    name: &ProcessName,
+    home: Option<NodeId>,
+) -> Option<Fit> {
+    let selector = spec.placement.selector();
+    let mut excluded = Exclusions::default();
+    let mut open = Vec::new();
+    for (id, node) in nodes {
+        let lacks_runtime = spec.site.is_none()
+            && spec.is_contained()
+            && node.profile.offer.is_some_and(|offer| !offer.containers);
+        match node.excluded {
+            _ if home.is_some_and(|home| home != *id) => excluded.add(Exclusion::Data),
+            Some(why) => excluded.add(why),
+            None if !selector.matches_labels(&node.profile.labels) => excluded.add(Exclusion::Selector),
+            None if lacks_runtime => excluded.add(Exclusion::Runtime),
+            None => open.push(node),
+        }
+    }
+    let process = spec.process(name);
+    let replicas = match spec.scale {
+        _ if process.every_node => open.len().max(1) as u32,
+        Some(scale) if name.is_web() => scale.max.min(apps::REPLICAS_MAX),
+        _ => process.replicas.min(apps::REPLICAS_MAX),
+    };
+    let need = spec.reserve_of(name);
+    let mut fitting = 0;
+    while fitting < replicas && !open.is_empty() {
+        open.retain_mut(|node| {
+            if let Some(resource) = node.free.lacks(need) {
+                excluded.add(Exclusion::Lacks(resource));
+                return false;
+            }
+            if fitting < replicas {
+                node.free = node.free.minus(need);
+                fitting += 1;
+            }
+            !process.every_node
+        });
+    }
+    let reason = (fitting < replicas).then(|| excluded.to_string());
+    (replicas > 0).then(|| Fit {
+        app: app.0.clone(),
+        process: name.0.clone(),
+        replicas,
+        fitting,
+        reason,
+    })
+}

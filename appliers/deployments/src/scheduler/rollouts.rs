@@ -1,0 +1,274 @@
+//! Advances a rollout: assigns its next replica to a node, or launches a batch of replicas.
+
+use super::builders;
+use super::placement::staying;
+use super::plan::Planner;
+use crate::desired::Usage;
+use crate::state::{App, Demand};
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::instances::{
+    Command, Kind, Launch, Rollout, RolloutNumber, State, Step,
+};
+use onward_statemachine::{Command as AnyCommand, NodeId};
+
+/// A launch of up to this many replicas does not wait for the site's launch budget.
+const SMALL_LAUNCH: usize = 16;
+
+/// The replicas of one process during a rollout.
+struct Tally<'a> {
+    process: &'a Demand,
+    staying: usize,
+    leaving: usize,
+    starting: usize,
+    /// How many more are to be started.
+    missing: usize,
+}
+
+struct Progress<'a> {
+    name: &'a Name,
+    app: &'a App,
+    number: RolloutNumber,
+    rollout: &'a Rollout,
+}
+
+pub(super) fn plan(
+    planner: &mut Planner<'_>,
+    name: &Name,
+    app: &App,
+    (number, rollout): (RolloutNumber, &Rollout),
+) {
+    let progress = Progress {
+        name,
+        app,
+        number,
+        rollout,
+    };
+    let has_switched = || {
+        app.live
+            .iter()
+            .any(|(_, row)| row.rollout == number && row.state == State::Active)
+    };
+    if rollout.step == Step::Draining || (progress.is_paused() && has_switched()) {
+        return;
+    }
+    match rollout.node {
+        Some(node) => {
+            let is_stuck = builders::is_stuck(planner.placer.nodes, app, node)
+                && builders::choose(&planner.placer, node).is_some();
+            if !planner.observed.in_contact(node) || is_stuck {
+                progress.assign(planner, 1);
+            }
+        }
+        None if planner.observed.now < rollout.next_attempt_at => planner.wake(rollout.next_attempt_at),
+        None if planner.can_batch && rollout.release.is_some() => progress.advance(planner),
+        None => drop(progress.assign(planner, 1)),
+    }
+}
+
+/// The command that launches replicas on these nodes.
+pub(super) fn launch(
+    planner: &mut Planner<'_>,
+    (name, app): (&Name, &App),
+    rollout: RolloutNumber,
+    process: &Demand,
+    nodes: Vec<NodeId>,
+) -> AnyCommand {
+    planner.launch_budget = planner.launch_budget.saturating_sub(nodes.len());
+    for &node in &nodes {
+        planner.placer.add(node, process.usage(1));
+    }
+    let launch = Launch {
+        rollout,
+        after: app.serving.last_ordinal,
+        process: process.name.clone(),
+        nodes,
+    };
+    AnyCommand::Instances(Command::Launch {
+        app: name.clone(),
+        launch,
+    })
+}
+
+impl<'a> Progress<'a> {
+    fn is_paused(&self) -> bool {
+        self.app.paused && matches!(self.rollout.kind, Kind::Deploy { .. })
+    }
+
+    fn tally(&self, planner: &Planner<'_>, process: &'a Demand) -> Tally<'a> {
+        let app = self.app;
+        let mut tally = Tally {
+            process,
+            staying: 0,
+            leaving: 0,
+            starting: 0,
+            missing: 0,
+        };
+        for (id, row) in app
+            .live
+            .iter()
+            .filter(|(_, row)| row.process_name == process.name)
+        {
+            match row.state {
+                State::Active if app.is_leaving(id, row) => tally.leaving += 1,
+                State::Active => tally.staying += 1,
+                State::Starting => tally.starting += 1,
+                _ => {}
+            }
+        }
+        tally.missing = match &self.rollout.kind {
+            Kind::Add { process: added, .. } if *added == process.name && process.every_node => {
+                let occupied = staying(app, process);
+                let candidates = planner.placer.candidates(app, &app.selector, app.home()).nodes;
+                candidates
+                    .iter()
+                    .filter(|node| !occupied.contains_key(node))
+                    .count()
+            }
+            Kind::Add { .. } => 0,
+            _ => process.replicas.saturating_sub(tally.staying + tally.starting),
+        };
+        tally
+    }
+
+    /// Starts replicas of the first process that lacks some, or ends the rollout.
+    fn advance(&self, planner: &mut Planner<'_>) {
+        let (app, kind) = (self.app, &self.rollout.kind);
+        let mut tallies = Vec::from_iter(app.processes.iter().map(|process| self.tally(planner, process)));
+        // New code reaches the workers first. If one of them fails, `web` is untouched.
+        if !kind.runs_again() && !app.paused {
+            tallies.sort_by_key(|tally| tally.process.name.is_web());
+        }
+        let is_idle = tallies.iter().all(|tally| tally.starting == 0);
+        let missing = tallies.iter().map(|tally| tally.missing).sum();
+        // After a failure, a single replica finds out whether the cause persists.
+        if self.rollout.failures > 0 && missing > 0 {
+            if !is_idle || self.assign(planner, missing) {
+                return;
+            }
+        } else {
+            for tally in &tallies {
+                if tally.missing > 0 && self.start(planner, tally, is_idle) {
+                    return;
+                }
+                let is_unproven =
+                    tally.starting > 0 || (tally.missing > 0 && (tally.staying == 0 || tally.leaving > 0));
+                if is_unproven && !kind.runs_again() {
+                    return;
+                }
+            }
+        }
+        let is_replaced = tallies
+            .iter()
+            .all(|it| it.leaving == 0 && (it.staying > 0 || it.process.replicas == 0))
+            && app.serving.active.len() == tallies.iter().map(|it| it.staying).sum::<usize>();
+        let is_optional = kind.runs_again() && (!kind.replaces_all() || app.serving.active.is_empty());
+        if is_idle && (missing == 0 || is_replaced || is_optional) {
+            planner.push_instances(
+                self.name,
+                Command::Settle {
+                    app: self.name.clone(),
+                    rollout: self.number,
+                },
+            );
+        }
+    }
+
+    /// Returns whether the process is making progress, as opposed to fitting nowhere.
+    fn start(&self, planner: &mut Planner<'_>, tally: &Tally<'_>, is_idle: bool) -> bool {
+        let (app, process, kind) = (self.app, tally.process, &self.rollout.kind);
+        let mut count = tally.missing;
+        if kind.replaces_all() && tally.leaving > 0 {
+            let surge = (process.replicas + app.rollout_batch)
+                .saturating_sub(tally.staying + tally.leaving + tally.starting);
+            count = count.min(surge).max(usize::from(is_idle));
+        }
+        // The first replica of new code has to prove healthy before others follow.
+        let is_canary = !kind.runs_again() && tally.staying == 0;
+        let is_serial = process.single || app.backups.restoring.is_some();
+        if is_canary || is_serial {
+            count = usize::from(is_idle);
+        }
+        let can_assign = is_idle && process.name == app.next;
+        if count == 1 && can_assign {
+            return self.assign(planner, tally.missing);
+        }
+        if count > SMALL_LAUNCH {
+            // Waiting for more of the budget avoids many small entries.
+            count = if planner.launch_budget < count.min(512) {
+                0
+            } else {
+                count.min(planner.launch_budget)
+            };
+        }
+        if count == 0 {
+            return true;
+        }
+        let choice = planner.placer.many(app, process, count);
+        if is_serial || choice.nodes.is_empty() {
+            if can_assign {
+                return self.assign(planner, tally.missing);
+            }
+            if is_idle && choice.nodes.is_empty() {
+                planner.note_pending(app, process, tally.missing, &choice.excluded);
+            }
+            return false;
+        }
+        let command = launch(planner, (self.name, app), self.number, process, choice.nodes);
+        planner.plan.launches.push(command);
+        true
+    }
+
+    /// Assigns the rollout to the node that is to run its next replica, or first to a builder. Returns whether there is such a
+    /// node; if not, `missing` replicas are pending.
+    fn assign(&self, planner: &mut Planner<'_>, missing: usize) -> bool {
+        let Progress {
+            name,
+            app,
+            number,
+            rollout,
+        } = *self;
+        let process = app.process(&app.next);
+        let choice = planner.placer.one(app, &process, app.home());
+        let Some(&node) = choice.nodes.first() else {
+            planner.note_pending(app, &process, missing, &choice.excluded);
+            return false;
+        };
+        let builder = builders::is_needed(planner.placer.nodes, app, node)
+            .then(|| builders::choose(&planner.placer, node));
+        let command = match builder {
+            Some(Some(builder)) => {
+                planner.placer.add(
+                    builder,
+                    Usage {
+                        rollouts: 1,
+                        ..Usage::default()
+                    },
+                );
+                Command::Delegate {
+                    app: name.clone(),
+                    rollout: number,
+                    builder,
+                    instead_of: rollout.node,
+                }
+            }
+            Some(None) if rollout.release.is_none() => {
+                planner.plan.alarms.push(format!(
+                    "app `{name}` is waiting for a builder, because all of them are unreachable or drained; see `onward node list`, or add one with `onward node set NODE --builder true`"
+                ));
+                return true;
+            }
+            // Without a builder, the node may still be able to copy an existing release from another node.
+            _ => {
+                planner.placer.add(node, process.usage(1));
+                Command::Assign {
+                    app: name.clone(),
+                    rollout: number,
+                    node,
+                    instead_of: rollout.node,
+                }
+            }
+        };
+        planner.push_instances(name, command);
+        true
+    }
+}

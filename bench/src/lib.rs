@@ -1,0 +1,3 @@
+//! The code that the benchmark programs share.
+
+pub mod machine;

@@ -1,0 +1,127 @@
+//! What an ingress knows about an app.
+
+use super::condition::{is_being_replaced, is_waking};
+use super::private::{PORTS, PrivatePorts};
+use super::scaling::is_asleep;
+use super::types::*;
+use super::wanted::running_as;
+use crate::core::{Fault, View};
+use crate::deployments::apps::{self, App, Auth, Name, Probe, Route, RouteOptions, Scale};
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AppRoutes {
+    /// The active `web` replicas, without their routes.
+    pub replicas: Vec<Active>,
+    /// Whether `replicas` lists only some of them.
+    pub is_partial: bool,
+    pub availability: Availability,
+    /// Whether it has the host name `NAME.DOMAIN`: it was deployed, and serves HTTP when it runs.
+    pub has_address: bool,
+    pub declared: BTreeSet<Route>,
+    /// The routes of the releases that serve, or of the release that a request would wake. A route that was declared since waits
+    /// for a deploy.
+    pub released: BTreeSet<Route>,
+    pub options: BTreeMap<Route, RouteOptions>,
+    pub auth: BTreeMap<Route, Auth>,
+    pub exposure: Exposure,
+    pub scale: Option<Scale>,
+    /// The path of the health check of an app that may sleep.
+    pub health_path: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Availability {
+    /// It is stopped, has failed or was never deployed.
+    #[default]
+    Unavailable,
+    Serving,
+    /// Its next instance starts once the last one has ended.
+    Replaced,
+    /// It is scaled to zero.
+    Asleep,
+    /// It may sleep, and its first replica is starting.
+    Waking,
+}
+
+impl Availability {
+    /// Whether requests wait for the app to wake.
+    pub fn is_dormant(self) -> bool {
+        matches!(self, Availability::Asleep | Availability::Waking)
+    }
+}
+
+/// How an app is reached apart from its routes. A stopped app has no ports.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exposure {
+    pub published: BTreeMap<u16, Option<u16>>,
+    pub publish_at: Option<IpNet>,
+    pub private: Option<PrivatePorts>,
+    pub log_requests: bool,
+}
+
+pub fn availability(
+    view: &dyn View,
+    name: &Name,
+    app: &App,
+    serving: &Serving,
+) -> Result<Availability, Fault> {
+    Ok(if serving.web().next().is_some() {
+        Availability::Serving
+    } else if is_asleep(view, name, app)? {
+        Availability::Asleep
+    } else if is_waking(view, name, app, serving)? {
+        Availability::Waking
+    } else if is_being_replaced(view, name, serving)? {
+        Availability::Replaced
+    } else {
+        Availability::Unavailable
+    })
+}
+
+pub fn app_routes(view: &dyn View, name: &Name, app: &App) -> Result<AppRoutes, Fault> {
+    let spec = &app.spec;
+    let mut routes = AppRoutes {
+        declared: spec.routes.iter().cloned().collect(),
+        options: spec.route_options.clone(),
+        auth: spec.auth.clone(),
+        scale: spec.scale,
+        ..AppRoutes::default()
+    };
+    routes.exposure.log_requests = spec.log_requests;
+    if app.running && !app.deleting {
+        routes.exposure.private = PORTS.get(view, name)?;
+        routes.exposure.published.clone_from(&spec.ports);
+        routes.exposure.publish_at = spec.publish_at;
+    }
+    let Some(serving) = SERVING.get(view, name)? else {
+        return Ok(routes);
+    };
+    routes.availability = availability(view, name, app, &serving)?;
+    let running = running_as(view, name, serving.release)?;
+    for mut active in serving
+        .active
+        .into_iter()
+        .filter(|active| active.process_name.is_web())
+    {
+        routes.released.extend(std::mem::take(&mut active.routes));
+        routes.replicas.push(active);
+    }
+    routes.has_address = if routes.replicas.is_empty() {
+        !app.deleting && running.protocol == apps::Protocol::Http && running.process_names()[0].is_web()
+    } else {
+        routes
+            .replicas
+            .iter()
+            .any(|active| active.protocol == apps::Protocol::Http)
+    };
+    if routes.availability.is_dormant() {
+        routes.released.extend(running.routes);
+    }
+    if let (Probe::Http { path }, true) = (running.health.probe, spec.may_sleep()) {
+        routes.health_path = Some(path);
+    }
+    Ok(routes)
+}
