@@ -73,9 +73,19 @@ impl Routes for AgentRoutes {
             if routing.apps.get(app).is_none_or(|routes| !routes.is_partial) {
                 return pushed;
             }
-            Some(self.sample(app).await)
-                .filter(|sample| !sample.is_empty())
-                .unwrap_or(pushed)
+            let own = self.connection.enrollment.get().node;
+            let mut sample = self.sample(app).await;
+            // The port of a local replica that has ended may belong to another app by now.
+            sample.retain(|it| it.node != own || self.local_instance(app, it.release, it.ordinal).is_some());
+            // The sample may be from before a deploy.
+            if !sample
+                .iter()
+                .any(|it| pushed.iter().any(|new| new.release == it.release))
+                || *self.connection.is_cut_off.get()
+            {
+                sample.extend(pushed);
+            }
+            sample
         })
     }
 

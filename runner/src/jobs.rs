@@ -5,6 +5,7 @@
 
 use crate::commands::{Commands, shell};
 use crate::{AssignedTask, Link, Report, Retention};
+use crate::{Assignment, DataLocation};
 use onward_node::CallError;
 use onward_runner_host::files::write_durably;
 use onward_runner_host::logs::with_output;
@@ -30,8 +31,21 @@ fn end_of(output: &Path) -> PathBuf {
     output.with_extension("end")
 }
 
-/// The command line of a run. The arguments of a task reach the shell as positional parameters, never as text. They are
-/// appended to a command that does not refer to them.
+/// Whether a task's arguments are appended to a command: it does not refer to them, and its last word belongs to a simple
+/// command. After an operator, the first argument would be run as a program.
+fn takes_arguments(command: &str) -> bool {
+    let unquoted = String::from_iter(command.split('\'').step_by(2));
+    let refers = ["$@", "$*", "$1", "${@", "${*", "${1"]
+        .iter()
+        .any(|it| unquoted.contains(it));
+    let last_word = command.rsplit([' ', '\t', ';']).next().unwrap_or_default();
+    !refers
+        && !unquoted.contains(['\n', '#'])
+        && !command.ends_with([';', '&', '|', '(', ')', '<', '>', '\\'])
+        && !["done", "fi", "esac", "}"].contains(&last_word)
+}
+
+/// The command line of a run. The arguments of a task reach the shell as positional parameters, never as text.
 fn words(job: &str, command: &str, task: Option<&AssignedTask>) -> Vec<String> {
     let Some(AssignedTask {
         number,
@@ -41,21 +55,20 @@ fn words(job: &str, command: &str, task: Option<&AssignedTask>) -> Vec<String> {
     else {
         return shell(command);
     };
-    let uses_arguments = ["$@", "$*", "$1", "${@", "${*", "${1"]
-        .iter()
-        .any(|it| command.contains(it));
-    let appended = if uses_arguments || arguments.is_empty() {
-        ""
-    } else {
-        " \"$@\""
-    };
+    let command = command.trim_end();
+    let appended = if takes_arguments(command) { " \"$@\"" } else { "" };
     let mut words = shell(&format!(
-        "export ONWARD_TASK={number} ONWARD_ATTEMPT={attempt}; {}{appended}",
-        command.trim_end()
+        "export ONWARD_TASK={number} ONWARD_ATTEMPT={attempt}; {command}{appended}"
     ));
     words.push(job.to_owned());
     words.extend(arguments.iter().cloned());
     words
+}
+
+/// Whether this node has neither the app's data nor its replicas. A file in its data directory would move the app here.
+fn is_away(assignment: &Assignment, app: &Name) -> bool {
+    !matches!(assignment.data(app), DataLocation::Here(_))
+        && assignment.apps.get(app).is_none_or(|it| it.instances.is_empty())
 }
 
 pub(crate) struct Jobs {
@@ -95,13 +108,13 @@ impl Jobs {
                             let limit = job
                                 .timeout_s
                                 .map_or(Duration::MAX, |s| Duration::from_secs(s.into()));
-                            let ran = self.commands.run_in_release(
-                                app,
-                                run.release,
-                                assigned,
-                                words(&run.job, &job.run, task),
-                                &output,
-                            );
+                            let mut words = words(&run.job, &job.run, task);
+                            if job.queue.selector.is_some() && is_away(&assignment, app) {
+                                words[2].insert_str(0, "export DATA_DIR=\"${TMPDIR:-/tmp}\"; ");
+                            }
+                            let ran =
+                                self.commands
+                                    .run_in_release(app, run.release, assigned, words, &output);
                             match tokio::time::timeout(limit, ran).await {
                                 Ok(ran) => ran.err().map(|failure| failure.reason),
                                 // The run ended with the process that watched it.
@@ -169,4 +182,33 @@ fn begin(output: &Path) -> io::Result<()> {
         fs::create_dir_all(folder)?;
     }
     File::create_new(output)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arguments_are_appended_only_to_a_simple_command_that_does_not_use_them() {
+        for command in [
+            "./convert",
+            "cd bin && ./convert -v",
+            "awk '{print $1} # sum'",
+            "./convert >log",
+            "./convert ${MODE}",
+        ] {
+            assert!(takes_arguments(command), "{command}");
+        }
+        for command in [
+            "./convert \"$1\"",
+            "./convert;",
+            "./prepare &",
+            "./convert # fast",
+            "a\nb",
+            "for f in *; do a; done",
+            "(a)",
+        ] {
+            assert!(!takes_arguments(command), "{command}");
+        }
+    }
 }

@@ -223,6 +223,8 @@ pub const JOB_QUEUES: u8 = 0x0a;
 pub const JOB_TASKS: u8 = 0x0b;
 /// Waiting tasks by (app, job, due time, number).
 pub const WAITING_TASKS: u8 = 0x0c;
+/// The process of which a rollout starts a replica next, by app.
+pub const NEXT_PROCESSES: u8 = 0x0d;
 /// Teams by name.
 pub const TEAMS: u8 = 0x79;
 /// The default quota of teams, one row.

@@ -20,7 +20,7 @@ Each histogram has the usual `_bucket`, `_sum` and `_count` series. Some metrics
 
 | Metrics | Present |
 |---|---|
-| Metrics for an app, DHCP pool or storage | Once that object exists |
+| Metrics for an app, a job's queue, a DHCP pool or a storage | Once that object exists |
 | App memory and CPU | On servers that run the app |
 | `onward_agent_app_*` | On the server that the agent is connected to, updated every 10 seconds |
 | HTTP requests, app requests, DNS queries and ZODB client activity | After the first use on that server |
@@ -32,7 +32,7 @@ Each histogram has the usual `_bucket`, `_sum` and `_count` series. Some metrics
 /// Each heading with the prefixes of its metrics, without `onward_`. The first match wins.
 const GROUPS: [(&str, &[&str]); 12] = [
     ("Alarms and certificates", &["alarms", "certificate_"]),
-    ("Apps", &["app_"]),
+    ("Apps", &["app_", "job_"]),
     ("Agents", &["agent"]),
     ("Machines and DHCP", &["machines", "dhcp_"]),
     ("DNS and services", &["dns_", "services"]),
@@ -160,9 +160,10 @@ fn cluster_with_every_feature(dir: &Path) -> Cluster {
     let source = tempfile::tempdir().expect("a directory");
     write(source.path(), "app.py", include_str!("../running/app.py"));
     write(source.path(), "version", "one");
-    let app = "kind: app\nname: web\nspec: {archive: web.tar.gz, run: exec python3 app.py, replicas: 4, routes: [{host: web.test}]}";
+    let app = "kind: app\nname: web\nspec: {archive: web.tar.gz, run: exec python3 app.py, replicas: 4, jobs: {noop: {run: exit}}, routes: [{host: web.test}]}";
     cluster.ok(&["apply", "-f", &cluster.file("web.yaml", app)]);
     cluster.ok(&["deploy", "web", "--from", path(source.path())]);
+cluster.ok(&words("job enqueue web noop"));
     cluster
 }
 

@@ -81,7 +81,7 @@ fn scale_up_down_and_sleep(seed: u64, naps: usize) {
         eventually("the app has scaled up", || replicas(&cluster, "web") == 3);
     });
     visitors.during(rng, 1, &(20..200), || {
-        eventually("the app has scaled down", || replicas(&cluster, "web") == 1)
+        eventually("the app has scaled down", || replicas(&cluster, "web") == 1);
     });
     for _ in 0..naps {
         // The app falls asleep two to three seconds after its last request.

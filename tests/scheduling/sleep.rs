@@ -73,7 +73,7 @@ fn routes_private_names_and_ports_wake_an_app_and_health_checks_do_not() {
         Some("one")
     );
     let history = told(&cluster, "why app/web");
-    assert_eq!(history.matches("woken by").count(), 4, "{history}");
+    assert_eq!(history.matches("reason=\"woken by").count(), 4, "{history}");
 }
 
 #[test]
@@ -121,7 +121,9 @@ fn websockets_exec_and_jobs_keep_an_app_awake() {
         json(&cluster, "job tasks batch")["items"][0]["state"] == "running"
     });
 
-    // The others would fall asleep before an app that was used after them.
+        assert_eq!(ask(&cluster, "batch"), "one -");
+
+// The others would fall asleep before an app that was used after them.
     for _ in 0..2 {
         assert_eq!(ask(&cluster, "control"), "one -");
         wait_for_sleep(&cluster, "control");

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 153] = [
+const RESERVED: [(&str, &str); 155] = [
     (
         "Catalog.SetCheck",
         "a client, on a route of its own or in a manifest",
@@ -21,6 +21,8 @@ const RESERVED: [(&str, &str); 153] = [
     ("Instances.Settle", "the leader"),
     ("Instances.Scale", "the leader"),
     ("Instances.SetPending", "the leader"),
+    ("Instances.Prefer", "the leader"),
+    ("Instances.Abandon", "the leader"),
     ("Instances.ReportLaunches", "the servers, for their nodes"),
     ("Instances.ReportEndings", "the servers, for their nodes"),
     ("Instances.Wake", "an ingress; the leader"),

@@ -75,7 +75,13 @@ impl Checks {
             };
             let is_change = match instance.health {
                 Health::Passing => watched.failures >= FAILURES_MIN,
-                Health::Critical => watched.failures == 0,
+                // An instance that a user has marked as critical stays so.
+                Health::Critical => {
+                    watched.failures == 0
+                        && pass
+                            .read(|view| catalog::check_of(view, &result.id))
+                            .is_some_and(|it| it.failure.is_some())
+                }
             };
             if is_change {
                 changes.push(result);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// Returns why the check failed, if it did. The response is never quoted, and redirects are not followed, so that a check reveals
-/// nothing about servers that its author cannot reach.
+/// no content of servers that its author cannot reach.
 pub(crate) async fn run(address: SocketAddr, check: &Check) -> Option<String> {
     let probe = async {
         let stream = TcpStream::connect(address)

@@ -6,9 +6,13 @@ use crate::failure::Failure;
 use onward_node::CallError;
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::instances::{LaunchResult, Progress};
+use std::pin::pin;
+use std::time::Duration;
 
 /// How many replicas a node starts at a time. Many more would compete for the CPU until all of them miss their deadlines.
 pub(crate) const STARTING_MAX: usize = 16;
+/// How long a replica counts as starting. A slow app must not hold up the others.
+const STARTING_TIME: Duration = Duration::from_secs(5);
 
 impl Steps {
     pub(crate) async fn launch(&self, id: &InstanceId) -> Result<(), CallError> {
@@ -49,8 +53,15 @@ impl Steps {
         };
         // The check of a worker only waits.
         permit.take_if(|_| !replica.instance.process_name.is_web());
-        let checked = self.checker.check(replica, &process, None).await;
-        drop(permit);
+        let checked = {
+            let mut check = pin!(self.checker.check(replica, &process, None));
+            let early = tokio::time::timeout(STARTING_TIME, &mut check).await;
+            drop(permit);
+            match early {
+                Ok(checked) => checked,
+                Err(_) => check.await,
+            }
+        };
         if !matches!(checked, StepEnd::Done(_)) {
             return Ok(checked);
         }

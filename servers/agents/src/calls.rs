@@ -174,12 +174,15 @@ impl Calls {
         let mut awaited = self.session.awaited.subscribe();
         let mut sent = State::default();
         let mut delivered = Revision(0);
+        // Routes can be newer than the revision that they are sent with, and an agent only looks at them when that changes.
+        let mut is_ahead = false;
         loop {
             let is_awaited = *awaited.borrow_and_update() > delivered;
             let Some(state) = self.state() else { break };
             let update = Update::between(&sent, &state);
-            if is_awaited || !update.is_empty() {
+            if is_awaited || !update.is_empty() || (is_ahead && state.revision() > delivered) {
                 frame::send(stream, &update).await?;
+                is_ahead = state.revision() == delivered && (is_ahead || !update.is_empty());
                 delivered = state.revision();
             }
             sent = state;

@@ -21,13 +21,14 @@ const STICKY: [&str; 2] = ["/socket.io", "/engine.io"];
 /// How many replicas of a large app are compared for one request.
 const COMPARED_MAX: usize = 32;
 /// The user agents of health checks.
-const CHECKERS: [&str; 6] = [
+const CHECKERS: [&str; 7] = [
     "onward-health",
     "kube-probe/",
     "Consul Health Check",
     "ELB-HealthChecker/",
     "GoogleHC/",
     "Blackbox Exporter/",
+    "Blackbox-Exporter/",
 ];
 
 /// The identity of an instance in the ingress.
@@ -213,10 +214,10 @@ impl Table {
 
     /// Whether the next instance of an app may be waiting for the end of the last one.
     pub(crate) fn awaits(&self, app: &Name) -> bool {
-        matches!(
-            self.availability(app),
-            Availability::Replaced | Availability::Waking
-        )
+        match self.availability(app) {
+            Availability::Waking => self.apps.get(app).is_some_and(|entry| entry.routes.is_single),
+            other => other == Availability::Replaced,
+        }
     }
 
     /// Where a request for `path` on `host` (lower case, no port) goes.

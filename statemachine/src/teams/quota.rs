@@ -9,7 +9,7 @@ use super::types::*;
 use crate::Event as Logged;
 use crate::core::{Fault, Stop, View};
 use crate::deployments::apps::{self, Name, Spec};
-use crate::deployments::{addons, releases};
+use crate::deployments::{addons, instances, releases};
 use crate::{files, secrets, settings};
 use std::collections::BTreeSet;
 
@@ -85,6 +85,7 @@ pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
                         row.spec.lineage.findings.procfile = release.spec.lineage.findings.procfile;
                     }
                     add_default_limits(view, &app, &mut row.spec)?;
+                    add_released_reservations(view, &app, &mut row.spec)?;
                     usage.add_app(&row.spec, memory_max_mib);
                 }
                 for prefix in HOLDERS {
@@ -105,11 +106,42 @@ pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
     Ok(usage)
 }
 
+/// Replicas reserve what their release says, while their number changes without a deploy.
+fn add_released_reservations(view: &dyn View, app: &Name, spec: &mut Spec) -> Result<(), Fault> {
+    let Some(serving) = instances::serving(view, app)? else {
+        return Ok(());
+    };
+    let rollout = serving
+        .rollout
+        .map(|number| instances::rollout(view, app, number))
+        .transpose()?
+        .flatten();
+    for number in serving
+        .release
+        .into_iter()
+        .chain(rollout.and_then(|row| row.release))
+    {
+        for (process, released) in releases::get(view, app, number)?
+            .map(|row| row.spec.reserve)
+            .unwrap_or_default()
+        {
+            let reserve = spec.reserve.entry(process).or_default();
+            *reserve = reserve.plus(released.minus(*reserve));
+        }
+    }
+    Ok(())
+}
+
 /// The object whose usage an event may increase.
 fn grown(event: &Logged) -> Option<Object> {
     match event {
         Logged::Apps(apps::Event::Set { name, .. }) => Some(Object::new(Owned::App, &name.0)),
-        Logged::Releases(releases::Event::Created { app, .. }) => Some(Object::new(Owned::App, &app.0)),
+        Logged::Releases(releases::Event::Created { app, .. })
+        | Logged::Instances(instances::Event::Queued {
+            app,
+            kind: instances::Kind::Rollback,
+            ..
+        }) => Some(Object::new(Owned::App, &app.0)),
         Logged::Files(files::Event::Put { name, .. }) => Some(Object::new(Owned::File, name)),
         Logged::Files(files::Event::Held { holder, .. }) => {
             app_of_holder(holder).map(|app| Object::new(Owned::App, &app.0))

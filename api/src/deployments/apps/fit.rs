@@ -4,7 +4,7 @@ use crate::wire::manifest::Fit;
 use onward_statemachine::deployments::apps::{self, Name, ProcessName, Reserve, Spec};
 use onward_statemachine::deployments::nodes::{self, Exclusion, Exclusions, NodeProfile};
 use onward_statemachine::deployments::{agents, data, instances};
-use onward_statemachine::{Command, Fault, NodeId, View, settings};
+use onward_statemachine::{Command, Fault, NodeId, View};
 use std::collections::BTreeMap;
 
 struct Node {
@@ -43,10 +43,7 @@ fn read_nodes(view: &dyn View, counts: impl Fn(&Name) -> bool) -> Result<BTreeMa
     let reserved = instances::reserved(view, counts)?;
     let drained = nodes::drained(view)?;
     let agents = agents::list(view)?;
-    let spares_servers = !agents.is_empty()
-        && settings::values_in_force(view, "apps.run_on_servers")?
-            .iter()
-            .any(|json| json == "false");
+    let spares_servers = agents::spares_servers(view)?;
     let mut all = BTreeMap::new();
     for (id, profile) in nodes::places(view)? {
         let excluded = match agents.get(&id) {

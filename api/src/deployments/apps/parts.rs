@@ -41,15 +41,14 @@ impl ConvertFrom<apps::Process> for Process {
 const CONCURRENCY_DEFAULT: u32 = 20;
 const IDLE_S_DEFAULT: u32 = 300;
 
-impl ConvertFrom<Scale> for apps::Scale {
-    fn convert_from(scale: Scale) -> Self {
-        let min = scale.min.unwrap_or(1);
-        apps::Scale {
-            min,
-            max: scale.max.unwrap_or(min.max(1)),
-            concurrency: scale.concurrency.unwrap_or(CONCURRENCY_DEFAULT),
-            idle_s: scale.idle_s.unwrap_or(IDLE_S_DEFAULT),
-        }
+/// Turning autoscaling on must not take replicas away from an app by default.
+pub(super) fn scale_of(scale: Scale, replicas: u32) -> apps::Scale {
+    let min = scale.min.unwrap_or(1);
+    apps::Scale {
+        min,
+        max: scale.max.unwrap_or(min.max(replicas).max(1)),
+        concurrency: scale.concurrency.unwrap_or(CONCURRENCY_DEFAULT),
+        idle_s: scale.idle_s.unwrap_or(IDLE_S_DEFAULT),
     }
 }
 

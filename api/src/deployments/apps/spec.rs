@@ -152,7 +152,9 @@ impl TryConvertFrom<Spec> for apps::Spec {
         Ok(apps::Spec {
             source,
             reserve,
-            scale: spec.scale.map(Convert::convert),
+            scale: spec
+                .scale
+                .map(|scale| super::parts::scale_of(scale, spec.replicas)),
             rollout_batch: spec.rollout_batch.unwrap_or(1),
             build: spec.build,
             build_env: with_secrets("build_secrets", spec.build_env, spec.build_secrets)?,

@@ -11,10 +11,12 @@ use crate::server::cursor::List as Cursors;
 use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::problem::codes;
+use crate::server::request::Fresh;
 use crate::server::request::{Call, Params, Path};
 use crate::wire::jobs::{Enqueued, Job, Jobs, Queue, Run, Started, TaskCount};
 use crate::wire::latest::apps::Event;
 use convert::{wire_job, wire_run};
+use onward_access::AuthorizedView;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::jobs::{self, Number};
 use onward_statemachine::deployments::{instances, releases};
@@ -209,12 +211,17 @@ fn found(view: &dyn View, app: &Name, declared: apps::Spec) -> Result<Jobs, Faul
 
 async fn run(app: App, Path((name, job)): Path<(String, String)>, call: Call) -> Answer {
     let name = Name(name);
-    let _awake = keep_awake(
-        &app,
-        &name,
-        format!("`onward job run` for job `{}`", job.escape_debug()),
-    )
-    .await?;
+    let is_declared = |view: &AuthorizedView<'_>| {
+        let Some(row) = apps::get(view, &name)? else {
+            return Ok(false);
+        };
+        Ok(found(view, &name, row.spec)?.jobs.iter().any(|it| it.job == job))
+    };
+    let _awake = if app.read(Fresh::default(), is_declared).await?.value {
+        keep_awake(&app, &name, format!("`onward job run` for job `{job}`")).await?
+    } else {
+        None
+    };
     propose(
         &app,
         call,

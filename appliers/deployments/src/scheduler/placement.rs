@@ -9,7 +9,7 @@ use onward_statemachine::deployments::instances::{Instance, State};
 use onward_statemachine::deployments::nodes::{Exclusion, Exclusions};
 use onward_statemachine::machines::registry::Selector;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 /// The label that agents inherit from their machines.
 const RACK: &str = "rack";
@@ -350,10 +350,14 @@ fn reusable(app: &App, process: &Demand) -> BTreeMap<NodeId, Reserve> {
     }
     let has_others = app.serving.copies_of(&process.name).count() > 1;
     let is_own = |row: &Instance| row.process_name == process.name;
+    let leaving = app.live.iter().filter(|(id, row)| has_others && app.is_leaving(id, row));
+    let leaving = BTreeSet::from_iter(leaving.map(|(id, _)| id.ordinal));
     let mut replaced = BTreeMap::new();
+    for active in app.serving.copies_of(&process.name).filter(|it| leaving.contains(&it.ordinal)) {
+        replaced.entry(active.node).or_insert(active.ordinal);
+    }
     for (id, row) in app.live.iter().filter(|(_, row)| is_own(row)) {
-        let is_first_replaced =
-            has_others && app.is_leaving(id, row) && *replaced.entry(row.node).or_insert(id) == id;
+        let is_first_replaced = replaced.get(&row.node) == Some(&id.ordinal);
         if row.state != State::Active || process.single || is_first_replaced {
             let total = reusable.entry(row.node).or_default();
             *total = total.plus(app.reserved_by(id.ordinal));

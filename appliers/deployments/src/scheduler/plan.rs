@@ -133,7 +133,10 @@ impl Planner<'_> {
                 }),
             );
         }
-        let reason = Some(std::mem::take(&mut self.pending).join("; ")).filter(|text| !text.is_empty());
+        let mut text = std::mem::take(&mut self.pending).join("; ");
+        // The recorded reason is cut too, and would never equal a longer one.
+        text.truncate(text.floor_char_boundary(instances::REASON_BYTES_MAX));
+        let reason = Some(text).filter(|text| !text.is_empty());
         if self.can_batch && reason != app.pending && !app.deleting {
             self.push_instances(
                 name,

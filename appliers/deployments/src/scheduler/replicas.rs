@@ -172,7 +172,7 @@ fn number<'a>(placer: &Placer<'_>, (name, app): (&Name, &App), process: &'a Dema
     }
     if !process.every_node {
         // The autoscaler starts from the replicas that run.
-        let is_undecided = app.scale.is_some() && app.scaling.is_none();
+        let is_undecided = process.name.is_web() && app.scale.is_some() && app.scaling.is_none();
         return need(Command::Trim { app: name.clone() }, 0).filter(|_| running > wanted && !is_undecided);
     }
     let mut occupied = BTreeSet::new();

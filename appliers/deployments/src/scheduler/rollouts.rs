@@ -51,6 +51,8 @@ pub(super) fn plan(
     if rollout.step == Step::Draining || (progress.is_paused() && has_switched()) {
         return;
     }
+    let planned = |planner: &Planner<'_>| planner.plan.commands.len() + planner.plan.launches.len();
+    let before = planned(planner);
     match rollout.node {
         Some(node) => {
             let is_stuck = builders::is_stuck(planner.placer.nodes, app, node)
@@ -62,6 +64,9 @@ pub(super) fn plan(
         None if planner.observed.now < rollout.next_attempt_at => planner.wake(rollout.next_attempt_at),
         None if planner.can_batch && rollout.release.is_some() => progress.advance(planner),
         None => drop(progress.assign(planner, 1)),
+    }
+    if planner.can_batch && rollout.node.is_none() && planned(planner) == before {
+        progress.unblock(planner);
     }
 }
 
@@ -130,6 +135,57 @@ impl<'a> Progress<'a> {
         tally
     }
 
+    /// An app is not repaired during a rollout, so one that is pending must not last while the app falls apart.
+    fn unblock(&self, planner: &mut Planner<'_>) {
+        let app = self.app;
+        let is_starting = app.live.iter().any(|(_, row)| row.state == State::Starting);
+        if planner.pending.is_empty()
+            || is_starting
+            || !self.rollout.kind.replaces_all()
+            || app.serving.release.is_none()
+        {
+            return;
+        }
+        let candidates = planner.placer.candidates(app, &app.selector, app.home()).nodes;
+        if candidates.is_empty() {
+            return;
+        }
+        // No new replica is going to replace one that runs on every node, if its own node takes none.
+        let stranded = app.live.iter().find(|(id, row)| {
+            row.state == State::Active
+                && app.is_leaving(id, row)
+                && app.process(&row.process_name).every_node
+                && !candidates.contains(&row.node)
+                && app.serving.copies_of(&row.process_name).count() > 1
+        });
+        let has_no_web = app.processes.iter().any(|it| it.name.is_web() && it.replicas > 0)
+            && app.serving.web().next().is_none();
+        let has_lost = app
+            .serving
+            .active
+            .iter()
+            .any(|active| !planner.observed.in_contact(active.node));
+        let command = if let Some((id, _)) = stranded {
+            Command::Retire {
+                app: self.name.clone(),
+                ordinal: id.ordinal,
+            }
+        } else if has_lost || (has_no_web && !self.rollout.kind.runs_again()) {
+            let reason = format!(
+                "{}; the rollout cannot wait for room, because the app is missing replicas",
+                planner.pending.join("; ")
+            );
+            Command::Abandon {
+                app: self.name.clone(),
+                rollout: self.number,
+                reason,
+            }
+        } else {
+            return;
+        };
+        planner.push_instances(self.name, command);
+    }
+
     /// Starts replicas of the first process that lacks some, or ends the rollout.
     fn advance(&self, planner: &mut Planner<'_>) {
         let (app, kind) = (self.app, &self.rollout.kind);
@@ -141,27 +197,28 @@ impl<'a> Progress<'a> {
         let is_idle = tallies.iter().all(|tally| tally.starting == 0);
         let missing = tallies.iter().map(|tally| tally.missing).sum();
         // After a failure, a single replica finds out whether the cause persists.
-        if self.rollout.failures > 0 && missing > 0 {
-            if !is_idle || self.assign(planner, missing) {
+        let is_retry = self.rollout.failures > 0 && missing > 0;
+        if is_retry && (!is_idle || self.assign(planner, missing)) {
+            return;
+        }
+        for tally in &tallies {
+            let is_tried = is_retry && tally.process.name == app.next;
+            if tally.missing > 0 && !is_tried && self.start(planner, tally, is_idle) {
                 return;
             }
-        } else {
-            for tally in &tallies {
-                if tally.missing > 0 && self.start(planner, tally, is_idle) {
-                    return;
-                }
-                let is_unproven =
-                    tally.starting > 0 || (tally.missing > 0 && (tally.staying == 0 || tally.leaving > 0));
-                if is_unproven && !kind.runs_again() {
-                    return;
-                }
+            let is_unproven =
+                tally.starting > 0 || (tally.missing > 0 && (tally.staying == 0 || tally.leaving > 0));
+            if is_unproven && !kind.runs_again() {
+                return;
             }
         }
         let is_replaced = tallies
             .iter()
             .all(|it| it.leaving == 0 && (it.staying > 0 || it.process.replicas == 0))
             && app.serving.active.len() == tallies.iter().map(|it| it.staying).sum::<usize>();
-        let is_optional = kind.runs_again() && (!kind.replaces_all() || app.serving.active.is_empty());
+        let is_optional = kind.runs_again()
+            && (!kind.replaces_all()
+                || tallies.iter().map(|it| it.staying).sum::<usize>() == app.serving.active.len());
         if is_idle && (missing == 0 || is_replaced || is_optional) {
             planner.push_instances(
                 self.name,
@@ -184,7 +241,7 @@ impl<'a> Progress<'a> {
         }
         // The first replica of new code has to prove healthy before others follow.
         let is_canary = !kind.runs_again() && tally.staying == 0;
-        let is_serial = process.single || app.backups.restoring.is_some();
+        let is_serial = process.single || app.backups.restoring.is_some() || self.rollout.failures > 0;
         if is_canary || is_serial {
             count = usize::from(is_idle);
         }
@@ -208,13 +265,26 @@ impl<'a> Progress<'a> {
             if can_assign {
                 return self.assign(planner, tally.missing);
             }
-            if is_idle && choice.nodes.is_empty() {
-                planner.note_pending(app, process, tally.missing, &choice.excluded);
-            }
-            return false;
+            return is_idle && self.prefer(planner, tally);
         }
         let command = launch(planner, (self.name, app), self.number, process, choice.nodes);
         planner.plan.launches.push(command);
+        true
+    }
+
+    /// Makes a process the next one if a node has room for it. Otherwise its replicas are pending.
+    fn prefer(&self, planner: &mut Planner<'_>, tally: &Tally<'_>) -> bool {
+        let choice = planner.placer.one(self.app, tally.process, self.app.home());
+        if choice.nodes.is_empty() {
+            planner.note_pending(self.app, tally.process, tally.missing, &choice.excluded);
+            return false;
+        }
+        let command = Command::Prefer {
+            app: self.name.clone(),
+            rollout: self.number,
+            process: tally.process.name.clone(),
+        };
+        planner.push_instances(self.name, command);
         true
     }
 

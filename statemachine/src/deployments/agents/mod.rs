@@ -18,6 +18,6 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, decide, removal};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub use query::{get, inheritance, is_gone, list, of_machine, with_key};
+pub use query::{get, inheritance, is_gone, list, of_machine, spares_servers, with_key};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -44,3 +44,9 @@ pub fn inheritance(view: &dyn View, machine: &Machine) -> Result<(String, BTreeM
     labels.insert("role".to_owned(), machine.role.clone());
     Ok((name, labels))
 }
+
+/// Whether apps run only on agents.
+pub fn spares_servers(view: &dyn View) -> Result<bool, Fault> {
+    let values = crate::settings::values_in_force(view, "apps.run_on_servers")?;
+    Ok(values.iter().any(|json| json == "false") && !list(view)?.is_empty())
+}

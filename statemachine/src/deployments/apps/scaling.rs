@@ -9,6 +9,8 @@ pub const SCALING_FEATURE_LEVEL: u32 = 11;
 /// The maximum number of replicas below [`SCALING_FEATURE_LEVEL`].
 const REPLICAS_MAX_UNBATCHED: u32 = 100;
 const IDLE_S_MAX: u32 = 30 * 24 * 3600;
+/// Larger reservations of memory in MiB, or of CPU in thousandths, could overflow the totals of a node.
+const RESERVE_MAX: u32 = 1 << 24;
 /// The maximum number of GPUs of a node.
 pub const GPUS_MAX: u32 = 64;
 
@@ -127,6 +129,12 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
         }
         if !process.is_web() && !spec.workers.contains_key(process) {
             return refuse(&field, "the app has no such process");
+        }
+        if reserve.memory_mib.max(reserve.cpu_milli) > RESERVE_MAX {
+            return refuse(
+                &field,
+                &format!("`memory_mib` and `cpu_milli` must be at most {RESERVE_MAX}"),
+            );
         }
         if reserve.gpus > GPUS_MAX {
             return refuse(

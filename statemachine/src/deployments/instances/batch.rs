@@ -324,13 +324,49 @@ pub(super) fn settle(view: &dyn View, app: &Name, number: RolloutNumber) -> Deci
     {
         return Ok(Accepted::events(batch.complete(view, &parted.leaving)?));
     }
-    if batch.rollout.kind.replaces_all() && !batch.serving.active.is_empty()
-        || !batch.rollout.kind.runs_again()
-    {
+    if batch.rollout.kind.replaces_all() && !parted.leaving.is_empty() || !batch.rollout.kind.runs_again() {
         return batch.stale();
     }
     Ok(Accepted::event(Event::Finished {
         app: app.clone(),
         rollout: number,
     }))
+}
+
+pub(super) fn prefer(
+    view: &dyn View,
+    app: &Name,
+    rollout: RolloutNumber,
+    process: &ProcessName,
+) -> Decision<Event, Refusal, Reply> {
+    let batch = Batch::read(view, app, rollout)?;
+    if !batch.starting.is_empty() || batch.parted(view)?.staying_of(process) >= batch.wanted(process) {
+        return batch.stale();
+    }
+    Ok(Accepted::event(Event::Preferred {
+        app: app.clone(),
+        rollout,
+        process: process.clone(),
+    }))
+}
+
+pub(super) fn abandon(
+    view: &dyn View,
+    app: &Name,
+    number: RolloutNumber,
+    reason: &str,
+) -> Decision<Event, Refusal, Reply> {
+    let rollout = report::existing(view, app, number)?;
+    if rollout.step.is_end() || rollout.step == Step::Draining || rollout.node.is_some() {
+        return report::stale(app, number, &rollout);
+    }
+    let mut events = report::let_go(view, app, &rollout)?;
+    events.extend(switch::take_back(app, &SERVING.expect(view, app)?));
+    events.push(Event::Failed {
+        app: app.clone(),
+        rollout: number,
+        reason: bounded(reason, REASON_BYTES_MAX),
+        next_attempt_at: None,
+    });
+    Ok(Accepted::events(events))
 }

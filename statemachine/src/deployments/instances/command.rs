@@ -145,6 +145,18 @@ pub enum Command {
     Wake { app: Name, cause: String },
     /// Record why replicas fit on no node, or that none are pending.
     SetPending { app: Name, reason: Option<String> },
+    /// Let a rollout continue with this process, because the one that would be next fits on no node.
+    Prefer {
+        app: Name,
+        rollout: RolloutNumber,
+        process: ProcessName,
+    },
+    /// Fail a rollout whose replicas are pending, so that the previous release can be repaired.
+    Abandon {
+        app: Name,
+        rollout: RolloutNumber,
+        reason: String,
+    },
 }
 
 impl Properties for Command {
@@ -163,6 +175,8 @@ impl Properties for Command {
             | Command::Launch { .. }
             | Command::Scale { .. }
             | Command::Wake { .. }
+            | Command::Prefer { .. }
+            | Command::Abandon { .. }
             | Command::SetPending { .. }
             | Command::ReportUnwell { .. } => DiskEffect::Keeps,
             // Deleting an app waits until its instances have ended and are forgotten.
@@ -192,6 +206,8 @@ impl Properties for Command {
             | Command::Settle { .. }
             | Command::Scale { .. }
             | Command::Wake { .. }
+            | Command::Prefer { .. }
+            | Command::Abandon { .. }
             | Command::SetPending { .. } => apps::SCALING_FEATURE_LEVEL,
             Command::Detect { .. } | Command::ReportHook { .. } => deployments::DETECTION_FEATURE_LEVEL,
             Command::Delegate { .. } | Command::HandBack { .. } => deployments::agents::FEATURE_LEVEL,
@@ -250,6 +266,8 @@ impl Needs for Command {
             | Command::ReportEndings { .. }
             | Command::Settle { .. }
             | Command::Scale { .. }
+            | Command::Prefer { .. }
+            | Command::Abandon { .. }
             | Command::SetPending { .. }
             | Command::Forget { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
         }
@@ -478,6 +496,12 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             reason,
         } => scaling::scale(view, app, *from, *to, reason),
         Command::Wake { app, cause } => scaling::wake(view, app, cause),
+        Command::Prefer {
+            app,
+            rollout,
+            process,
+        } => batch::prefer(view, app, *rollout, process),
+        Command::Abandon { app, rollout, reason } => batch::abandon(view, app, *rollout, reason),
         Command::SetPending { app, reason } => scaling::set_pending(view, app, reason.as_deref()),
     }
 }

@@ -171,16 +171,12 @@ pub(super) fn is_being_replaced(view: &dyn View, name: &Name, serving: &Serving)
 
 /// Whether an app that may sleep is about to get its first `web` replica, as opposed to failing to start.
 pub(super) fn is_waking(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Result<bool, Fault> {
-    if !app.running
-        || !app.spec.may_sleep()
-        || serving.release.is_none()
-        || scaling::pending(view, name)?.is_some()
-    {
+    if !app.running || !app.spec.may_sleep() || serving.release.is_none() {
         return Ok(false);
     }
     let woken_at = scaling::scaling(view, name)?.map(|it| it.since);
     let failure = FAILURES.get(view, &(name.clone(), serving.last_failure))?;
-    Ok(failure.is_none_or(|failure| Some(failure.at) < woken_at))
+    Ok(failure.is_none_or(|failure| failure.step.is_none() || Some(failure.at) < woken_at))
 }
 
 /// An app that should run.

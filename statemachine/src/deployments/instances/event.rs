@@ -166,6 +166,12 @@ pub enum Event {
     },
     /// Why replicas fit on no node; `None` if none are pending any more.
     PendingChanged { app: Name, reason: Option<String> },
+    /// The rollout continues with this process.
+    Preferred {
+        app: Name,
+        rollout: RolloutNumber,
+        process: ProcessName,
+    },
 }
 
 impl Event {
@@ -198,6 +204,7 @@ impl Event {
             | Event::Requeued { app, .. }
             | Event::Scaled { app, .. }
             | Event::PendingChanged { app, .. }
+            | Event::Preferred { app, .. }
             | Event::Forgotten { app } => app,
         }
     }

@@ -5,6 +5,7 @@ use super::hooks::{HOOK_RUNS, HookRun};
 use super::reservations::RESERVATIONS;
 use super::scaling::{PENDING, SCALING, Scaling};
 use super::types::*;
+use super::wanted::PREFERRED;
 use super::writer::{Writer, enter};
 use super::{Event, private};
 use crate::core::{Context, Fault, Millis, NodeId, Range, Txn};
@@ -80,12 +81,14 @@ impl Writer<'_, '_> {
                 ..
             } => {
                 self.add_instance(rollout, (release, ordinal), node, process)?;
-                self.change(rollout, |row| {
-                    if row.step != Step::Starting {
-                        row.attempt = row.attempt.max(1);
-                        enter(row, ctx, Step::Starting);
-                    }
-                })?;
+                if self.launching.replace(rollout) != Some(rollout) {
+                    self.change(rollout, |row| {
+                        if row.step != Step::Starting {
+                            row.attempt = row.attempt.max(1);
+                            enter(row, ctx, Step::Starting);
+                        }
+                    })?;
+                }
             }
             Event::Reserved {
                 ordinal,
@@ -160,7 +163,8 @@ impl Writer<'_, '_> {
                     row.state = State::Draining;
                     row.draining_from = Some(ctx.now);
                 })?;
-                self.serving()?.active.retain(|active| active.ordinal != ordinal);
+                self.serving()?;
+                self.inactive.insert(ordinal);
             }
             Event::Ended {
                 release,
@@ -231,6 +235,12 @@ impl Writer<'_, '_> {
                 ..
             } => PENDING.put(self.txn, app, reason),
             Event::PendingChanged { reason: None, .. } => PENDING.delete(self.txn, app),
+            Event::Preferred {
+                rollout, ref process, ..
+            } => {
+                let failures = ROLLOUTS.expect(self.txn, &(app.clone(), rollout))?.failures;
+                PREFERRED.put(self.txn, app, &(rollout, failures, process.clone()));
+            }
         }
         Ok(())
     }
@@ -439,9 +449,9 @@ impl Writer<'_, '_> {
             row.reason = Some(reason.to_owned());
         })?;
         self.delete_existing(&RESERVATIONS, &(instance.node.0, app.clone(), key.1))?;
+        self.inactive.insert(key.1);
+        self.ended.insert(key);
         let serving = self.serving()?;
-        serving.active.retain(|active| active.ordinal != key.1);
-        serving.live.retain(|live| *live != key);
         serving.ended.push(key);
         if let Some(at) = restart_at {
             serving.crashes = crashes_with(serving, &instance, now);
@@ -510,6 +520,7 @@ impl Writer<'_, '_> {
         self.delete_existing(&DELEGATIONS, app)?;
         self.delete_existing(&SCALING, app)?;
         self.delete_existing(&PENDING, app)?;
+        self.delete_existing(&PREFERRED, app)?;
         self.delete_existing(&private::PORTS, app)
     }
 }

@@ -63,12 +63,14 @@ pub(super) fn assign(
     }
     let mut events = Vec::new();
     let name = current_instance(view, app, &rollout)?.map(|row| row.process_name);
+    let exists = name.is_some();
     let spec = running_as(view, app, rollout.release)?;
     if spec.process(&name.unwrap_or_default()).is_single() {
         // The instance may run until its lease is over.
         events.extend(let_go(view, app, &rollout)?);
     } else if let (Some(release), Some(ordinal), Some(lost)) =
         (rollout.release, rollout.instance, rollout.node)
+        && exists
     {
         events.push(Event::Ended {
             app: app.clone(),
@@ -102,7 +104,8 @@ pub(super) fn advance(
     };
     let (app, number) = (fence.app.clone(), fence.rollout);
     // An ended instance makes no progress, whatever a late report says.
-    let has_ended = current_instance(view, &app, &rollout)?.is_some_and(|row| row.state.is_end());
+    let has_ended = rollout.instance.is_some()
+        && current_instance(view, &app, &rollout)?.is_none_or(|row| row.state.is_end());
     if has_ended && matches!(rollout.step, Step::Starting | Step::Checking | Step::Switching) {
         return out_of_place();
     }

@@ -28,6 +28,7 @@ pub struct AppRoutes {
     pub auth: BTreeMap<Route, Auth>,
     pub exposure: Exposure,
     pub scale: Option<Scale>,
+    pub is_single: bool,
     /// The path of the health check of an app that may sleep.
     pub health_path: Option<String>,
 }
@@ -88,6 +89,7 @@ pub fn app_routes(view: &dyn View, name: &Name, app: &App) -> Result<AppRoutes, 
         options: spec.route_options.clone(),
         auth: spec.auth.clone(),
         scale: spec.scale,
+        is_single: spec.is_single(),
         ..AppRoutes::default()
     };
     routes.exposure.log_requests = spec.log_requests;

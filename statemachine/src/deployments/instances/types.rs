@@ -403,6 +403,7 @@ pub(crate) const TABLES: Tables = &[
     &super::reservations::RESERVATIONS,
     &super::scaling::SCALING,
     &super::scaling::PENDING,
+    &super::wanted::PREFERRED,
 ];
 
 #[cfg(test)]

@@ -1,10 +1,15 @@
 //! How many copies of each process are to run, and which one a rollout starts next.
 
 use super::types::*;
-use crate::core::{Fault, NodeId, View};
+use crate::core::{Fault, NodeId, Table, View};
 use crate::deployments::apps::{self, Name, ProcessName, Spec};
 use crate::deployments::releases;
+use crate::keys;
 use std::collections::BTreeSet;
+
+/// The process that the scheduler has chosen for a rollout, and the rollout's failures at that time.
+pub(super) const PREFERRED: Table<Name, (RolloutNumber, u32, ProcessName)> =
+    Table::new(keys::NEXT_PROCESSES, "next processes");
 
 /// How a release runs now: by its own declaration, and by today's for all that takes no deploy. Without a release, today's.
 pub fn running_as(view: &dyn View, app: &Name, release: Option<releases::Number>) -> Result<Spec, Fault> {
@@ -111,6 +116,12 @@ pub fn next_process(
     );
     let parted = Parted::of(view, app, &serving, (number, &rollout.kind))?;
     let short = parted.short(&spec, &serving, None);
+    if let Some((of, failures, process)) = PREFERRED.get(view, app)?
+        && (of, failures) == (number, rollout.failures)
+        && short.contains(&process)
+    {
+        return Ok(process);
+    }
     let (web, workers) = short.split_at(usize::from(short.first().is_some_and(ProcessName::is_web)));
     let next = match rollout.kind.runs_again() {
         // A worker that fails holds up no other process.

@@ -6,6 +6,7 @@ use crate::deployments::apps::Name;
 use crate::deployments::releases;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
 
 pub(super) struct Writer<'a, 't> {
     pub(super) txn: &'a mut Txn<'t>,
@@ -13,6 +14,11 @@ pub(super) struct Writer<'a, 't> {
     pub(super) app: &'a Name,
     /// The summary lists all replicas, so it is decoded at most once and written only by [`Writer::finish`].
     serving: Option<Serving>,
+    /// The replicas that `finish` removes from the summary's lists, each in one pass.
+    pub(super) inactive: BTreeSet<Ordinal>,
+    pub(super) ended: BTreeSet<(releases::Number, Ordinal)>,
+    /// The rollout whose launch is already recorded in its row.
+    pub(super) launching: Option<RolloutNumber>,
 }
 
 impl<'a, 't> Writer<'a, 't> {
@@ -22,12 +28,19 @@ impl<'a, 't> Writer<'a, 't> {
             ctx,
             app,
             serving: None,
+            inactive: BTreeSet::new(),
+            ended: BTreeSet::new(),
+            launching: None,
         }
     }
 
     pub(super) fn finish(self) {
-        if let Some(serving) = &self.serving {
-            SERVING.put(self.txn, self.app, serving);
+        if let Some(mut serving) = self.serving {
+            serving
+                .active
+                .retain(|active| !self.inactive.contains(&active.ordinal));
+            serving.live.retain(|key| !self.ended.contains(key));
+            SERVING.put(self.txn, self.app, &serving);
         }
     }
 

@@ -122,7 +122,7 @@ pub enum Refusal {
     )]
     Arguments { count: usize, bytes: usize },
     #[error(
-        "the queue of job `{job}` of app `{app}` is full ({WAITING_MAX} tasks are waiting); retry later, or raise the job's `concurrency`"
+        "cannot queue a task of job `{job}`: the queues of app `{app}` are full (maximum {WAITING_MAX} waiting tasks, and 32 MiB of arguments in all retained tasks); retry later, or remove tasks with `onward job cancel`"
     )]
     QueueFull { app: Name, job: String },
     #[error("job `{job}` of app `{app}` has no task {task}; see `onward job tasks {app}`")]
@@ -205,14 +205,15 @@ fn decide_start(
     let place = &active[number.0 as usize % active.len()];
     let release = place.release;
     let (app, job) = (app.clone(), job.to_owned());
-    let Some(declared) = releases::get(view, &app, release)?.and_then(|mut row| row.spec.jobs.remove(&job))
-    else {
+    let spec = releases::get(view, &app, release)?.map(|row| row.spec);
+    let is_contained = spec.as_ref().is_some_and(apps::Spec::is_contained);
+    let Some(declared) = spec.and_then(|mut spec| spec.jobs.remove(&job)) else {
         return refuse(Refusal::NotFound { app, release, job });
     };
     let node = match declared.queue.selector {
         None => Ok(place.node),
         Some(selector) => {
-            let nodes = matching_nodes(view, &selector)?;
+            let nodes = matching_nodes(view, &selector, is_contained)?;
             let node = nodes.get(number.0 as usize % nodes.len().max(1));
             node.copied().ok_or(Refusal::NoNode {
                 job: job.clone(),
@@ -250,13 +251,21 @@ fn decide_start(
     }
 }
 
-/// The nodes that match a selector, and are neither drained nor lost.
-fn matching_nodes(view: &dyn View, selector: &str) -> Result<Vec<NodeId>, Fault> {
+/// The nodes that match a selector, can run the app, and are neither drained nor lost.
+fn matching_nodes(view: &dyn View, selector: &str, is_contained: bool) -> Result<Vec<NodeId>, Fault> {
+    let agents = agents::list(view)?;
+    let spares_servers = agents::spares_servers(view)?;
     let selector = Selector::parse(selector).unwrap_or_default();
     let drained = nodes::drained(view)?;
     let mut matching = Vec::new();
     for (node, profile) in nodes::places(view)? {
-        if profile.offer.is_some()
+        if profile.offer.is_some_and(|offer| {
+            if is_contained {
+                offer.containers
+            } else {
+                offer.processes
+            }
+        }) && (!spares_servers || agents.contains_key(&node))
             && selector.matches_labels(&profile.labels)
             && !drained.contains_key(&node)
             && !agents::is_gone(view, node)?

@@ -50,11 +50,8 @@ pub(super) fn enqueue(
     }
     let queues = queues(view, app)?;
     let (app, job) = (app.clone(), job.to_owned());
-    if queues
-        .jobs
-        .get(&job)
-        .is_some_and(|queue| queue.waiting >= WAITING_MAX)
-    {
+    let waiting: u32 = queues.jobs.values().map(|queue| queue.waiting).sum();
+    if waiting >= WAITING_MAX || queues.argument_bytes as usize + bytes > RETAINED_BYTES_MAX {
         return refuse(Refusal::QueueFull { app, job });
     }
     let task = queues.last.next();

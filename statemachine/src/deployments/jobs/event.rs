@@ -1,6 +1,6 @@
-use super::queue::{self, Task, TaskNumber, TaskState};
+use super::queue::{self, QUEUES, Task, TaskNumber, TaskState};
 use super::types::*;
-use crate::core::{Context, Fault, Millis, NodeId, Range, Txn};
+use crate::core::{Context, Fault, Millis, NodeId, Range, Txn, View};
 use crate::deployments::apps::Name;
 use crate::deployments::releases;
 use serde::{Deserialize, Serialize};
@@ -101,6 +101,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             due,
         } => {
             add_run(txn, app, *number, &Run::new(ctx, job, *release, *node, *due))?;
+            forget_kept_failure(txn, app, job, *number)?;
             times.last = *number;
             times.running.insert(job.clone(), *number);
             if let Some(due) = due {
@@ -167,7 +168,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 failure: failure.clone(),
             });
             run.modified = ctx.revision;
-            if number.0 + RUNS_KEPT_MAX <= times.last.0 {
+            if number.0 + RUNS_KEPT_MAX <= times.last.0 && !is_kept_failure(txn, app, &run)? {
                 RUNS.delete(txn, &key);
             } else {
                 RUNS.put(txn, &key, &run);
@@ -205,8 +206,28 @@ fn add_run(txn: &mut Txn<'_>, app: &Name, number: Number, run: &Run) -> Result<(
     RUNS.put(txn, &(app.clone(), number), run);
     if let Some(old) = number.0.checked_sub(RUNS_KEPT_MAX).map(Number)
         && !running(txn, app)?.contains(&old)
+        && let Some(row) = RUNS.get(txn, &(app.clone(), old))?
+        && !is_kept_failure(txn, app, &row)?
     {
         RUNS.delete(txn, &(app.clone(), old));
+    }
+    Ok(())
+}
+
+/// Tasks must not displace the failed run of a schedule, and with it the alarm.
+fn is_kept_failure(view: &dyn View, app: &Name, run: &Run) -> Result<bool, Fault> {
+    let has_failed = run.end.as_ref().is_some_and(|end| end.failure.is_some());
+    Ok(run.due.is_some() && has_failed && QUEUES.contains(view, app)?)
+}
+
+/// Deletes the runs of a job that were only kept as its last failure, now that it runs again.
+fn forget_kept_failure(txn: &mut Txn<'_>, app: &Name, job: &str, newest: Number) -> Result<(), Fault> {
+    if QUEUES.contains(txn, app)? {
+        for (key, run) in RUNS.list(txn, &Range::within(app), usize::MAX)? {
+            if key.1.0 + RUNS_KEPT_MAX <= newest.0 && run.job == job && run.end.is_some() {
+                RUNS.delete(txn, &key);
+            }
+        }
     }
     Ok(())
 }

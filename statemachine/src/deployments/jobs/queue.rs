@@ -7,8 +7,10 @@ use crate::keys;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The maximum number of waiting tasks of one job.
+/// The maximum number of waiting tasks of one app.
 pub const WAITING_MAX: u32 = 20_000;
+/// The maximum size of the arguments of all tasks that an app retains.
+pub const RETAINED_BYTES_MAX: usize = 32 << 20;
 /// How many failed tasks of a job are retained.
 pub const FAILED_KEPT_MAX: usize = 1_000;
 /// How many successful tasks of a job are retained.
@@ -73,6 +75,12 @@ pub struct Task {
     pub enqueued_at: Millis,
 }
 
+impl Task {
+    fn argument_bytes(&self) -> u64 {
+        self.arguments.iter().map(|it| it.len() as u64).sum()
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TaskState {
     Waiting { due: Millis },
@@ -108,6 +116,7 @@ impl Queue {
 pub struct Queues {
     pub last: TaskNumber,
     pub jobs: BTreeMap<String, Queue>,
+    pub argument_bytes: u64,
 }
 
 pub(super) const QUEUES: Table<Name, Queues> = Table::new(keys::JOB_QUEUES, "job queues");
@@ -166,6 +175,7 @@ pub(super) fn update(
         let key = (app.clone(), number);
         let mut task = TASKS.get(txn, &key)?;
         if let Some(old) = &task {
+            queues.argument_bytes -= old.argument_bytes();
             let queue = queues.jobs.entry(old.job.clone()).or_default();
             match old.state {
                 TaskState::Waiting { due } => {
@@ -200,8 +210,11 @@ pub(super) fn update(
             TaskState::Failed => expired = retain(&mut queue.failed, number, FAILED_KEPT_MAX),
         }
         TASKS.put(txn, &key, &new);
+        queues.argument_bytes += new.argument_bytes();
         if let Some(expired) = expired {
-            TASKS.delete(txn, &(app.clone(), expired));
+            let key = (app.clone(), expired);
+            queues.argument_bytes -= TASKS.expect(txn, &key)?.argument_bytes();
+            TASKS.delete(txn, &key);
         }
         queues.last = queues.last.max(number);
     }

@@ -55,11 +55,11 @@ pub fn checked(view: &dyn View) -> Result<Vec<(Id, Check)>, Fault> {
         .collect())
 }
 
-/// Cloud metadata services have such addresses, and a check must not reach them on a user's behalf.
-fn is_link_local(address: IpAddr) -> bool {
+/// Cloud metadata services have link-local addresses, or that of AWS for IPv6. A check must not reach them on a user's behalf.
+fn is_metadata_address(address: IpAddr) -> bool {
     match address.to_canonical() {
         IpAddr::V4(address) => address.is_link_local(),
-        IpAddr::V6(address) => address.is_unicast_link_local(),
+        IpAddr::V6(address) => address.is_unicast_link_local() || address.segments()[..2] == [0xfd00, 0xec2],
     }
 }
 
@@ -69,8 +69,8 @@ pub(super) fn validate(id: &Id, spec: &Spec, check: &Check) -> Result<(), Stop<R
     };
     let rule = if spec.ttl_ms.is_some() {
         "an instance can have a check or a TTL, but not both".to_owned()
-    } else if is_link_local(spec.address) {
-        "link-local addresses cannot be checked".to_owned()
+    } else if is_metadata_address(spec.address) {
+        "link-local and cloud metadata addresses cannot be checked".to_owned()
     } else if !check.http_path.iter().all(is_path) {
         format!(
             "the HTTP path must start with `/`, and have at most {PATH_BYTES_MAX} ASCII characters without spaces"

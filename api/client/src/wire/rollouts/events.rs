@@ -232,6 +232,15 @@ pub enum RolloutEvent {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
     },
+    /// A rollout continues with another process, because the next one fits on no node.
+    Reordered {
+        /// The app's name.
+        app: String,
+        /// The rollout's number.
+        rollout: u64,
+        /// The name of the process that is started next.
+        process: String,
+    },
     /// Rollouts, failures and instances of an app were deleted.
     Forgotten {
         /// The app's name.

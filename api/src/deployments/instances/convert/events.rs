@@ -195,6 +195,11 @@ impl ConvertFrom<instances::Event> for RolloutEvent {
                 reason,
             },
             Logged::PendingChanged { reason, .. } => RolloutEvent::Pending { app, reason },
+            Logged::Preferred { rollout, process, .. } => RolloutEvent::Reordered {
+                app,
+                rollout: rollout.0,
+                process: process.0,
+            },
             Logged::Forgotten { .. } => RolloutEvent::Forgotten { app },
         }
     }

@@ -13,7 +13,7 @@ pub struct Scale {
     /// The minimum number of replicas. With 0, an idle app stops, and the next request starts it. Default: 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min: Option<u32>,
-    /// The maximum number of replicas. Default: `min`, and at least 1.
+    /// The maximum number of replicas. Default: the higher of `min` and `replicas`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max: Option<u32>,
     /// The target number of requests and connections in flight per replica. Default: 20.
