@@ -163,7 +163,7 @@ fn cluster_with_every_feature(dir: &Path) -> Cluster {
     let app = "kind: app\nname: web\nspec: {archive: web.tar.gz, run: exec python3 app.py, replicas: 4, jobs: {noop: {run: exit}}, routes: [{host: web.test}]}";
     cluster.ok(&["apply", "-f", &cluster.file("web.yaml", app)]);
     cluster.ok(&["deploy", "web", "--from", path(source.path())]);
-cluster.ok(&words("job enqueue web noop"));
+    cluster.ok(&words("job enqueue web noop"));
     cluster
 }
 

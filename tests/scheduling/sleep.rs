@@ -121,9 +121,9 @@ fn websockets_exec_and_jobs_keep_an_app_awake() {
         json(&cluster, "job tasks batch")["items"][0]["state"] == "running"
     });
 
-        assert_eq!(ask(&cluster, "batch"), "one -");
+    assert_eq!(ask(&cluster, "batch"), "one -");
 
-// The others would fall asleep before an app that was used after them.
+    // The others would fall asleep before an app that was used after them.
     for _ in 0..2 {
         assert_eq!(ask(&cluster, "control"), "one -");
         wait_for_sleep(&cluster, "control");

@@ -27,6 +27,7 @@ pub(crate) struct AgentLiveness {
     rows: Option<Rows>,
     /// The last heartbeat of each agent. A new leader starts the timers of the agents that are not lost.
     heard: BTreeMap<NodeId, Instant>,
+    observed_at: Option<Instant>,
     /// When an outage was last observed.
     outage_at: Option<Instant>,
 }
@@ -85,6 +86,7 @@ impl AgentLiveness {
             unresponsive: Live::default(),
             rows: None,
             heard: BTreeMap::new(),
+            observed_at: None,
             outage_at: None,
         }
     }
@@ -118,6 +120,10 @@ impl AgentLiveness {
             let heard = self.heard.entry(node).or_insert(at);
             *heard = at.max(*heard);
         }
+        // Servers without a quorum admit no agents, so that time does not count. The timers only pause, because a busy leader
+        // can miss its quorum for a moment.
+        let elapsed = self.observed_at.replace(now).map(|at| now - at);
+        let paused = elapsed.filter(|_| !pass.status.healthy).unwrap_or_default();
         let registered = rows
             .agents
             .iter()
@@ -128,10 +134,7 @@ impl AgentLiveness {
                 self.heard.get(&node).map_or(Duration::MAX, |at| now - *at)
             } else {
                 let heard = self.heard.entry(node).or_insert(now);
-                // Servers without a quorum admit no agents, so that time does not count.
-                if !pass.status.healthy {
-                    *heard = now;
-                }
+                *heard = now.min(*heard + paused);
                 (now - *heard).min(pass.led_for.unwrap_or_default())
             };
             Contact {
@@ -197,6 +200,7 @@ impl Applier for AgentLiveness {
 
     fn step_down(&mut self) {
         self.heard.clear();
+        self.observed_at = None;
         self.outage_at = None;
         self.unresponsive.set(BTreeSet::new());
     }

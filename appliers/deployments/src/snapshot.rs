@@ -46,7 +46,7 @@ impl Snapshot {
 
     fn set(&mut self, view: &dyn View, name: &Name, row: Option<&apps::App>) -> Result<(), Fault> {
         let app = row
-            .map(|row| state::app(view, name, row))
+            .map(|row| state::app(view, name, row, self.desired.apps().get(name).map(Arc::as_ref)))
             .transpose()?
             .map(Arc::new);
         let old = self.desired.set(name, app.clone());

@@ -218,7 +218,8 @@ impl Runtime {
     }
 }
 
-pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App) -> Result<App, Fault> {
+/// `old` is an earlier state of the app, which saves reading again what cannot change.
+pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&App>) -> Result<App, Fault> {
     let serving = instances::serving(view, name)?.unwrap_or_default();
     let backups = data::backups(view, name)?;
     let mut app = App {
@@ -238,7 +239,7 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App) -> Result<App, 
 
         ..App::default()
     };
-    read_instances(view, name, &serving, &mut app)?;
+    read_instances(view, name, &serving, old, &mut app)?;
     if let Some(number) = serving.rollout
         && let Some(rollout) = instances::rollout(view, name, number)?
     {
@@ -274,10 +275,22 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App) -> Result<App, 
     Ok(app)
 }
 
-fn read_instances(view: &dyn View, name: &Name, serving: &Serving, app: &mut App) -> Result<(), Fault> {
+fn read_instances(
+    view: &dyn View,
+    name: &Name,
+    serving: &Serving,
+    old: Option<&App>,
+    app: &mut App,
+) -> Result<(), Fault> {
     if serving.live.is_empty() && !app.may_sleep() {
         return Ok(());
     }
+    let known = old.into_iter().flat_map(|old| {
+        old.live
+            .iter()
+            .filter_map(|(id, _)| Some(((id.ordinal, id.created), old.reservations.get(&id.ordinal)?)))
+    });
+    let known = BTreeMap::from_iter(known);
     let mut reserves = BTreeMap::new();
     for ((_, release, ordinal), instance) in instances::instances(view, Some(name), None, usize::MAX)?.items {
         let is_last = instance.state == State::Draining || serving.ended.last() == Some(&(release, ordinal));
@@ -292,9 +305,12 @@ fn read_instances(view: &dyn View, name: &Name, serving: &Serving, app: &mut App
             None => releases::get(view, name, release)?.is_none_or(|row| !row.spec.reserve.is_empty()),
         };
         reserves.insert(release, is_reserved);
-        if is_reserved && let Some(reservation) = instances::reservation(view, instance.node, name, ordinal)?
-        {
-            app.reservations.insert(ordinal, reservation);
+        if is_reserved {
+            let reservation = match known.get(&(ordinal, instance.created)) {
+                Some(&known) => Some(known.clone()),
+                None => instances::reservation(view, instance.node, name, ordinal)?,
+            };
+            app.reservations.extend(reservation.map(|it| (ordinal, it)));
         }
         app.live.push((
             InstanceId {

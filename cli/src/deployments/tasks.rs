@@ -24,8 +24,8 @@ pub struct Enqueue {
     /// Wait until the task has succeeded, or has failed its last retry
     #[arg(long)]
     wait: bool,
-    /// Arguments for the job's command
-    #[arg(last = true, value_name = "ARGS")]
+    /// Arguments for the job's command; put `--` before them if one may start with a dash
+    #[arg(value_name = "ARGS")]
     args: Vec<String>,
 }
 
@@ -118,6 +118,25 @@ pub(super) async fn list(
                 .await
         })
         .await?;
+    if let Some(job) = job.filter(|_| tasks.items.is_empty())
+        && !session
+            .client
+            .job_list(&app)
+            .await?
+            .value
+            .jobs
+            .iter()
+            .any(|it| it.job == job)
+    {
+        return Err(Failure::Refused(format!(
+            "app `{app}` has no job `{job}`; see `onward job list {app}`"
+        )));
+    }
+    if tasks.items.iter().any(|task| task.state == "waiting")
+        && let Some(reason) = session.client.app_get(&app).await?.value.pending
+    {
+        session.output.message(&format!("pending: {reason}"));
+    }
     session.output.show(&tasks, |tasks| table(&tasks.items, now))
 }
 

@@ -1,4 +1,4 @@
-# 374 objects at revision 526
+# 377 objects at revision 568
 ---
 kind: settings
 apps:
@@ -5072,6 +5072,13 @@ spec:
   - zone-b
 ---
 kind: service_instance
+service: closed
+instance: one
+spec:
+  address: 127.0.0.1
+  port: 1
+---
+kind: service_instance
 service: ntp
 instance: boot-0
 spec:
@@ -5101,6 +5108,14 @@ instance: web-2
 spec:
   address: 10.0.0.8
   port: 8080
+---
+kind: service_check
+service: closed
+instance: one
+spec:
+  http_path: /health
+  interval_ms: 500
+  timeout_ms: 2000
 ---
 kind: zone
 name: example.org.inside._view
@@ -5290,7 +5305,7 @@ kind: app
 name: hello
 spec:
   source:
-    repository: /tmp/onward-format.evBKKi/hello-site/.git
+    repository: /tmp/onward-format.0iGWR5/hello-site/.git
     ref: main
   build: python3 build.py
   run: exec python3 serve.py
@@ -5351,7 +5366,7 @@ kind: app
 name: keeper
 spec:
   source:
-    repository: /tmp/onward-format.evBKKi/hello-site/.git
+    repository: /tmp/onward-format.0iGWR5/hello-site/.git
     ref: main
   before: echo prepared
   jobs:
@@ -5382,7 +5397,7 @@ kind: app
 name: never
 spec:
   source:
-    repository: /tmp/onward-format.evBKKi/hello-site/.git
+    repository: /tmp/onward-format.0iGWR5/hello-site/.git
     ref: main
   run: exec sleep 600
   protocol: http
@@ -5475,6 +5490,39 @@ spec:
       requests_per_s: 100
   ignore:
   - entrypoint
+---
+kind: app
+name: sleeper
+spec:
+  source:
+    repository: cluster://sleeper.tar.gz
+    ref: latest
+  jobs:
+    check:
+      run: test
+  run: exec python3 -m http.server --bind "$HOST" "$PORT"
+  protocol: http
+  health:
+    interval_ms: 250
+    timeout_ms: 2000
+    deadline_ms: 30000
+  stop_grace_ms: 10000
+  drain_ms: 30000
+  processes:
+    idle:
+      run: exec sleep 600
+      replicas: 3
+  scale:
+    min: 0
+    max: 1
+    concurrency: 20
+    idle_s: 1
+  reserve:
+    memory_mib: 16
+  rollout_batch: 2
+  job_options:
+    check:
+      retries: 0
 ---
 kind: app
 name: staged

@@ -67,15 +67,19 @@ impl Snapshot {
 fn wanted(view: &dyn View) -> Result<Vec<Id>, Fault> {
     let mut wanted = Vec::new();
     for (app, row) in apps::list(view, None, usize::MAX)?.items {
-        let Some(number) = instances::serving(view, &app)?.and_then(|serving| serving.rollout) else {
-            continue;
-        };
-        let began = instances::rollout(view, &app, number)?.map_or(Revision(0), |rollout| rollout.created);
         let mut kinds = addons::required(view, &row.spec)?;
         let assigned = addons::of_app(view, &app)?
             .into_iter()
             .filter(|(_, addon)| addon.service.is_some());
         kinds.extend(assigned.map(|(id, _)| id.kind));
+        // The summary of a large app is expensive to read.
+        if kinds.is_empty() {
+            continue;
+        }
+        let Some(number) = instances::serving(view, &app)?.and_then(|serving| serving.rollout) else {
+            continue;
+        };
+        let began = instances::rollout(view, &app, number)?.map_or(Revision(0), |rollout| rollout.created);
         for kind in kinds {
             let id = Id {
                 app: app.clone(),

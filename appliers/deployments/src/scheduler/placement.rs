@@ -350,10 +350,17 @@ fn reusable(app: &App, process: &Demand) -> BTreeMap<NodeId, Reserve> {
     }
     let has_others = app.serving.copies_of(&process.name).count() > 1;
     let is_own = |row: &Instance| row.process_name == process.name;
-    let leaving = app.live.iter().filter(|(id, row)| has_others && app.is_leaving(id, row));
+    let leaving = app
+        .live
+        .iter()
+        .filter(|(id, row)| has_others && app.is_leaving(id, row));
     let leaving = BTreeSet::from_iter(leaving.map(|(id, _)| id.ordinal));
     let mut replaced = BTreeMap::new();
-    for active in app.serving.copies_of(&process.name).filter(|it| leaving.contains(&it.ordinal)) {
+    for active in app
+        .serving
+        .copies_of(&process.name)
+        .filter(|it| leaving.contains(&it.ordinal))
+    {
         replaced.entry(active.node).or_insert(active.ordinal);
     }
     for (id, row) in app.live.iter().filter(|(_, row)| is_own(row)) {

@@ -97,10 +97,11 @@ impl Planner<'_> {
             format!("{count} replicas")
         };
         let mut text = format!("no node for {replicas} of `{}`: {excluded}", process.name);
-        let is_replacing = app
-            .live
-            .iter()
-            .any(|(id, row)| row.process_name == process.name && app.is_leaving(id, row));
+        let is_replacing = app.live.iter().any(|(id, row)| {
+            row.process_name == process.name
+                && app.is_leaving(id, row)
+                && !app.reserved_by(id.ordinal).is_empty()
+        });
         if excluded.lack_resources() && is_replacing && process.replicas == 1 && !process.single {
             text += "; with `single: true`, the old replica stops first and frees its reservation";
         }
@@ -137,6 +138,17 @@ impl Planner<'_> {
         // The recorded reason is cut too, and would never equal a longer one.
         text.truncate(text.floor_char_boundary(instances::REASON_BYTES_MAX));
         let reason = Some(text).filter(|text| !text.is_empty());
+        // The app's own condition is `waking`, which is no alarm.
+        if let Some(reason) = reason.as_ref().filter(|_| {
+            app.may_sleep()
+                && app.serving.active.is_empty()
+                && !app.is_asleep()
+                && app.serving.release.is_some()
+        }) {
+            self.plan.alarms.push(format!(
+                "app `{name}` cannot wake: {reason}; see `onward node list`"
+            ));
+        }
         if self.can_batch && reason != app.pending && !app.deleting {
             self.push_instances(
                 name,

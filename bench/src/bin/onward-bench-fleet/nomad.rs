@@ -56,6 +56,7 @@ impl Nomad {
                     .args(["agent", "-config"])
                     .arg(file)
                     .stdout(Stdio::null())
+                    .stderr(Stdio::null())
                     .spawn()?
                     .id(),
             );

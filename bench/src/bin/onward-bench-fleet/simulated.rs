@@ -70,7 +70,7 @@ impl Site {
     }
 
     fn declare(&self, replicas: usize) -> Result<()> {
-        let spec = json!({"repository": "https://git.test/app.git", "run": "./app", "replicas": replicas, "reserve": {"memory_mib": 128}});
+        let spec = json!({"source": {"repository": "https://git.test/app.git", "ref": "main"}, "run": "./app", "replicas": replicas, "reserve": {"memory_mib": 128}});
         self.cluster
             .declare((0..self.apps).map(|app| (format!("app-{app}"), spec.clone())))
     }

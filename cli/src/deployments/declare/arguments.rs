@@ -84,7 +84,7 @@ pub struct Set {
     #[arg(long, num_args = 3, value_names = ["NAME", "SCHEDULE", "COMMAND"])]
     pub(super) job: Vec<String>,
     /// Set an option of a job: concurrency, rate_per_minute, retries, backoff_s or selector, as in `--job-option convert
-    /// concurrency=4`; may be repeated
+    /// concurrency=4`; `NAME-` resets it; may be repeated
     #[arg(long, num_args = 2, value_names = ["JOB", "NAME=VALUE"])]
     pub(super) job_option: Vec<String>,
     /// Set a runtime environment variable; `NAME-` removes it; may be repeated
@@ -195,7 +195,7 @@ pub struct Set {
     #[arg(long, value_name = "COUNT")]
     pub(super) rollout_batch: Option<u32>,
     /// Reserve this much of a node's memory for each `web` replica, in MiB
-    #[arg(long, value_name = "MIB")]
+    #[arg(long, value_name = "MIB", value_parser = mib)]
     pub(super) reserve_memory: Option<u32>,
     /// Reserve this many of a node's CPUs for each `web` replica; 0.5 is half a CPU
     #[arg(long, value_name = "COUNT", value_parser = cpus)]
@@ -255,6 +255,11 @@ fn change(text: &str) -> std::result::Result<LabelChange, String> {
             "expected NAME=VALUE to set a value, or NAME- to remove it".to_owned()
         }
     })
+}
+
+fn mib(text: &str) -> std::result::Result<u32, String> {
+    text.parse()
+        .map_err(|_| "expected a number of MiB without a unit, such as 16384 for 16 GiB".to_owned())
 }
 
 /// A number of CPUs, in thousandths.

@@ -137,19 +137,36 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
         (job["schedule"], job["run"]) = (json!(Some(schedule).filter(|it| !it.is_empty())), json!(run));
     }
     for [job, option] in set.job_option.as_chunks().0 {
-        let (name, value) = option
-            .split_once('=')
-            .ok_or_else(|| Failure::usage(format!("invalid job option `{option}`: expected NAME=VALUE")))?;
-        spec["job_options"][job][name] = value
-            .parse::<u32>()
-            .ok()
-            .filter(|_| name != "selector")
-            .map_or(json!(value), Value::from);
+        let (name, value) = job_option(option)?;
+        spec["job_options"][job][name] = value;
     }
     let mut spec = parsed(spec)?;
     set.env.append(&mut set.variables);
     change_lists(&mut spec, set)?;
     Ok(spec)
+}
+
+/// `NAME=VALUE`, or `NAME-` for the default.
+fn job_option(option: &str) -> Result<(&str, Value)> {
+    let invalid =
+        |expected: &str| Failure::usage(format!("invalid job option `{option}`: expected {expected}"));
+    match option.split_once('=') {
+        Some((name @ "selector", selector)) => Ok((name, json!(selector))),
+        Some((name, value)) => Ok((
+            name,
+            json!(
+                value
+                    .parse::<u32>()
+                    .map_err(|_| invalid("a whole number without a unit"))?
+            ),
+        )),
+        None => Ok((
+            option
+                .strip_suffix('-')
+                .ok_or_else(|| invalid("NAME=VALUE, or NAME- to reset it"))?,
+            Value::Null,
+        )),
+    }
 }
 
 /// Changes by name; a removal is `None`.

@@ -145,6 +145,13 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     if awaits_first_deploy {
         declared += &format!("; {}", first_deploy_hint(&app, &spec));
     }
+    let is_pending = present.as_ref().is_some_and(|it| {
+        it.serving.release.is_none() && it.serving.rollout.is_some() && it.pending.is_some()
+    });
+    if is_pending && !changes.is_empty() {
+        declared +=
+            &format!("; the pending deploy keeps its configuration, so run `onward deploy {app}` again");
+    }
     let has_served = present.is_some_and(|present| present.running && present.serving.release.is_some());
     let takes_release = |change: &String| {
         !WITHOUT_RELEASE

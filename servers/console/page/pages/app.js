@@ -335,7 +335,7 @@ function declaration({ spec, data, parent, children = [], expires, scaling }) {
     Build: spec.build && h("code", shortened(spec.build, 200)),
     Run: spec.run && h("code", shortened(spec.run, 200)),
     Replicas: spec.every_node ? "one on every node" : (scaled ?? spec.replicas ?? 1),
-    
+
     Data: data && `on node ${data.node}`,
     "Parent app": parent && link("app", parent),
     "Child apps": children.slice(0, LISTED_MAX).map((child) => h("div", link("app", child))),

@@ -36,6 +36,7 @@ struct Site {
     last: Option<(Snapshot, Observed, BTreeSet<Name>)>,
     /// The share of the proposals that are lost, and of the replicas that fail.
     faults: f64,
+    log: Vec<String>,
 }
 
 fn process() -> instances::Process {
@@ -71,6 +72,7 @@ impl Site {
             lost: BTreeSet::new(),
             last: None,
             faults: 0.0,
+            log: Vec::new(),
         };
         site.apply(Command::System(system::Command::RaiseFeatureLevel {
             level: apps::SCALING_FEATURE_LEVEL,
@@ -101,6 +103,7 @@ impl Site {
 
     fn apply(&mut self, command: Command) -> Option<Reply> {
         self.revision += 1;
+        self.log.push(format!("{command:?}"));
         let command_id = CommandId::at(self.now, uuid::Uuid::now_v7());
         let envelope = Envelope {
             command_id,
@@ -197,8 +200,8 @@ impl Site {
         self.faults = 0.0;
         assert!(
             (0..2000).any(|_| !self.round()),
-            "the site does not settle: {:?}",
-            self.plan()
+            "the site does not settle; its last commands:\n{}",
+            self.log[self.log.len().saturating_sub(12)..].join("\n")
         );
         assert_eq!(check::check(&self.store).unwrap(), []);
         let mut cursor = Cursor::default();
@@ -362,6 +365,15 @@ impl Site {
                 run: "work".into(),
                 replicas: self.rng.random_range(0..=5),
                 ..Process::default()
+            };
+            let worker = if self.rng.random_bool(0.3) {
+                Process {
+                    replicas: 1,
+                    single: Some(true),
+                    ..worker
+                }
+            } else {
+                worker
             };
             spec.workers.insert(ProcessName("worker".into()), worker);
         }
