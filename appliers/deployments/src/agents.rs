@@ -27,7 +27,8 @@ pub(crate) struct AgentLiveness {
     rows: Option<Rows>,
     /// The last heartbeat of each agent. A new leader starts the timers of the agents that are not lost.
     heard: BTreeMap<NodeId, Instant>,
-    observed_at: Option<Instant>,
+    /// When this leader first and last polled the heartbeats.
+    observed: Option<(Instant, Instant)>,
     /// When an outage was last observed.
     outage_at: Option<Instant>,
 }
@@ -86,7 +87,7 @@ impl AgentLiveness {
             unresponsive: Live::default(),
             rows: None,
             heard: BTreeMap::new(),
-            observed_at: None,
+            observed: None,
             outage_at: None,
         }
     }
@@ -120,10 +121,12 @@ impl AgentLiveness {
             let heard = self.heard.entry(node).or_insert(at);
             *heard = at.max(*heard);
         }
-        // Servers without a quorum admit no agents, so that time does not count. The timers only pause, because a busy leader
-        // can miss its quorum for a moment.
-        let elapsed = self.observed_at.replace(now).map(|at| now - at);
-        let paused = elapsed.filter(|_| !pass.status.healthy).unwrap_or_default();
+        // Servers without a quorum admit no agents, and a suspended leader hears none, so such time does not count. The timers only
+        // pause, because both also happen to a busy leader for a moment.
+        let (began, last) = self.observed.unwrap_or((now, now));
+        self.observed = Some((began, now));
+        let was_deaf = !pass.status.healthy || pass.led_for.unwrap_or_default() < now - last;
+        let paused = if was_deaf { now - last } else { Duration::ZERO };
         let registered = rows
             .agents
             .iter()
@@ -135,7 +138,7 @@ impl AgentLiveness {
             } else {
                 let heard = self.heard.entry(node).or_insert(now);
                 *heard = now.min(*heard + paused);
-                (now - *heard).min(pass.led_for.unwrap_or_default())
+                now - began.max(*heard)
             };
             Contact {
                 node,
@@ -200,7 +203,7 @@ impl Applier for AgentLiveness {
 
     fn step_down(&mut self) {
         self.heard.clear();
-        self.observed_at = None;
+        self.observed = None;
         self.outage_at = None;
         self.unresponsive.set(BTreeSet::new());
     }
