@@ -53,9 +53,7 @@ fn routes_private_names_and_ports_wake_an_app_and_health_checks_do_not() {
         .header("Connection", "close")
         .send();
     assert_eq!(
-        response
-            .and_then(|it| it.text())
-            .expect("the port leads to the app"),
+        response.and_then(|it| it.text()).expect("the app responds"),
         "one -"
     );
 

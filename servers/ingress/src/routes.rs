@@ -25,7 +25,7 @@ pub trait Routes: Send + Sync + 'static {
 
     fn routing(&self) -> Routing;
 
-    /// The active `web` replicas of an app, or a sample of those of a large app.
+    /// The active `web` replicas of an app, or a sample if the app is large.
     fn replicas<'a>(&'a self, app: &'a Name) -> BoxFuture<'a, Vec<Active>>;
 
     /// Where an instance listens, if it is on this node and has not ended.

@@ -21,7 +21,7 @@ pub(super) struct Choice {
     pub(super) excluded: Exclusions,
 }
 
-/// The rank of a node among those of its rack. The lowest is chosen.
+/// The rank of a node within its rack. The lowest is chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     is_takeover: bool,

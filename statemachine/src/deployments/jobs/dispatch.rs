@@ -66,7 +66,7 @@ pub(super) fn enqueue(
     })
 }
 
-/// Starts those of the tasks that are due and within the job's limits, which therefore hold even if two leaders propose.
+/// Starts the tasks that are due. Checking the job's limits here keeps them valid even if two leaders propose.
 pub(super) fn dispatch(
     view: &dyn View,
     ctx: &Context,

@@ -55,7 +55,7 @@ pub fn checked(view: &dyn View) -> Result<Vec<(Id, Check)>, Fault> {
         .collect())
 }
 
-/// Cloud metadata services have link-local addresses, or that of AWS for IPv6. A check must not reach them on a user's behalf.
+/// Cloud metadata services use link-local addresses, and AWS also uses `fd00:ec2::/32`. A check must not reach them.
 fn is_metadata_address(address: IpAddr) -> bool {
     match address.to_canonical() {
         IpAddr::V4(address) => address.is_link_local(),
