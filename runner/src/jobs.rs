@@ -4,8 +4,7 @@
 //! happened and runs nothing twice.
 
 use crate::commands::{Commands, shell};
-use crate::{AssignedTask, Link, Report, Retention};
-use crate::{Assignment, DataLocation};
+use crate::{AssignedTask, Assignment, DataLocation, Link, Report, Retention};
 use onward_node::CallError;
 use onward_runner_host::files::write_durably;
 use onward_runner_host::logs::with_output;
@@ -46,19 +45,27 @@ fn takes_arguments(command: &str) -> bool {
 }
 
 /// The command line of a run. The arguments of a task reach the shell as positional parameters, never as text.
-fn words(job: &str, command: &str, task: Option<&AssignedTask>) -> Vec<String> {
+///
+/// Without `has_data`, the shell replaces the driver's `DATA_DIR`, because only the shell knows the temporary directory of a
+/// container.
+fn words(job: &str, command: &str, task: Option<&AssignedTask>, has_data: bool) -> Vec<String> {
+    let data_dir = if has_data {
+        ""
+    } else {
+        "export DATA_DIR=\"${TMPDIR:-/tmp}\"; "
+    };
     let Some(AssignedTask {
         number,
         attempt,
         arguments,
     }) = task
     else {
-        return shell(command);
+        return shell(&format!("{data_dir}{command}"));
     };
     let command = command.trim_end();
     let appended = if takes_arguments(command) { " \"$@\"" } else { "" };
     let mut words = shell(&format!(
-        "export ONWARD_TASK={number} ONWARD_ATTEMPT={attempt}; {command}{appended}"
+        "{data_dir}export ONWARD_TASK={number} ONWARD_ATTEMPT={attempt}; {command}{appended}"
     ));
     words.push(job.to_owned());
     words.extend(arguments.iter().cloned());
@@ -108,10 +115,8 @@ impl Jobs {
                             let limit = job
                                 .timeout_s
                                 .map_or(Duration::MAX, |s| Duration::from_secs(s.into()));
-                            let mut words = words(&run.job, &job.run, task);
-                            if job.queue.selector.is_some() && is_away(&assignment, app) {
-                                words[2].insert_str(0, "export DATA_DIR=\"${TMPDIR:-/tmp}\"; ");
-                            }
+                            let has_data = job.queue.selector.is_none() || !is_away(&assignment, app);
+                            let words = words(&run.job, &job.run, task, has_data);
                             let ran =
                                 self.commands
                                     .run_in_release(app, run.release, assigned, words, &output);

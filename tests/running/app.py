@@ -20,6 +20,8 @@ class Handler(BaseHTTPRequestHandler):
         what, _, word = self.path[1:].partition("/")
         if self.headers["Upgrade"]:
             return self.echo()
+        if what == "stream":
+            return self.stream()
         if what == "hang":
             working.clear()
         if what == "slow":
@@ -46,6 +48,12 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
         for line in self.rfile:
             self.wfile.write(line)
+
+    def stream(self):
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
+        while True:
+            self.wfile.write(b"1\r\n.\r\n")
+            time.sleep(0.2)
 
     def log_message(self, *arguments):
         pass

@@ -161,3 +161,31 @@ fn a_task_gets_its_arguments_as_text_and_is_retried_until_it_fails() {
     });
     assert_eq!(queue(&cluster, "app")["failed"], 0);
 }
+
+#[test]
+fn tasks_do_not_displace_the_failed_run_of_a_schedule() {
+    let (cluster, source) = (Cluster::start(1), Source::new());
+    let jobs = |schedule| {
+        format!("jobs: {{work: {{run: 'true'}}, report: {{run: 'false', schedule: '{schedule}'}}}}")
+    };
+    let options = "job_options: {work: {concurrency: 8}}";
+    declare(&cluster, "app", &[RUN, &jobs("* * * * * *"), options]);
+    source.deploy(&cluster, "app");
+    let has_alarm = || {
+        json(&cluster, "cluster status")["alarms"]
+            .to_string()
+            .contains("job `report`")
+    };
+    eventually("the scheduled job has failed", has_alarm);
+    declare(&cluster, "app", &[RUN, &jobs("0 0 29 2 *"), options]);
+    source.deploy(&cluster, "app");
+
+    // An app retains 50 runs.
+    for _ in 0..55 {
+        told(&cluster, "job enqueue app work");
+    }
+    eventually("the tasks have succeeded", || {
+        json(&cluster, "job list app")["jobs"][1]["queue"]["succeeded"] == 55
+    });
+    assert!(has_alarm());
+}

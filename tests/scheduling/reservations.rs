@@ -105,3 +105,21 @@ fn a_rollout_proceeds_in_batches_and_spreads_over_racks() {
         "replicas share their log entries: {history}"
     );
 }
+
+#[test]
+fn a_quota_counts_the_reservation_of_the_running_release() {
+    let (cluster, source) = (Cluster::start_with_keys(1), Source::new());
+    told(&cluster, "team create lab --memory 1000");
+    declare(&cluster, "web", &[RUN, "reserve: {memory_mib: 600}"]);
+    source.deploy(&cluster, "web");
+    told(&cluster, "team assign lab app/web");
+
+    // Without a deploy, the second replica would still reserve 600 MiB.
+    let smaller = manifest(
+        &cluster,
+        "web",
+        &[RUN, "replicas: 2", "reserve: {memory_mib: 300}"],
+    );
+    let refusal = cluster.refusal(&["apply", "-f", &smaller]);
+    assert!(refusal.contains("quota"), "{refusal}");
+}

@@ -75,9 +75,9 @@ fn routes_private_names_and_ports_wake_an_app_and_health_checks_do_not() {
 }
 
 #[test]
-fn websockets_exec_and_jobs_keep_an_app_awake() {
+fn websockets_streams_exec_and_jobs_keep_an_app_awake() {
     let (cluster, source) = (Cluster::start(1), Source::new());
-    let apps = ["socket", "shell", "batch", "control"];
+    let apps = ["socket", "stream", "shell", "batch", "control"];
     for app in apps {
         declare(
             &cluster,
@@ -94,6 +94,12 @@ fn websockets_exec_and_jobs_keep_an_app_awake() {
         .read_line(&mut status)
         .expect("a response");
     assert!(status.contains("101"), "{status}");
+
+    let stream = cluster
+        .http
+        .get(format!("http://{}/stream", cluster.nodes[0].ingress));
+    let stream = stream.header("Host", "stream.test").send().expect("a response");
+    assert_eq!(stream.status(), 200);
 
     let mut exec = Command::new(ONWARD);
     exec.env("ONWARD_SERVER", cluster.servers()).args([
@@ -128,12 +134,35 @@ fn websockets_exec_and_jobs_keep_an_app_awake() {
     }
     assert_eq!(
         apps.map(|app| is_asleep(&cluster, app)),
-        [false, false, false, true]
+        [false, false, false, false, true]
     );
 
-    drop((socket, exec));
+    drop((socket, stream, exec));
     told(&cluster, "job cancel batch wait 1");
     for app in apps {
         wait_for_sleep(&cluster, app);
     }
+}
+
+#[test]
+fn an_app_that_has_no_node_to_wake_on_raises_an_alarm() {
+    let (cluster, source) = (Cluster::start(1), Source::new());
+    told(&cluster, "node label 1 pool=a");
+    declare(&cluster, "web", &[RUN, SLEEPS]);
+    told(&cluster, "app set web --node-selector pool=a");
+    source.deploy(&cluster, "web");
+    wait_for_sleep(&cluster, "web");
+    told(&cluster, "node label 1 pool=b");
+
+    let mut request = TcpStream::connect(&cluster.nodes[0].ingress).expect("the ingress listens");
+    request
+        .write_all(b"GET / HTTP/1.1\r\nHost: web.test\r\n\r\n")
+        .expect("writable");
+    let alarms = || json(&cluster, "cluster status")["alarms"].to_string();
+    eventually("the alarm names the constraint", || {
+        alarms().contains("labels do not match")
+    });
+    told(&cluster, "node label 1 pool=a");
+    assert_eq!(ask(&cluster, "web"), "one -");
+    eventually("the alarm ends", || !alarms().contains("labels do not match"));
 }

@@ -25,10 +25,7 @@ pub(crate) struct AgentLiveness {
     config: Live<Apps>,
     unresponsive: Live<BTreeSet<NodeId>>,
     rows: Option<Rows>,
-    /// The last heartbeat of each agent. A new leader starts the timers of the agents that are not lost.
-    heard: BTreeMap<NodeId, Instant>,
-    /// When this leader first and last polled the heartbeats.
-    observed: Option<(Instant, Instant)>,
+    timers: Timers,
     /// When an outage was last observed.
     outage_at: Option<Instant>,
 }
@@ -37,6 +34,49 @@ struct Rows {
     revision: Revision,
     agents: BTreeMap<NodeId, Agent>,
     drained: BTreeSet<NodeId>,
+}
+
+/// How long each agent has been silent, as far as this leader could have heard it.
+#[derive(Default)]
+struct Timers {
+    /// The last heartbeat of each agent. A new leader starts the timers of the agents that are not lost.
+    heard: BTreeMap<NodeId, Instant>,
+    /// When this leader first and last polled the heartbeats.
+    polled: Option<(Instant, Instant)>,
+    /// The part of the last interval that does not count.
+    paused: Duration,
+}
+
+impl Timers {
+    fn record(&mut self, node: NodeId, at: Instant) {
+        let heard = self.heard.entry(node).or_insert(at);
+        *heard = at.max(*heard);
+    }
+
+    /// Servers without a quorum admit no agents, and a suspended leader hears none, so an interval counts only if this server was a
+    /// healthy leader throughout. The timers pause instead of restarting, because both also happen to a busy leader for a moment.
+    fn advance(&mut self, now: Instant, attentive_for: Duration) {
+        let (began, last) = self.polled.unwrap_or((now, now));
+        self.polled = Some((began, now));
+        self.paused = if attentive_for < now - last {
+            now - last
+        } else {
+            Duration::ZERO
+        };
+    }
+
+    /// Call this once for each agent after `advance`.
+    fn silence(&mut self, node: NodeId, is_lost: bool) -> Duration {
+        let Some((began, now)) = self.polled else {
+            return Duration::ZERO;
+        };
+        if is_lost {
+            return self.heard.get(&node).map_or(Duration::MAX, |at| now - *at);
+        }
+        let heard = self.heard.entry(node).or_insert(now);
+        *heard = now.min(*heard + self.paused);
+        now - began.max(*heard)
+    }
 }
 
 /// One agent that has connected at least once.
@@ -86,8 +126,7 @@ impl AgentLiveness {
             config,
             unresponsive: Live::default(),
             rows: None,
-            heard: BTreeMap::new(),
-            observed: None,
+            timers: Timers::default(),
             outage_at: None,
         }
     }
@@ -110,41 +149,28 @@ impl AgentLiveness {
             })
         });
         let rows = self.rows.insert(rows);
-        self.heard.retain(|node, _| rows.agents.contains_key(node));
+        self.timers.heard.retain(|node, _| rows.agents.contains_key(node));
         let Some(connections) = self.connections.as_ref().filter(|_| !rows.agents.is_empty()) else {
             return Vec::new();
         };
         // Taken before the poll, so that a pause of this server does not count against the agents.
         let now = Instant::now();
         for (node, silence) in connections.poll_heartbeats().await {
-            let at = now.checked_sub(silence).unwrap_or(now);
-            let heard = self.heard.entry(node).or_insert(at);
-            *heard = at.max(*heard);
+            self.timers.record(node, now.checked_sub(silence).unwrap_or(now));
         }
-        // Servers without a quorum admit no agents, and a suspended leader hears none, so such time does not count. The timers only
-        // pause, because both also happen to a busy leader for a moment.
-        let (began, last) = self.observed.unwrap_or((now, now));
-        self.observed = Some((began, now));
-        let was_deaf = !pass.status.healthy || pass.led_for.unwrap_or_default() < now - last;
-        let paused = if was_deaf { now - last } else { Duration::ZERO };
+        let attentive_for = pass.led_for.filter(|_| pass.status.healthy).unwrap_or_default();
+        self.timers.advance(now, attentive_for);
         let registered = rows
             .agents
             .iter()
             .filter(|(_, agent)| agent.registration.is_some());
         let contacts = registered.map(|(&node, agent)| {
             let is_lost = agent.lost_since.is_some();
-            let silence = if is_lost {
-                self.heard.get(&node).map_or(Duration::MAX, |at| now - *at)
-            } else {
-                let heard = self.heard.entry(node).or_insert(now);
-                *heard = now.min(*heard + paused);
-                now - began.max(*heard)
-            };
             Contact {
                 node,
                 is_lost,
                 is_drained: rows.drained.contains(&node),
-                silence,
+                silence: self.timers.silence(node, is_lost),
             }
         });
         contacts.collect()
@@ -202,8 +228,7 @@ impl Applier for AgentLiveness {
     }
 
     fn step_down(&mut self) {
-        self.heard.clear();
-        self.observed = None;
+        self.timers = Timers::default();
         self.outage_at = None;
         self.unresponsive.set(BTreeSet::new());
     }
@@ -248,6 +273,23 @@ mod tests {
                 "{letters}"
             );
         }
+    }
+
+    #[test]
+    fn timers_pause_while_the_leader_cannot_hear_and_do_not_restart() {
+        let start = Instant::now();
+        let mut timers = Timers::default();
+        let mut silence_at = |second, attentive_s| {
+            timers.advance(
+                start + Duration::from_secs(second),
+                Duration::from_secs(attentive_s),
+            );
+            timers.silence(NodeId(1), false).as_secs()
+        };
+        assert_eq!(silence_at(0, 60), 0);
+        assert_eq!(silence_at(10, 70), 10);
+        assert_eq!(silence_at(40, 1), 10);
+        assert_eq!(silence_at(42, 3), 12);
     }
 
     #[test]

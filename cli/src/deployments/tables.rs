@@ -176,9 +176,13 @@ pub(super) fn details(
 
 /// What the nodes have counted; empty where there is nothing.
 fn measured(it: &Figures) -> [(&'static str, String); 3] {
-    let [half, most] = [50, 99].map(|percent| within(it.latency_us(percent)));
+    // The histogram only has the bounds of its buckets.
+    let [p50, p99] = [50, 99].map(|percent| match it.latency_us(percent) {
+        None => within(None),
+        bound => format!("under {}", within(bound)),
+    });
     let requests = format!(
-        "{} total, {} failed; latency p50 {half}, p99 {most}",
+        "{} total, {} failed; latency p50 {p50}, p99 {p99}",
         it.requests, it.errors
     );
     let uses = format!(

@@ -30,7 +30,16 @@ pub(super) fn named_as(folder: &str) -> Result<String> {
 
 /// Uploads the files of a folder, or an existing archive, as the source of an app. Returns the digest to deploy.
 pub(super) async fn upload(session: &mut Session<'_>, app: &str, folder: &Path) -> Result<String> {
-    let spec = session.client.app_get(app).await?.value.spec;
+    let spec = match session.client.app_get(app).await {
+        Err(error) if error.is_not_found() => {
+            session.output.message(&format!(
+                "hint: create the app with `onward app set {app} --archive {app}.tar.gz`, or from a manifest \
+                 with `onward apply -f FILE`; only `git push` reads onward.yaml automatically"
+            ));
+            return Err(error.into());
+        }
+        found => found?.value.spec,
+    };
     let Some(name) = spec.archive else {
         let source = spec.source.repository;
         return Err(Failure::usage(format!(

@@ -81,7 +81,8 @@ fn alarms_of(conditions: &[Condition]) -> Vec<String> {
             Trouble::NodeLost { node } => format!(
                 "app `{app}` has a replica on agent {node}, which is lost or removed: see `onward rollout list {app}`"
             ),
-            Trouble::Pending { reason } => format!("app `{app}`: {reason}; see `onward node list`"), Trouble::DeployFailed { rollout } => format!(
+            Trouble::Pending { reason } => format!("app `{app}`: {reason}; see `onward node list`"),
+            Trouble::DeployFailed { rollout } => format!(
                 "the last deploy of app `{app}` failed, and the previous release is still serving: see \
                  `onward rollout get {app} {rollout}`"
             ),

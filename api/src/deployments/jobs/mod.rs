@@ -11,8 +11,7 @@ use crate::server::cursor::List as Cursors;
 use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::problem::codes;
-use crate::server::request::Fresh;
-use crate::server::request::{Call, Params, Path};
+use crate::server::request::{Call, Fresh, Params, Path};
 use crate::wire::jobs::{Enqueued, Job, Jobs, Queue, Run, Started, TaskCount};
 use crate::wire::latest::apps::Event;
 use convert::{wire_job, wire_run};
@@ -22,6 +21,7 @@ use onward_statemachine::deployments::jobs::{self, Number};
 use onward_statemachine::deployments::{instances, releases};
 use onward_statemachine::{Command, Fault, Reply, View, system};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 const RUNS: Cursors = Cursors("runs");
 /// The most jobs that have an alarm each.
@@ -178,14 +178,22 @@ async fn jobs_of(app: App, Path(name): Path<String>, Params(read): Params<Read>)
 }
 
 /// The jobs of the release that serves; before the first deploy, those that are declared.
-fn found(view: &dyn View, app: &Name, declared: apps::Spec) -> Result<Jobs, Fault> {
+fn current_jobs(
+    view: &dyn View,
+    app: &Name,
+    declared: apps::Spec,
+) -> Result<BTreeMap<String, jobs::Job>, Fault> {
     let serving = instances::serving(view, app)?.unwrap_or_default();
     let active = serving.active.last().map(|active| active.release);
     let release = match active.or(serving.release) {
         Some(number) => releases::get(view, app, number)?,
         None => None,
     };
-    let jobs = release.map_or(declared.jobs, |release| release.spec.jobs);
+    Ok(release.map_or(declared.jobs, |release| release.spec.jobs))
+}
+
+fn found(view: &dyn View, app: &Name, declared: apps::Spec) -> Result<Jobs, Fault> {
+    let jobs = current_jobs(view, app, declared)?;
     let times = jobs::times(view, app)?;
     let queues = jobs::queues(view, app)?;
     let runs = jobs::list(view, app, None, usize::MAX)?.items;

@@ -138,17 +138,6 @@ impl Planner<'_> {
         // The recorded reason is cut too, and would never equal a longer one.
         text.truncate(text.floor_char_boundary(instances::REASON_BYTES_MAX));
         let reason = Some(text).filter(|text| !text.is_empty());
-        // The app's own condition is `waking`, which is no alarm.
-        if let Some(reason) = reason.as_ref().filter(|_| {
-            app.may_sleep()
-                && app.serving.active.is_empty()
-                && !app.is_asleep()
-                && app.serving.release.is_some()
-        }) {
-            self.plan.alarms.push(format!(
-                "app `{name}` cannot wake: {reason}; see `onward node list`"
-            ));
-        }
         if self.can_batch && reason != app.pending && !app.deleting {
             self.push_instances(
                 name,

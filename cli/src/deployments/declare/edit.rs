@@ -94,7 +94,11 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
         ("scale.min", json!(set.min_replicas), &["every_node"]),
         ("scale.max", json!(set.max_replicas), &["every_node"]),
         ("scale.concurrency", json!(set.concurrency), &[]),
-        ("scale.idle_s", json!(set.idle.map(|idle| idle.as_secs())), &[]),
+        (
+            "scale.idle_s",
+            json!(set.idle.map(|idle| idle.as_millis().div_ceil(1000) as u64)),
+            &[],
+        ),
         ("rollout_batch", json!(set.rollout_batch), &[]),
         ("reserve.memory_mib", json!(set.reserve_memory), &[]),
         ("reserve.cpu_milli", json!(set.reserve_cpus), &[]),

@@ -156,7 +156,10 @@ fn check_scale(spec: &Spec, scale: Scale) -> Result<(), Refusal> {
     } else if !(least..=REPLICAS_MAX).contains(&scale.max) {
         refuse(
             "scale.max",
-            &format!("must be between {least} and {REPLICAS_MAX} (got {})", scale.max),
+            &format!(
+                "must be between {least} and {REPLICAS_MAX}, because `scale.min` is {} (got {})",
+                scale.min, scale.max
+            ),
         )
     } else if scale.concurrency == 0 {
         refuse("scale.concurrency", "must be at least 1")

@@ -72,7 +72,9 @@ pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Re
             let replaced =
                 is_being_replaced(view, name, serving)? || is_worker_restarting(view, name, serving)?;
             if is_dormant {
-                return Ok(failed_deploy(view, name)?.map(|rollout| Trouble::DeployFailed { rollout }));
+                return Ok(
+                    pending.or(failed_deploy(view, name)?.map(|rollout| Trouble::DeployFailed { rollout }))
+                );
             }
             return Ok((!replaced).then_some(Trouble::Down { crashes }));
         }

@@ -19,7 +19,7 @@
 //! runs once all copies are switched. Until then a rollout that fails, or is cancelled, takes its copies with it, and what is
 //! missing of the release before is started again.
 //!
-//! Replicas that replace none, and those of an app with a `rollout_batch`, start together instead: see `batch`.
+//! Additional replicas start together instead, and so do replacements if the app has a `rollout_batch`: see `batch`.
 //!
 //! An app with several processes has them replaced in the same way, its workers first: where one of them fails, `web` is
 //! untouched.

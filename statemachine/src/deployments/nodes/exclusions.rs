@@ -25,7 +25,7 @@ impl Exclusion {
             Exclusion::Runtime => "cannot run this kind of app",
             Exclusion::Data => "does not have the app's data",
             Exclusion::Drained => "drained",
-            Exclusion::Server => "server, and `apps.run_on_servers` is false",
+            Exclusion::Server => "excluded by `apps.run_on_servers`",
             Exclusion::Unreachable => "unreachable",
         }
     }

@@ -68,7 +68,8 @@ pub(super) fn validate(id: &Id, spec: &Spec, check: &Check) -> Result<(), Stop<R
         path.starts_with('/') && path.len() <= PATH_BYTES_MAX && path.bytes().all(|b| b.is_ascii_graphic())
     };
     let rule = if spec.ttl_ms.is_some() {
-        "an instance can have a check or a TTL, but not both".to_owned()
+        "an instance can have a check or a TTL, but not both; `onward service check --remove` removes a check"
+            .to_owned()
     } else if is_metadata_address(spec.address) {
         "link-local and cloud metadata addresses cannot be checked".to_owned()
     } else if !check.http_path.iter().all(is_path) {

@@ -207,7 +207,7 @@ pub enum RolloutEvent {
         /// The UUIDs of the reserved GPUs.
         gpus: Vec<String>,
     },
-    /// The next replica of a rollout no longer fit on its node, so the rollout waits for another.
+    /// The rollout's node has no capacity for the next replica, so the rollout waits for another node.
     Requeued {
         /// The app's name.
         app: String,

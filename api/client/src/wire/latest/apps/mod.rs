@@ -43,7 +43,7 @@ pub struct App {
     /// The app's data directory, if the app has written to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Data>,
-    /// The app's current problem, if any: `down` (previously serving, but no replica is serving now), `crashing`
+    /// The app's current problem, if any: `down` (deployed, but no replica is serving), `crashing`
     /// (serving, but crashing repeatedly), `never_served` (the last rollout failed and none has ever succeeded),
     /// `incomplete` (a process has no replica), `unwell` (a replica recently hung or exceeded its memory limit),
     /// `node_lost` (a replica is on a lost or removed agent, and has not been replaced yet), `pending` (see that field) or
