@@ -17,6 +17,11 @@ demo: ## Run an example site on three local nodes and kill the leader; stop with
 	@scripts/install-deps demo
 	@CI=$(CI) scripts/demo
 
+.PHONY: datacenter
+datacenter: ## Start three racks with routers, servers and machines in network namespaces (requires root)
+	@scripts/install-deps datacenter
+	@scripts/datacenter up
+
 .PHONY: test
 test: ## Run what CI runs: install missing dependencies, lint, and test
 	@scripts/install-deps test

@@ -17,7 +17,7 @@ use onward_appliers_certificates as certificates;
 use onward_appliers_deployments as deployments;
 use onward_appliers_deployments::config::{Apps, Git, Ingress};
 use onward_appliers_files as files;
-use onward_appliers_machines::power;
+use onward_appliers_machines::{netbox, power};
 use onward_cli::text;
 use onward_servers_dhcp as dhcp;
 use onward_servers_dns as dns;
@@ -151,6 +151,9 @@ pub struct Config {
     pub dhcp: dhcp::Config,
     /// The settings for the management controllers (BMCs) of machines.
     pub bmc: power::Config,
+    /// The settings of the synchronization from NetBox.
+    #[serde(skip_serializing_if = "netbox::Config::is_default")]
+    pub netbox: netbox::Config,
     /// The settings of the TFTP server, from which firmware loads files.
     pub tftp: tftp::Config,
     /// The settings of the DNS server.
@@ -211,6 +214,8 @@ pub struct Boot {
     pub loaders: dhcp::Loaders,
     /// The time after a machine's last report until it is marked unreachable, in seconds; 0 means never.
     pub silent_after_s: u64,
+    /// Whether clients on loopback get the disk keys of every machine.
+    pub tang_on_loopback: bool,
 }
 
 impl Boot {
@@ -272,6 +277,7 @@ impl Default for Config {
             boot: Boot::default(),
             dhcp: dhcp::Config::default(),
             bmc: power::Config::default(),
+            netbox: netbox::Config::default(),
             tftp: tftp::Config::default(),
             dns: dns::Config::default(),
             zeo: zeo::Config::default(),
@@ -440,6 +446,7 @@ impl Config {
         self.deployments().check().map_err(Error::msg)?;
         self.dns.check().map_err(Error::msg)?;
         self.dhcp.check()?;
+        self.netbox.check().map_err(Error::msg)?;
         self.acme.check().map_err(Error::msg)?;
         self.upgrade.check()?;
         self.sso.check().map_err(Error::msg)?;

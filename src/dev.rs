@@ -360,6 +360,7 @@ fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, Option<PortR
             ..Config::default()
         };
         config.zeo.create = true;
+        config.boot.tang_on_loopback = true;
         for of in PORTS {
             *(of.setting)(&mut config) = port(of.offset)?;
         }

@@ -28,7 +28,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
             "git-credential",
         ],
     ),
-    ("Machines", &["machine", "boot", "asset"]),
+    ("Machines", &["machine", "network", "boot", "asset"]),
     ("DNS and services", &["dns", "service"]),
     ("Data", &["kv", "file", "object"]),
     ("Manifests", &["plan", "apply", "export"]),

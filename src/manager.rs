@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket};
 
 /// How many connections may wait until the node takes them, if the kernel lets as many (`net.core.somaxconn`).
-const BACKLOG: u32 = 4096;
+pub const BACKLOG: u32 = 4096;
 
 /// Listening sockets that the service manager kept.
 #[derive(Default)]

@@ -29,6 +29,7 @@ pub fn by_setting(config: &Config) -> impl Iterator<Item = (&'static str, &Strin
         ("backup.s3.credentials_secret", of_store),
         ("bmc.accounts_secret", Some(&config.bmc.accounts_secret)),
         ("git.credentials_secret", config.git.credentials_secret.as_ref()),
+        ("netbox.token_secret", config.netbox.token_secret.as_ref()),
         ("sso.credentials_secret", config.sso.credentials_secret.as_ref()),
     ]
     .into_iter()
@@ -116,7 +117,10 @@ mod tests {
             ssh_keys = { "github.com" = "deploy-key" }
             [acme]
             binding_secret = "binding"
+            [netbox]
+            token_secret = "netbox"
             [sso]
+
             credentials_secret = "sso"
             [backup.s3]
             endpoint = "https://s3.example"
@@ -136,6 +140,7 @@ mod tests {
             "controllers",
             "deploy-key",
             "git",
+            "netbox",
             "registries",
             "sso",
             "store",

@@ -39,6 +39,7 @@ mod members;
 mod moving;
 mod names;
 mod netboot;
+mod networks;
 mod objects;
 mod observability;
 mod old_copy;

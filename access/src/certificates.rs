@@ -2,6 +2,7 @@
 
 use crate::leaf::Leaf;
 use crate::trust::Trust;
+use onward_node::Live;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
     IsCa, Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
@@ -267,6 +268,8 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
 pub(crate) struct Renewed {
     trust: Arc<Trust>,
     names: Vec<String>,
+    /// Names that change while the server runs.
+    pub(crate) further_names: Live<Vec<String>>,
     purpose: Purpose,
     /// The lifetime of each certificate.
     life: Duration,
@@ -278,18 +281,20 @@ struct Current {
     authority: Arc<Authority>,
     issued: SystemTime,
     certificate: Arc<CertifiedKey>,
+    further_names: Arc<Vec<String>>,
 }
 
 impl Current {
     fn issue(
         authority: Arc<Authority>,
-        names: &[String],
+        (names, further_names): (&[String], Arc<Vec<String>>),
         purpose: Purpose,
         now: SystemTime,
         life: Duration,
     ) -> Result<Self, CertificateError> {
-        let certificate = authority.certify(names, purpose, now, life)?;
+        let certificate = authority.certify(&[names, &further_names].concat(), purpose, now, life)?;
         Ok(Current {
+            further_names,
             authority,
             issued: now,
             certificate: Arc::new(certificate),
@@ -312,12 +317,19 @@ impl Renewed {
         purpose: Purpose,
         life: Duration,
     ) -> Result<Arc<Self>, CertificateError> {
-        let current = Current::issue(trust.signs(), &names, purpose, SystemTime::now(), life)?;
+        let current = Current::issue(
+            trust.signs(),
+            (&names, Arc::default()),
+            purpose,
+            SystemTime::now(),
+            life,
+        )?;
         Ok(Arc::new(Renewed {
             trust,
             names,
             purpose,
             life,
+            further_names: Live::default(),
             current: Mutex::new(current),
         }))
     }
@@ -330,8 +342,18 @@ impl Renewed {
             Err(issued_later) => issued_later.duration(),
         };
         let authority = self.trust.signs();
-        if age >= self.life * 2 / 3 || !Arc::ptr_eq(&authority, &current.authority) {
-            match Current::issue(authority, &self.names, self.purpose, now, self.life) {
+        let further_names = self.further_names.get();
+        if age >= self.life * 2 / 3
+            || !Arc::ptr_eq(&authority, &current.authority)
+            || further_names != current.further_names
+        {
+            match Current::issue(
+                authority,
+                (&self.names, further_names),
+                self.purpose,
+                now,
+                self.life,
+            ) {
                 Ok(next) => *current = next,
                 Err(error) => tracing::error!(%error, "cannot renew this server's certificate"),
             }

@@ -18,6 +18,7 @@ mod session;
 mod signatures;
 mod site_certificates;
 mod site_keys;
+mod tang;
 mod tls;
 mod trust;
 mod uses;
@@ -41,6 +42,7 @@ pub use site_certificates::{
     ACME_TLS, NotACertificate, SealedCertificate, SiteCertificates, challenge_certificate, presenting,
 };
 pub use site_keys::{SharedAuthority, SiteKeys, Unsealed};
+pub use tang::{Binding, DiskKeys, TangKeys};
 pub use tls::{ApiTls, MEMBER, MemberTls};
 pub use vault::{FirstKey, Vault, VaultError};
 

@@ -31,6 +31,8 @@ pub struct ApiTls {
     clients: Arc<Trust>,
     /// Changes when certificates that were accepted before are void.
     pub ended: watch::Receiver<u64>,
+    /// Names that the server's own certificate covers from the next connection on.
+    pub further_names: onward_node::Live<Vec<String>>,
 }
 
 impl MemberTls {
@@ -72,6 +74,7 @@ impl ApiTls {
         let addresses = names.iter().filter_map(|name| name.parse().ok());
         let addresses = addresses.map(|address: IpAddr| address.into()).collect();
         let own = Renewed::new(trust.clone(), names, Purpose::Server)?;
+        let further_names = own.further_names.clone();
         let shown: Arc<dyn ResolvesServerCert> = match files {
             Some(files) => Arc::new(FilesOrOwn {
                 files,
@@ -92,6 +95,7 @@ impl ApiTls {
             server: Arc::new(server),
             clients: trust.clone(),
             ended,
+            further_names,
         })
     }
 }

@@ -67,6 +67,7 @@ areas! {
     Settings "settings" = Settings;
     Certificates "certificates" = Certificates;
     Pushes "pushes" = Pushes;
+    Networks "networks" = Networks, ServiceAddresses;
 }
 
 /// Whether the caller may see an event, which takes seeing every object that it affects.

@@ -105,6 +105,7 @@ impl TryConvertFrom<wire::Command> for Command {
             wire::Command::ZoneChange(it) => Command::Zones(it.try_convert()?),
             wire::Command::SettingsChange(it) => Command::Settings(it.try_convert()?),
             wire::Command::MachineArrange(it) => Command::Registry(it.try_convert()?),
+            wire::Command::NetworkSet(it) => Command::Networks(it.try_convert()?),
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::server::access;
 use crate::wire::manifest::{self, Declaration};
-use crate::wire::{Invalid, ipam, latest, netboot, settings, zones};
+use crate::wire::{Invalid, ipam, latest, netboot, networks, settings, zones};
 use onward_access::AuthorizedView;
 use onward_statemachine::{Command, Fault, Revision, View};
 use serde_json::Value;
@@ -154,7 +154,9 @@ macro_rules! kinds {
 kinds! {
     Settings "settings": settings::Spec;
     AddressPlan "address_plan": ipam::AddressPlan;
+    Network "network": networks::Spec;
     Machine "machine": latest::machines::Spec;
+    ServiceAddress "service_address": networks::ServiceAddressSpec;
     BootTemplate "boot_template": netboot::Spec;
     ServiceInstance "service_instance": manifest::ServiceInstance;
     ServiceCheck "service_check": manifest::ServiceCheck;

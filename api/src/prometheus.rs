@@ -159,7 +159,8 @@ async fn machines(app: App, Params(which): Params<WhichMachines>) -> Answer {
         for machine in registry::list(view, &Default::default(), None, usize::MAX)?.items {
             let is_listed = machine.status.state != registry::State::Retired
                 && view.may_read(Kind::Machine, machine.serial.0.as_bytes());
-            let Some(address) = machine.addresses.first().filter(|_| is_listed) else {
+            let addresses = registry::assigned(view, &machine)?;
+            let Some(address) = addresses.first().filter(|_| is_listed) else {
                 continue;
             };
             let name =

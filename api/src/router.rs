@@ -38,6 +38,7 @@ fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
     settings::check::check(app, commands)?;
     deployments::apps::server_names::check(app, commands)?;
     machines::server_addresses::check(app, commands)?;
+    services::addresses::check(app, commands)?;
     deployments::addresses::check_names(app, commands)
 }
 
@@ -74,6 +75,11 @@ pub(crate) fn routes() -> Routes {
         crate::prometheus::routes,
         machines::registry::routes,
         machines::ipam::routes,
+        machines::networks::routes,
+        machines::disk_keys::routes,
+        machines::netbox::routes,
+        services::addresses::routes,
+        cluster::lagging::routes,
         machines::netboot::routes,
         objects::routes,
         deployments::apps::routes,

@@ -97,6 +97,14 @@ pub(crate) struct ThePlan;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct BootTemplateName(pub(crate) String);
 
+/// The name of a network.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct NetworkName(pub(crate) String);
+
+/// A service address.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ServiceAddress(pub(crate) std::net::IpAddr);
+
 /// The name of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CertificateName(pub(crate) String);
@@ -214,7 +222,9 @@ macro_rules! subjects {
 subjects! {
     Settings(Settings);
     AddressPlan(ThePlan);
+    Network(NetworkName);
     Machine(log::machines::registry::Serial);
+    ServiceAddress(ServiceAddress);
     BootTemplate(BootTemplateName);
     Service(ServiceName);
     ServiceInstance(log::services::catalog::Id);
@@ -246,6 +256,8 @@ mod tests {
             "address_plan",
             "machine/S 1/a",
             "boot_template/worker",
+            "network/lab",
+            "service_address/10.0.0.10",
             "service/web",
             "service/web/web-1",
             "kv/site/name",

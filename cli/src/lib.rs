@@ -16,6 +16,7 @@ mod files;
 mod history;
 mod machines;
 mod manifest;
+mod networks;
 mod objects;
 mod services;
 mod shell;
@@ -68,6 +69,13 @@ commands! {
             "machine import rack-3.csv",
         ])]
         Machine(machines::Command) => machines::run,
+        /// Manage subnets and service addresses
+        #[command(subcommand, visible_alias = "networks", after_help = examples![
+            "network list",
+            "network set lab 10.20.0.0/24 --gateway 10.20.0.1 --vlan 20",
+            "network address set 10.20.0.10 --mode floating",
+        ])]
+        Network(networks::Command) => networks::run,
         /// Manage boot scripts and first-boot configuration for machines
         #[command(subcommand, after_help = examples!["boot template list", "boot template render S1001 ipxe"])]
         Boot(boot::Command) => boot::run,
@@ -347,6 +355,12 @@ async fn dispatch(
     root: fn() -> clap::Command,
     output: &mut Output,
 ) -> Result {
+    let lists_machines = matches!(&command, Command::Online(online) if matches!(**online, Online::Machine(machines::Command::List(_))));
+    if output.ansible() && !lists_machines {
+        return Err(shell::Failure::usage(
+            "`-o ansible` is supported only by `onward machine list`",
+        ));
+    }
     match command {
         Command::Online(command) => {
             let result = run_online(&mut Session::open(global, environment, output)?, *command).await;

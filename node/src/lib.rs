@@ -10,6 +10,7 @@ mod commands;
 mod controllers;
 mod error;
 mod files;
+mod inventory;
 mod listen;
 mod live;
 mod logs;
@@ -26,6 +27,7 @@ pub mod settings;
 mod tasks;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+mod trial;
 
 pub use agents::{AgentFigures, Agents};
 pub use apps::{AppFigures, AppLoad, AppLoads, Apps, add_loads};
@@ -37,6 +39,7 @@ pub use commands::{
 pub use controllers::{Controllers, Hardware, Sensor};
 pub use error::CallError;
 pub use files::{FilePieces, FileStore, Files, FilesError, Upload, UploadHeader};
+pub use inventory::{InventorySource, SyncChange, SyncPlan};
 pub use listen::{Address, Listener};
 pub use live::Live;
 pub use logs::{LogPosition, Logs, Output, Piece, Start};
@@ -49,6 +52,7 @@ pub use propose::{Proposal, ProposeError, Proposer};
 pub use read::{Freshness, Past, PastError, ReadError, Reader, Stamp};
 pub use secrets::{Secrets, Unsealed};
 pub use tasks::{Task, TaskError, TaskStatus, Tasks};
+pub use trial::tried;
 
 use std::future::Future;
 use std::pin::Pin;

@@ -13,6 +13,8 @@ pub type Address = Live<Option<SocketAddr>>;
 pub struct Listener<S> {
     socket: Live<Option<Arc<S>>>,
     address: Address,
+    /// Further sockets for the same port, on service addresses.
+    aliases: Live<Vec<Arc<S>>>,
 }
 
 impl<S> Listener<S> {
@@ -39,18 +41,35 @@ impl<S> Listener<S> {
         self.address.clone()
     }
 
-    /// Does `work` on the socket, and begins it anew on each next one. Waits while there is none.
-    pub async fn with<F: Future>(&self, mut work: impl FnMut(Arc<S>) -> F) -> F::Output {
-        let on_socket = |socket: Arc<Option<Arc<S>>>| {
-            let working = Option::clone(&socket).map(&mut work);
+    /// Replaces the sockets on service addresses.
+    pub fn set_aliases(&self, sockets: Vec<Arc<S>>) {
+        self.aliases.set(sockets);
+    }
+
+    /// Does `work` on each socket until it ends on one, and restarts it when sockets are replaced. Waits while there is none.
+    pub async fn with<F: Future>(&self, work: impl Fn(Arc<S>) -> F) -> F::Output {
+        let own = self.socket.with(|socket| {
+            let working = Option::clone(&socket).map(&work);
             async {
                 match working {
                     Some(working) => working.await,
                     None => std::future::pending().await,
                 }
             }
-        };
-        self.socket.with(on_socket).await
+        });
+        let aliases = self.aliases.with(|sockets| {
+            let working = Vec::from_iter(sockets.iter().map(|socket| Box::pin(work(Arc::clone(socket)))));
+            async {
+                if working.is_empty() {
+                    return std::future::pending().await;
+                }
+                futures::future::select_all(working).await.0
+            }
+        });
+        tokio::select! {
+            done = own => done,
+            done = aliases => done,
+        }
     }
 }
 
@@ -66,6 +85,7 @@ impl<S> Default for Listener<S> {
         Listener {
             socket: Live::default(),
             address: Live::default(),
+            aliases: Live::default(),
         }
     }
 }
@@ -75,6 +95,7 @@ impl<S> Clone for Listener<S> {
         Listener {
             socket: self.socket.clone(),
             address: self.address.clone(),
+            aliases: self.aliases.clone(),
         }
     }
 }

@@ -21,7 +21,7 @@ use hyper_util::service::TowerToHyperService;
 use nix::sys::socket::{setsockopt, sockopt};
 use onward_access::{ApiTls, Required};
 use onward_api::{Hosts, Peer};
-use onward_node::Task;
+use onward_node::{Listener, Task};
 use onward_servers_agents::Acceptor;
 pub use slots::Limits;
 use slots::{Slot, Slots};
@@ -272,7 +272,12 @@ fn prepare(stream: &TcpStream) -> io::Result<()> {
 ///
 /// Each connection stays on one of as many threads as there are processors. In tokio's pool, one thread waits for what comes in
 /// and wakes another to look for more; with few clients that is a tenth of what a write costs.
-pub async fn serve(listener: TcpListener, served: ServerOptions, task: Task, stop: CancellationToken) {
+pub async fn serve(
+    listener: Listener<TcpListener>,
+    served: ServerOptions,
+    task: Task,
+    stop: CancellationToken,
+) {
     task.set("serves");
     let slots = Slots::new(served.limits);
     let served = Arc::new(served);
@@ -315,7 +320,7 @@ pub async fn serve(listener: TcpListener, served: ServerOptions, task: Task, sto
             drop((taken, counted));
         });
     }
-    drop(listener);
+    listener.close();
     task.set("draining requests");
     connections.close();
     if tokio::time::timeout(DRAIN_TIMEOUT, connections.wait())

@@ -14,8 +14,12 @@ use onward_servers_dns::Queries;
 
 /// All of these routes; those for machines answer the clients in `boot.networks` only.
 pub fn router(context: &NodeContext, api: &Dependencies, config: Live<Config>, queries: Queries) -> Router {
-    let documents =
-        onward_api::guard_past_documents(api.clone(), boot::router(context.clone(), api.keys.clone()));
+    let documents = boot::router(
+        context.clone(),
+        api.keys.clone(),
+        config.get().boot.tang_on_loopback,
+    );
+    let documents = onward_api::guard_past_documents(api.clone(), documents);
     let machines = documents.merge(onward_api::boot_files(api.clone()));
     open_to(config, machines).merge(doh::router(queries))
 }

@@ -7,6 +7,7 @@ use axum::extract::Request;
 use axum::routing::{any, get};
 use onward_access::{KeyRing, Keys, Required};
 use onward_api::{Hosts, Peer};
+use onward_node::Listener;
 use onward_node::Tasks;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -48,7 +49,12 @@ async fn listen(limits: Limits, https: Option<Https>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("it is bound");
     let task = Tasks::new(Instant::now).add("http", vec![address]);
-    tokio::spawn(serve(listener, served, task, CancellationToken::new()));
+    tokio::spawn(serve(
+        Listener::of(address, listener),
+        served,
+        task,
+        CancellationToken::new(),
+    ));
     address
 }
 

@@ -21,7 +21,7 @@ const GROUPS: [(&str, &[&str]); 9] = [
     ("Single sign-on", &["sso"]),
     ("Apps", &["apps", "git"]),
     ("Ingress and HTTPS", &["ingress", "acme"]),
-    ("Machines", &["dhcp", "tftp", "boot", "bmc"]),
+    ("Machines", &["dhcp", "tftp", "boot", "bmc", "netbox"]),
     ("DNS", &["dns"]),
     ("ZODB", &["zeo"]),
     ("Files and backups", &["files", "backup"]),

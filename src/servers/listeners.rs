@@ -21,6 +21,7 @@ pub struct Listeners {
     pub dns_tls: Slot<TcpListener>,
     pub dhcp: Slot<dhcp::Socket>,
     pub dhcp_proxy: Slot<dhcp::Socket>,
+    pub dhcp6: Slot<UdpSocket>,
     pub tftp: Slot<UdpSocket>,
     pub zeo: Slot<TcpListener>,
     pub ingress: Slot<TcpListener>,
@@ -68,6 +69,15 @@ impl Listeners {
             is_optional: false,
         };
         placed.push(self.dhcp_proxy.place(Some(proxy), for_dhcp));
+        let ipv6 = Port {
+            address: in_force.config.dhcp.ipv6_listen(),
+            setting: "dhcp.ipv6",
+            ..proxy
+        };
+        placed.push(
+            self.dhcp6
+                .place(Some(ipv6), |address| dhcp::v6::bind(address).and_then(udp)),
+        );
         for setting in [INGRESS, INGRESS_TLS] {
             if port(setting).is_some_and(|port| port.address.is_none()) {
                 self.inherited.release(setting);

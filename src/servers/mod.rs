@@ -6,6 +6,7 @@
 
 mod listeners;
 mod parts;
+mod service_ports;
 
 use crate::config::Config;
 use crate::http::local::Socket;
@@ -18,16 +19,18 @@ use anyhow::Context;
 use axum::Router;
 use listeners::Listeners;
 use onward_access::{
-    CertificateFiles, KeyRetirement, KeyRing, Renewal, Required, SharedAuthority, SiteCertificates, SiteKeys,
+    CertificateFiles, DiskKeys, KeyRetirement, KeyRing, Renewal, Required, SharedAuthority, SiteCertificates,
+    SiteKeys,
 };
 use onward_api::{Dependencies, Hosts};
+use onward_appliers_addresses::{self as addresses, Assigner};
 use onward_appliers_backups::{self as backups, Destination};
 use onward_appliers_certificates::Orders;
 use onward_appliers_deployments::{self as deployments, Deployments};
 use onward_appliers_dns::{Catalogs, Maintenance, Notifier, SecondaryZones};
 use onward_appliers_files as files;
 use onward_appliers_machines::agents::MachineAgents;
-use onward_appliers_machines::{power, reboots, unreachable};
+use onward_appliers_machines::{netbox, power, reboots, unreachable};
 use onward_appliers_objects::{LostTransactions, Packs};
 use onward_appliers_services::{Checks, Expiry};
 use onward_node::applier::{self, Applier};
@@ -42,10 +45,11 @@ use onward_servers_ingress::Drain;
 use onward_servers_tftp as tftp;
 use onward_servers_zeo as zeo;
 use onward_statemachine::Command;
-use onward_statemachine::machines::netboot;
+use onward_statemachine::machines::{netboot, networks};
 use onward_statemachine::settings::{Values, site};
 use parts::Parts;
 use rustls::ServerConfig;
+use service_ports::ServicePorts;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, UdpSocket};
@@ -171,6 +175,14 @@ impl Bound {
             tls.server = https.before(&tls.server, api_names.clone());
         }
 
+        let http = Listener::of(self.http.local_addr()?, self.http);
+        let certificate_names = self.https.as_ref().map(|tls| tls.further_names.clone());
+        let service_ports = ServicePorts::new(&self.listeners, &http, certificate_names);
+        let netbox = netbox::Source {
+            config: Live::new(own.netbox.clone()),
+            context: context(),
+        };
+        let dhcp6 = self.listeners.dhcp6.listener.clone();
         let Listeners {
             dns,
             dns_tls,
@@ -198,6 +210,7 @@ impl Bound {
             api_names,
             ca_domains: https.ca_domains(),
             controllers: controllers.clone(),
+            netbox: netbox.config.clone(),
             deployments: apps.clone(),
             backups: schedule.clone(),
         };
@@ -212,8 +225,8 @@ impl Bound {
         let renewal = node.start_access();
         node.start_certificates(&https);
         node.spawn(schedule.clone().run());
-        node.start_machines(&controllers);
-        node.start_boot(dhcp, tftp, files.clone());
+        node.start_machines(&controllers, netbox.clone());
+        node.start_boot(dhcp, dhcp6, tftp, files.clone());
         node.drive(Expiry::default());
         node.drive(Checks::default());
         node.drive(Packs::default());
@@ -265,6 +278,8 @@ impl Bound {
             repositories: Some(repositories),
             https: Some(https),
             controllers: Some(controllers),
+            disk_keys: Some(DiskKeys(context())),
+            netbox: Some(Arc::new(netbox)),
             names: Some(Arc::new(queries.clone())),
             programs: Some(programs),
             files: Some(files),
@@ -293,10 +308,14 @@ impl Bound {
                 .fallback(onward_api::problem::https_required),
         });
         node.start_http(
-            self.http,
+            http,
             onward_api::router(api).merge(open).merge(console::router()),
             https,
-        )?;
+        );
+        // Last, so that clients reach only a server that serves.
+        node.running
+            .spawn(addresses::keep(service_ports, context(), node.stop.clone()));
+        node.drive(Assigner::new(own.peer.heartbeat_ms));
         Ok(drain)
     }
 }
@@ -353,6 +372,7 @@ impl Node {
     fn start_boot(
         &self,
         dhcp: [Listener<dhcp::Socket>; 2],
+        dhcp6: Listener<UdpSocket>,
         tftp: Listener<UdpSocket>,
         files: Arc<dyn FileStore>,
     ) {
@@ -360,6 +380,10 @@ impl Node {
         self.follow(
             |config| Some((config.dhcp.clone(), config.boot.loaders.clone())),
             move |settings, context| dhcp::serve(dhcp.clone(), settings, http_port, context),
+        );
+        self.follow(
+            |config| config.dhcp.ipv6.then(|| config.dhcp.clone()),
+            move |settings, context| dhcp::v6::serve(dhcp6.clone(), settings, context),
         );
         self.follow(
             |config| Some(config.boot.networks.clone()),
@@ -412,12 +436,16 @@ impl Node {
         );
     }
 
-    fn start_machines(&self, controllers: &Arc<power::Controllers>) {
+    fn start_machines(&self, controllers: &Arc<power::Controllers>, netbox: netbox::Source) {
         fn unless_zero(seconds: u64) -> Option<Duration> {
             (seconds > 0).then_some(Duration::from_secs(seconds))
         }
         self.drive(reboots::Reboots);
         self.drive(MachineAgents);
+        self.follow(
+            |config| (config.netbox.interval_s > 0).then(|| config.netbox.clone()),
+            move |_, context| applier::drive(netbox::Schedule(netbox.clone()), context),
+        );
         self.drive(power::Orders::new(controllers.clone()));
         self.follow(
             |config| Some(config.bmc.accounts_secret.clone()),
@@ -437,7 +465,7 @@ impl Node {
     }
 
     /// Serves the API on its port and on the Unix socket. A node that cannot have the socket serves the port alone.
-    fn start_http(&self, listener: TcpListener, router: Router, https: Option<Https>) -> anyhow::Result<()> {
+    fn start_http(&self, listener: Listener<TcpListener>, router: Router, https: Option<Https>) {
         let data_dir = &self.layers.own.data_dir;
         match Socket::open(data_dir) {
             Ok(socket) => drop(
@@ -448,7 +476,10 @@ impl Node {
                 tracing::warn!(data_dir = %data_dir.display(), %error, "cannot create the API's Unix socket in the data directory");
             }
         }
-        let task = self.context.tasks.add("http", vec![listener.local_addr()?]);
+        let task = self
+            .context
+            .tasks
+            .add("http", Vec::from_iter(*listener.address().get()));
         let cluster = self.context.cluster.clone();
         let urls = move || {
             let members = cluster.status().members.into_iter();
@@ -466,7 +497,6 @@ impl Node {
         };
         self.running
             .spawn(http::serve(listener, served, task, self.stop.clone()));
-        Ok(())
     }
 }
 
@@ -481,6 +511,7 @@ fn check_content(command: &Command) -> Result<(), String> {
             };
             boot::check_template(source).map_err(|error| error.to_string())
         }
+        Command::Networks(networks::Command::Set { spec, .. }) => dhcp::check_options(spec),
         _ => Ok(()),
     }
 }

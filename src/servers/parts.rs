@@ -23,6 +23,7 @@ pub struct Parts {
     pub api_names: Live<Vec<String>>,
     pub ca_domains: Live<Vec<String>>,
     pub controllers: Arc<Controllers>,
+    pub netbox: Live<onward_appliers_machines::netbox::Config>,
     pub deployments: Arc<Deployments>,
     pub backups: Arc<backups::Service>,
 }
@@ -52,6 +53,7 @@ impl Parts {
         self.api_names.set(config.acme.api_names.clone());
         self.ca_domains.set(config.acme.cluster_ca_domains.clone());
         self.controllers.configure(config.bmc.clone());
+        self.netbox.set(config.netbox.clone());
         self.config.set(config);
         // Last, so that a port that opens answers by the new settings.
         failures.extend(

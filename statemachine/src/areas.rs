@@ -73,6 +73,10 @@ areas! {
     Agents: deployments::agents;
     /// Teams, and what they own.
     Teams: teams;
+    /// The subnets of the site.
+    Networks: machines::networks;
+    /// Addresses that the servers hold for their services.
+    ServiceAddresses: services::addresses;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

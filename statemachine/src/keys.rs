@@ -68,6 +68,17 @@ pub const MACHINE_ALIAS_OWNERS: u8 = 0x77;
 /// Leased addresses by (host name, address).
 pub const LEASE_HOSTS: u8 = 0x78;
 
+/// Networks by name.
+pub const NETWORKS: u8 = 0x3c;
+/// The names of networks by their first addresses.
+pub const NETWORK_STARTS: u8 = 0x3d;
+/// The network interfaces of machines, by serial.
+pub const MACHINE_INTERFACES: u8 = 0x3e;
+/// Machines that get no disk keys, by serial.
+pub const MACHINE_LOCKS: u8 = 0x3f;
+
+/// Service addresses by address.
+pub const SERVICE_ADDRESSES: u8 = 0x2d;
 /// Service instances by (service, instance).
 pub const SERVICE_INSTANCES: u8 = 0x20;
 /// Instances by the deadline of their TTL.

@@ -5,6 +5,7 @@ use onward_access::Keys;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 /// An address on the bridge that is none of the servers.
 pub const OUTSIDE: &str = "10.72.9.200";
@@ -34,7 +35,12 @@ impl Site {
 
     /// Starts servers that run this executable.
     pub fn start_with(binary: &Path) -> Site {
-        let name = format!("onward-{}", std::process::id());
+        static SITES: AtomicU32 = AtomicU32::new(0);
+        let name = format!(
+            "onward-{}-{}",
+            std::process::id(),
+            SITES.fetch_add(1, Ordering::Relaxed)
+        );
         let dir = tempfile::tempdir().expect("a directory");
         ip(&format!("netns add {name}-0"));
         ip(&format!("-n {name}-0 link add bridge type bridge"));
@@ -89,13 +95,20 @@ impl Site {
         site
     }
 
+    /// Adds a network namespace that is deleted with the site, and returns its name.
+    pub fn add_namespace(&mut self) -> String {
+        let namespace = format!("{}-{}", self.name, self.networks);
+        ip(&format!("netns add {namespace}"));
+        self.networks += 1;
+        ip(&format!("-n {namespace} link set lo up"));
+        namespace
+    }
+
     /// Connects another machine with this hardware address; the name of its network, where it is `eth0`.
     pub fn connect(&mut self, mac: &str) -> String {
-        let (name, id) = (&self.name, self.networks);
-        let network = format!("{name}-{id}");
-        ip(&format!("netns add {network}"));
-        self.networks += 1;
-        ip(&format!("-n {network} link set lo up"));
+        let id = self.networks;
+        let network = self.add_namespace();
+        let name = &self.name;
         ip(&format!(
             "-n {network} link add eth0 address {mac} type veth peer name port{id} netns {name}-0"
         ));

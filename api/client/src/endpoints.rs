@@ -210,6 +210,24 @@ declare! {
     ADDRESS_PLAN_SET = PUT "/v1/address-plan";
     ADDRESS_PLAN_CLEAR = DELETE "/v1/address-plan";
 
+    NETWORK_LIST = GET "/v1/networks";
+    NETWORK_GET = GET "/v1/networks/{name}";
+    NETWORK_SET = PUT "/v1/networks/{name}";
+    NETWORK_DELETE = DELETE "/v1/networks/{name}";
+
+    SERVICE_ADDRESS_LIST = GET "/v1/service-addresses";
+    SERVICE_ADDRESS_GET = GET "/v1/service-addresses/{address}";
+    SERVICE_ADDRESS_SET = PUT "/v1/service-addresses/{address}";
+    SERVICE_ADDRESS_DELETE = DELETE "/v1/service-addresses/{address}";
+
+    MACHINE_TANG = GET "/v1/machines/{serial}/tang";
+    MACHINE_LOCK = PUT "/v1/machines/{serial}/lock";
+    MACHINE_UNLOCK = DELETE "/v1/machines/{serial}/lock";
+    LAGGING_SERVERS = GET "/v1/cluster/lagging";
+
+    NETBOX_PLAN = GET "/v1/netbox/plan";
+    NETBOX_SYNC = POST "/v1/netbox/sync";
+
     LEASE_LIST = GET "/v1/leases";
     LEASE_FREE = DELETE "/v1/leases/{address}";
 

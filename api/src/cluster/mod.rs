@@ -2,6 +2,7 @@
 
 pub(crate) mod backups;
 pub(crate) mod certificates;
+pub(crate) mod lagging;
 pub(crate) mod members;
 pub(crate) mod status;
 pub(crate) mod view;

@@ -262,10 +262,13 @@ fn declarations(
     Ok(Ok(found))
 }
 
-/// A machine keeps the notes and aliases that its declaration omits, but a revert must remove those that were added since.
+/// A machine keeps the notes, aliases and interfaces that its declaration omits, but a revert must remove those that were added since.
 fn clear_missing_fields(machine: &mut Value) {
     if machine["notes"].is_null() {
         machine["notes"] = Value::Object(serde_json::Map::new());
+    }
+    if machine["interfaces"].is_null() {
+        machine["interfaces"] = Value::Array(Vec::new());
     }
     for alias in ["name", "client_id", "switch_port"] {
         if machine[alias].is_null() {
@@ -331,7 +334,11 @@ impl Return {
                 return Ok(());
             }
             _ if life.is_none() => return Ok(()),
-            Subject::Machine(_) | Subject::App(_) | Subject::AddressPlan(_) => {
+            Subject::Machine(_)
+            | Subject::App(_)
+            | Subject::AddressPlan(_)
+            | Subject::Network(_)
+            | Subject::ServiceAddress(_) => {
                 self.reversal.stays.push(stays(
                     "did not exist at that revision, but a revert never deletes this kind of object; \
                      delete it yourself",

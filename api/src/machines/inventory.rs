@@ -13,8 +13,8 @@ use crate::server::request::{Fresh, LargeBytes, Params};
 use crate::wire::inventory::{Inventory, InventoryFile};
 use crate::wire::latest::machines::Machine;
 use onward_access::AuthorizedView;
-use onward_statemachine::machines::ipam;
 use onward_statemachine::machines::registry::{self, Selector};
+use onward_statemachine::machines::{ipam, networks};
 use onward_statemachine::{Fault, every};
 
 endpoints! {
@@ -54,8 +54,9 @@ async fn read(app: App, Params(defaults): Params<Defaults>, LargeBytes(bytes): L
         plan: plan.value.clone().map(|stored| stored.plan.convert()),
     };
     let registered = app.read(Fresh::default(), readable_machines).await?.value;
+    let networks = app.read(Fresh::default(), readable_networks).await?.value;
     let read_inventory = app.dependencies.read_inventory;
-    let inventory = tokio::task::spawn_blocking(move || read_inventory(&file, registered)).await;
+    let inventory = tokio::task::spawn_blocking(move || read_inventory(&file, registered, networks)).await;
     let inventory = inventory.unwrap_or_else(|error| Err(error.to_string()));
     let inventory = inventory.map_err(|why| INVENTORY_INVALID.because(why))?;
     plan.map(|_| inventory).answer()
@@ -71,4 +72,10 @@ fn readable_machines(view: &AuthorizedView<'_>) -> Result<Vec<Machine>, Fault> {
         }
     }
     Ok(machines)
+}
+
+fn readable_networks(view: &AuthorizedView<'_>) -> Result<Vec<crate::wire::networks::Spec>, Fault> {
+    let all = networks::list(view, None, usize::MAX)?.items.into_iter();
+    let readable = all.filter(|network| view.may_read(Kind::Network, network.spec.name.as_bytes()));
+    Ok(readable.map(|network| network.spec.convert()).collect())
 }

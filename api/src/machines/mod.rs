@@ -2,11 +2,14 @@
 
 pub(crate) mod assets;
 pub(crate) mod boots;
+pub(crate) mod disk_keys;
 pub(crate) mod inventory;
 pub(crate) mod ipam;
 pub(crate) mod leases;
 pub(crate) mod names;
 pub(crate) mod netboot;
+pub(crate) mod netbox;
+pub(crate) mod networks;
 pub(crate) mod power;
 pub(crate) mod progress;
 pub(crate) mod reboots;

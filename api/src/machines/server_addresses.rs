@@ -22,13 +22,13 @@ const ADDRESS_TAKEN: Code = Code::new(
 
 /// A machine that has the address of a server.
 #[derive(PartialEq, Eq)]
-struct Conflict {
-    serial: Serial,
-    address: IpAddr,
-    node: NodeId,
+pub(super) struct Conflict {
+    pub serial: Serial,
+    pub address: IpAddr,
+    pub node: NodeId,
 }
 
-fn conflicts(view: &dyn View, members: &[Member]) -> Result<Vec<Conflict>, Fault> {
+pub(super) fn conflicts(view: &dyn View, members: &[Member]) -> Result<Vec<Conflict>, Fault> {
     let mut found = Vec::new();
     for member in members {
         for address in member.addresses() {
@@ -53,7 +53,7 @@ fn conflicts(view: &dyn View, members: &[Member]) -> Result<Vec<Conflict>, Fault
 }
 
 fn assigns_addresses(command: &Command) -> bool {
-    use registry::Command::{Arrange, Declare, DeclareWithNotes, Register, RegisterWithNotes};
+    use registry::Command::{Arrange, Connect, Declare, DeclareWithNotes, Register, RegisterWithNotes};
     matches!(
         command,
         Command::Ipam(ipam::Command::SetPlan { .. })
@@ -63,6 +63,7 @@ fn assigns_addresses(command: &Command) -> bool {
                     | Declare { .. }
                     | DeclareWithNotes { .. }
                     | Arrange { .. }
+                    | Connect { .. }
             )
     )
 }
@@ -73,7 +74,12 @@ pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
         return Ok(());
     }
     let members = app.dependencies.cluster.status().members;
-    let is_about_machines = |command: &&Command| matches!(command, Command::Ipam(_) | Command::Registry(_));
+    let is_about_machines = |command: &&Command| {
+        matches!(
+            command,
+            Command::Ipam(_) | Command::Registry(_) | Command::Networks(_)
+        )
+    };
     let batch = Command::Batch(commands.iter().filter(is_about_machines).cloned().collect());
     let new = app.dependencies.reader.read(|view| {
         let before = conflicts(view, &members)?;
@@ -90,7 +96,7 @@ pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
     };
     Err(ADDRESS_TAKEN.because(format!(
         "machine `{serial}` would be assigned {address}, which server {node} already uses; choose another \
-         index or address plan, or add the label `{LABEL_SERVER}=true` if the machine is that server"
+         address or index, reserve the address in its network, or add the label `{LABEL_SERVER}=true` if the machine is that server"
     )))
 }
 

@@ -12,14 +12,14 @@ use crate::settings::values::flatten;
 use crate::wire::Invalid;
 use crate::wire::manifest::{Action, Declaration, Difference, KINDS, Plan, Step};
 use onward_access::AuthorizedView;
-use onward_statemachine::apply::apply_envelope;
-use onward_statemachine::{Actor, Command, CommandId, Envelope, Fault, Outcome, Revision, Txn, View, system};
+pub(crate) use onward_node::tried;
+
+use onward_statemachine::{Command, Fault, Outcome, Revision, Txn, View};
 pub(crate) use routes::routes;
 use serde_json::Value;
 use similar::TextDiff;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use uuid::Uuid;
 
 /// After this time the diff of two texts is completed coarsely: it is still correct, but longer than necessary.
 const TEXT_DIFF_TIMEOUT: Duration = Duration::from_millis(500);
@@ -130,20 +130,6 @@ impl Draft {
         self.plan.fits = crate::deployments::apps::fit::estimate(view, &self.commands)?;
         Ok(())
     }
-}
-
-/// The throw-away state after a command, and the command's outcome.
-pub(crate) fn tried(view: &dyn View, command: Command) -> Result<(Txn<'_>, Outcome), Fault> {
-    let clock = system::clock(view)?;
-    let envelope = Envelope {
-        command_id: CommandId::at(clock.now, Uuid::now_v7()),
-        actor: Actor::new("plan"),
-        proposed_at: clock.now,
-        command,
-    };
-    let mut then = Txn::new(view);
-    let outcome = apply_envelope(&mut then, Revision(clock.revision.0 + 1), envelope)?;
-    Ok((then, outcome))
 }
 
 /// Compares a manifest with the current state; or returns an object that the caller may not see.

@@ -136,7 +136,8 @@ impl Search<'_> {
             let machine = machine?;
             let aliases = registry::aliases(view, &machine.serial)?.into_values();
             let macs = machine.macs.iter().map(ToString::to_string);
-            let addresses = machine.addresses.iter().map(|address| address.ip.to_string());
+            let addresses = registry::ips(view, &machine)?;
+            let addresses = addresses.iter().map(ToString::to_string);
             let bmc = machine.bmc.and_then(|bmc| Some(bmc.address?.to_string()));
             self.consider(
                 Kind::Machine,

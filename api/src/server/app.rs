@@ -34,6 +34,13 @@ use tokio_util::sync::CancellationToken;
 /// The document of a machine, or why there is none.
 pub type BootDocument = fn(&dyn View, netboot::Kind, &Machine) -> Result<Result<String, String>, Fault>;
 
+/// Parses an inventory file for a site with these machines and networks.
+pub type ReadInventory = fn(
+    &InventoryFile,
+    Vec<latest::machines::Machine>,
+    Vec<crate::wire::networks::Spec>,
+) -> Result<Inventory, String>;
+
 /// The handles that the API depends on. Those that are `None` in tests and simulations are all given by `onward serve`.
 #[derive(Clone)]
 pub struct Dependencies {
@@ -51,6 +58,10 @@ pub struct Dependencies {
     pub logs: Option<Arc<dyn Logs>>,
     /// Asks the management controllers of machines.
     pub controllers: Option<Arc<dyn Controllers>>,
+    /// The Tang keys of machines.
+    pub disk_keys: Option<onward_access::DiskKeys>,
+    /// Compares NetBox with the registered machines.
+    pub netbox: Option<Arc<dyn onward_node::InventorySource>>,
     /// Answers DNS on this node.
     pub names: Option<Arc<dyn Names>>,
     /// Serves programs of ZODB on this node.
@@ -92,7 +103,7 @@ pub struct Dependencies {
     /// The document that a machine would get now, or why it would get none.
     pub boot_document: BootDocument,
     /// The machines of an inventory, merged into the registered ones, or what is wrong with it.
-    pub read_inventory: fn(&InventoryFile, Vec<latest::machines::Machine>) -> Result<Inventory, String>,
+    pub read_inventory: ReadInventory,
     /// The limits in force.
     pub limits: Limits,
     /// Ends the streams, which a graceful shutdown would otherwise wait for.
@@ -115,6 +126,8 @@ impl Dependencies {
             schedule: None,
             logs: None,
             controllers: None,
+            disk_keys: None,
+            netbox: None,
             names: None,
             programs: None,
             commands: None,
@@ -134,7 +147,7 @@ impl Dependencies {
             check_settings: |_| Ok(()),
             try_boot_template: |_, _| Ok(None),
             boot_document: |_, _, _| Ok(Ok(String::new())),
-            read_inventory: |_, _| Err("this node cannot parse inventory files".to_owned()),
+            read_inventory: |_, _, _| Err("this node cannot parse inventory files".to_owned()),
             limits: Limits::default(),
             shutdown: CancellationToken::new(),
         }

@@ -96,7 +96,7 @@ macro_rules! refusals {
 refusals! {
     System, Kv, Catalog, Registry, Ipam, Netboot, Objects, Apps, AppData, Nodes, Jobs, Addons, Builds, Releases,
     Instances, Access, Secrets, Boots, Files, Leases, Progress, Power, Reboots, Assets, Zones, Settings,
-    Certificates, Pushes, Agents, Teams
+    Certificates, Pushes, Agents, Teams, Networks, ServiceAddresses
 }
 
 /// Every code that the API answers with, those of the edge first.
@@ -146,6 +146,10 @@ edge_codes! {
     SSO_NO_ROLE = 403 "sso_no_role";
     /// The identity provider is unreachable or misconfigured.
     SSO_PROVIDER_FAILED = 502 "sso_provider_failed";
+    /// No NetBox URL is configured.
+    NETBOX_DISABLED = 409 "netbox_disabled";
+    /// NetBox cannot be read, or its data cannot be imported.
+    NETBOX_FAILED = 424 "netbox_failed";
     /// The inventory cannot be parsed.
     INVENTORY_INVALID = 400 "inventory_invalid";
     /// The client certificate was not issued by the cluster CA.

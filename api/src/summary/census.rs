@@ -9,7 +9,7 @@ use onward_statemachine::deployments::{apps, instances};
 use onward_statemachine::dns::zones::{self, SIGNED_FOR, Zone};
 use onward_statemachine::machines::progress::{self, Stage};
 use onward_statemachine::machines::registry::{self, Selector, State};
-use onward_statemachine::machines::{leases, power};
+use onward_statemachine::machines::{leases, networks, power};
 use onward_statemachine::services::catalog;
 use onward_statemachine::{Fault, Millis, View, every, files, objects, settings};
 use std::cmp::Reverse;
@@ -34,6 +34,11 @@ pub(crate) fn census(view: &dyn View, now: Millis) -> Result<Summary, Fault> {
     count_apps(view, &mut summary)?;
     let addresses = count_machines(view, now, &mut summary)?;
     count_pools(view, now, &addresses, &mut summary)?;
+    summary.raise_few(
+        "networks",
+        crate::machines::networks::usage::alarms(view, now)?,
+        "onward network list",
+    );
     count_zones(view, now, &mut summary)?;
     count_services(view, &mut summary)?;
     count_space(view, &mut summary)?;
@@ -120,7 +125,7 @@ fn count_machines(view: &dyn View, now: Millis, summary: &mut Summary) -> Result
     for machine in every(|after| registry::list(view, &all, after, PAGE)) {
         let machine = machine?;
         not_off.extend(still_on(view, &machine, now)?);
-        addresses.extend(machine.addresses.iter().map(|address| IpAddr::from(address.ip)));
+        addresses.extend(registry::ips(view, &machine)?);
         addresses.extend(machine.bmc.and_then(|bmc| bmc.address));
         if let Some((_, count, first)) = states
             .iter_mut()
@@ -207,9 +212,18 @@ fn count_pools(
         .iter()
         .filter_map(|json| serde_json::from_str::<Vec<String>>(json).ok())
         .flatten();
-    let ranges: BTreeSet<(Ipv4Addr, Ipv4Addr)> = pools
+    let mut ranges: BTreeSet<(Ipv4Addr, Ipv4Addr)> = pools
         .filter_map(|pool| Some(pool_range(&pool)?.into_inner()))
         .collect();
+    for pool in networks::list(view, None, usize::MAX)?
+        .items
+        .iter()
+        .flat_map(|network| &network.spec.pools)
+    {
+        if let (IpAddr::V4(first), IpAddr::V4(last)) = (pool.first, pool.last) {
+            ranges.insert((first, last));
+        }
+    }
     for (first, last) in ranges {
         let range = IpAddr::from(first)..=IpAddr::from(last);
         let mut used: BTreeSet<IpAddr> = machines.range(range.clone()).copied().collect();

@@ -34,6 +34,12 @@ endpoints! {
 pub(crate) fn census(view: &dyn View, now: Millis, members: &[Member]) -> Result<Summary, Fault> {
     let mut summary = census::census(view, now)?;
     summary.raise("machines", server_addresses::alarms(view, members)?);
+    let ids = Vec::from_iter(members.iter().map(|member| member.id));
+    summary.raise_few(
+        "networks",
+        crate::services::addresses::status::alarms(view, &ids)?,
+        "onward network address list",
+    );
     summary.rank();
     Ok(summary)
 }

@@ -9,7 +9,17 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 155] = [
+const RESERVED: [(&str, &str); 162] = [
+    ("Networks.Delete", "an operator, on a route of its own"),
+    ("Registry.Lock", "an operator, on a route of its own"),
+    ("Registry.Unlock", "an operator, on a route of its own"),
+    (
+        "ServiceAddresses.Set",
+        "an operator, on a route of its own or in a manifest",
+    ),
+    ("ServiceAddresses.Delete", "an operator, on a route of its own"),
+    ("ServiceAddresses.SetHolder", "the leader; the holder"),
+    ("ServiceAddresses.Report", "each server"),
     (
         "Catalog.SetCheck",
         "a client, on a route of its own or in a manifest",
@@ -278,6 +288,8 @@ fn samples() -> Value {
         {"zone_change": {"zone": "example.org", "records": [{"name": "www", "type": "A", "data": ["10.0.0.1"]}]}},
         {"machine_arrange": {"machines": [{"machine": {"serial": "S1", "rack": 1, "role": "worker"}}]}},
         {"settings_change": {"set": {"dns.port": 53}}},
+        {"network_set": {"network": {"name": "a", "cidr": "10.0.0.0/24"}}},
+        {"machine_arrange": {"machines": [{"machine": {"serial": "a", "rack": 1, "role": "a", "interfaces": []}}]}},
     ]);
     let all = samples.as_array_mut().expect("a list");
     all.extend(names.as_array().expect("a list").iter().cloned());

@@ -147,7 +147,7 @@ fn fingerprint(view: &dyn View) -> Result<u32, Fault> {
     for machine in every(|after| registry::list(view, &machines, after, PAGE)) {
         let machine = machine?;
         (&machine.serial.0, registry::host_name(view, &machine.serial)?).hash(&mut hasher);
-        machine.addresses.iter().for_each(|own| own.ip.hash(&mut hasher));
+        registry::ips(view, &machine)?.hash(&mut hasher);
     }
     Ok(hasher.finish() as u32)
 }

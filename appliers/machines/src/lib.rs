@@ -1,7 +1,9 @@
 //! Background tasks for machines. [`power`] controls their power through BMCs, [`reboots`] runs rolling reboots,
-//! [`agents`] keeps machines and their agents in step, and [`mod@unreachable`] marks machines that have stopped reporting.
+//! [`agents`] keeps machines and their agents in step, [`netbox`] synchronizes machines from NetBox, and [`mod@unreachable`]
+//! marks machines that have stopped reporting.
 
 pub mod agents;
+pub mod netbox;
 pub mod power;
 pub mod reboots;
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use crate::manifest::diff;
 use crate::shell::{Tone, printable};
+use onward_api_client::wire::interfaces::Interface;
 use onward_api_client::wire::latest::machines::{Machine, Placement, Spec};
 use onward_api_client::wire::manifest::Difference;
 use serde::Serialize;
@@ -43,6 +44,12 @@ impl Change {
         compare("index", json!(present.index), json!(placement.index));
         let [from, to] = [&present.addresses, &placement.addresses].map(|all| all.first().map(|own| own.ip));
         compare("address", json!(from), json!(to));
+        let texts = |all: &[Interface]| json!(Vec::from_iter(all.iter().map(super::interfaces::text)));
+        compare(
+            "interfaces",
+            texts(&present.interfaces),
+            texts(spec.interfaces.as_ref().unwrap_or(&present.interfaces)),
+        );
         compare("role", json!(present.role), json!(spec.role));
         compare("macs", json!(present.macs), json!(spec.macs));
         let bmc = present.bmc.as_ref();

@@ -4,14 +4,14 @@ use super::changes::Change;
 use super::inventory::{self, PlaceBy, Registered, names_machine};
 use super::{address_plan, shown};
 use crate::documents::{self, too_much};
-use crate::shell::{Failure, Result, Session, count, pair, text, unique};
+use crate::shell::{Failure, Result, Session, Tone, count, pair, text, unique};
 use clap::Args;
 use encoding_rs::Encoding;
 use onward_api_client::client::{Client, Error, Paging};
 use onward_api_client::wire::latest::machines::{
-    Arrange, Declare, Placement, Placements, Register, Rehearsal, Spec,
+    Arrange, Declare, FullRehearsal, Placement, Placements, Register, Spec,
 };
-use onward_api_client::wire::{self, Stamped};
+use onward_api_client::wire::{self, Stamped, networks};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ row are skipped. The columns are:
   rack                             a number, or a name such as `Rack 12`; required unless there is an address column
   role                             required unless --role is given; `boot` marks the first machine in a rack
   name, hostname                   the host name
-  address, ip, ip address          the IP address, which the address plan maps to a rack and index
+  address, ip, ip address          IP addresses, optionally with prefix lengths; also `ipv6`
   index, position                  the position in the rack; defaults to the lowest free index
   macs                             MAC addresses, separated by `;` or spaces
   client_id, switch_port           other ways for DHCP to identify the machine
@@ -37,9 +37,9 @@ row are skipped. The columns are:
 
 These formats are also supported:
   NetBox       the CSV export of devices
-  ISC DHCP     the `host` blocks in dhcpd.conf
-  Kea          the reservations in kea-dhcp4.conf
-  dnsmasq      `dhcp-host` lines
+  ISC DHCP     the subnets and hosts in dhcpd.conf or dhcpd6.conf
+  Kea          the subnets and reservations in kea-dhcp4.conf or kea-dhcp6.conf
+  dnsmasq      `dhcp-range`, `dhcp-option` and `dhcp-host` lines
   sabakan      the output of `sabactl machines get`
   MAAS         the output of `maas PROFILE machines read`
   Ironic       the JSON file for `baremetal create`, or the output of `baremetal node list --long -f json`
@@ -48,8 +48,8 @@ With --update, registered machines are matched by serial or host name, and only 
 with a serial or name column and one more column works, such as `name,mac`. An empty cell removes a label or a note, but leaves
 other fields unchanged. The `macs` and `labels` columns replace the whole list.
 
-Set the address plan before you import (see `onward machine plan --help`). If there is no plan, or the addresses in the file do
-not fit it, the command suggests a plan that fits.
+Machines keep their addresses. An address that fits the address plan determines the machine's rack and index. Any other address
+is assigned to an interface, and the file's subnets become networks (see `onward network --help`).
 
 Examples:
   onward machine import devices.csv --bmc-kind redfish --dry-run
@@ -77,7 +77,7 @@ pub struct Import {
     /// The file's encoding if it is not UTF-8 or UTF-16, such as windows-1252
     #[arg(long, value_name = "NAME", value_parser = text::encoding)]
     encoding: Option<&'static Encoding>,
-    /// Which takes precedence if the file specifies both an address and a rack for a machine
+    /// How machines get their addresses and racks if the file has addresses
     #[arg(long, value_name = "FIELD", value_enum, default_value_t)]
     place_by: PlaceBy,
     /// Also update registered machines; fields missing from the file are left unchanged
@@ -102,6 +102,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
         bmc_kind: arguments.bmc_kind,
         rack: arguments.rack,
         plan: address_plan::current(session).await?,
+        networks: crate::networks::readable(session).await?,
         place_by: arguments.place_by,
         encoding: arguments.encoding,
         registered: Arc::clone(&registered),
@@ -111,8 +112,8 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
     for warning in &inventory.warnings {
         session.output.message(&format!("warning: {warning}"));
     }
-    let machines = inventory.machines;
-    if machines.is_empty() {
+    let (machines, networks) = (inventory.machines, inventory.networks);
+    if machines.is_empty() && networks.is_empty() {
         return Err(Failure::usage(format!("{file}: no machines found")));
     }
     let lines: Vec<(String, u64)> = machines
@@ -128,16 +129,21 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
     let names: Vec<Option<String>> = specs.iter().map(name).collect();
     let placed = match (arguments.dry_run, arguments.update) {
         (true, update) => {
-            session
-                .client
-                .machine_rehearse(&Rehearsal {
-                    machines: specs.clone(),
-                    update,
-                })
-                .await
+            let mut rehearsal = FullRehearsal::default();
+            (rehearsal.machines, rehearsal.update, rehearsal.networks) =
+                (specs.clone(), update, networks.clone());
+            session.client.machine_rehearse_full(&rehearsal).await
         }
-        (false, false) if specs.len() <= REGISTER_MAX => session.client.machine_register(specs.clone()).await,
-        (false, update) => place(session, commands(&specs, update, &registered)).await,
+        (false, false) if specs.len() <= REGISTER_MAX && networks.is_empty() => {
+            session.client.machine_register(specs.clone()).await
+        }
+        (false, update) => {
+            place(
+                session,
+                [network_commands(&networks), commands(&specs, update, &registered)].concat(),
+            )
+            .await
+        }
     };
     let placed = placed.map_err(|error| {
         let Some(problem) = error.problem().cloned() else {
@@ -175,7 +181,10 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
         .filter_map(|(spec, placement)| Change::of(registered.get(&spec.serial)?, spec, placement))
         .collect();
     let color = session.output.color();
-    let changed_lines: String = changes.iter().map(|change| change.lines(color)).collect();
+    let created = networks.iter().map(|network| network_line(network, color));
+    let changed_lines: String = created
+        .chain(changes.iter().map(|change| change.lines(color)))
+        .collect();
     let new = specs
         .iter()
         .filter(|spec| registered.get(&spec.serial).is_none())
@@ -201,6 +210,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Import) -> Result 
                 .map(|(placement, name)| Named { placement, name })
                 .collect(),
             changes,
+            networks,
             warnings: inventory.warnings,
         };
         session.output.show(&rehearsed, |_| table)?;
@@ -237,6 +247,8 @@ struct Rehearsed {
     placements: Vec<Named>,
     /// The old and new values of the registered machines that would change.
     changes: Vec<Change>,
+    /// The networks that would be created.
+    networks: Vec<networks::Spec>,
     /// What is left out, and why.
     warnings: Vec<String>,
 }
@@ -246,6 +258,36 @@ struct Named {
     #[serde(flatten)]
     placement: Placement,
     name: Option<String>,
+}
+
+fn network_line(network: &networks::Spec, color: bool) -> String {
+    let gateway = network
+        .gateway
+        .map(|gateway| format!(" via {gateway}"))
+        .unwrap_or_default();
+    let pools: String = network
+        .pools
+        .iter()
+        .map(|pool| format!(", pool {pool}"))
+        .collect();
+    format!(
+        "{} network {}: {}{gateway}{pools}\n",
+        Tone::Good.paint("+", color),
+        network.name,
+        network.cidr
+    )
+}
+
+fn network_commands(networks: &[networks::Spec]) -> Vec<wire::Command> {
+    let create = |network: &networks::Spec| networks::Set {
+        network: network.clone(),
+        expect_revision: Some(0),
+    };
+    networks
+        .iter()
+        .map(create)
+        .map(wire::Command::NetworkSet)
+        .collect()
 }
 
 /// The commands of one batch that register machines, however many there are.
@@ -275,9 +317,13 @@ pub(super) async fn place(
     session: &Session<'_>,
     commands: Vec<wire::Command>,
 ) -> std::result::Result<Stamped<Placements>, Error> {
+    let networks = commands
+        .iter()
+        .take_while(|command| matches!(command, wire::Command::NetworkSet(_)))
+        .count();
     let done = session.client.batch(&wire::Batch { commands }).await?;
     let mut placements = Vec::new();
-    for result in done.value.results {
+    for result in done.value.results.into_iter().skip(networks) {
         // The result has the same form as the response of the command's own endpoint.
         let part: Placements = serde_json::from_value(result)
             .map_err(|error| Error::Usage(format!("invalid response from the cluster: {error}")))?;

@@ -1,13 +1,16 @@
 //! `onward machine`: machines and their address plan.
 
 pub(crate) mod address_plan;
+mod ansible;
 pub(crate) mod asset;
 pub(crate) mod boot;
 mod changes;
 mod chosen;
 mod discovered;
+mod disk_keys;
 mod hardware;
 pub(crate) mod import;
+mod interfaces;
 pub(crate) mod inventory;
 mod leases;
 mod power;
@@ -15,11 +18,13 @@ mod reboot;
 mod retire;
 mod set;
 mod shown;
+mod sync;
 
 use crate::shell::{
     LabelChange, Result, Session, changes_of, commands, examples, label_change, pair, unique,
 };
 use clap::Args;
+use onward_api_client::wire::interfaces::Interface;
 use onward_api_client::wire::latest::machines::{BmcSpec, Labels, Machine, Spec, StateChange};
 use std::net::IpAddr;
 
@@ -32,6 +37,7 @@ commands! {
             "machine list -l role=worker -o json",
             "machine list -l 'zone in (east, west),!broken' --field rack=3",
             "machine list --note 'AG Schmidt'",
+            "machine list -o ansible",
         ])]
         List(List) => list,
         /// Show a machine
@@ -40,6 +46,7 @@ commands! {
         /// Register a machine
         #[command(after_help = examples![
             "machine register S1001 --rack 3 --role worker --name hpc-08",
+            "machine register S1003 --rack 3 --role worker --interface eno1=52:54:00:00:00:03,10.20.0.7 --interface ib0=storage",
             "machine register S1002 --rack 3 --role boot -l zone=east --mac 52:54:00:00:00:01 --bmc-kind redfish",
         ])]
         Register(Register) => register,
@@ -52,11 +59,15 @@ commands! {
             after_long_help = import::HELP
         )]
         Import(import::Import) => import::run,
-        /// Change a machine's name, rack position, role or DHCP identifiers
+        /// Update the machines from NetBox, after showing the plan
+        #[command(after_help = examples!["machine sync --dry-run", "machine sync --yes"])]
+        Sync(sync::Sync) => sync::sync,
+        /// Change a machine's name, rack position, role, interfaces or DHCP identifiers
         #[command(after_help = examples![
             "machine set S1001 --name hpc-08",
             "machine set hpc-08 --rack 4 --index 12",
             "machine set hpc-08 --mac 52:54:00:00:00:08",
+            "machine set hpc-08 --interface eno1=10.20.0.8,lab6",
             "machine set hpc-08 --switch-port Gi1/0/7@switch-4",
         ])]
         Set(set::Set) => set::set,
@@ -75,6 +86,15 @@ commands! {
         /// Retire machines: take them out of service
         #[command(after_help = examples!["machine retire S1001 --reason 'lease ended'", "machine retire S1001 S1002 --wipe --yes"])]
         Retire(retire::Retire) => retire::retire,
+        /// Show the Tang URLs and thumbprint with which a machine encrypts its disks
+        #[command(after_help = examples!["machine tang hpc-08", "machine tang hpc-08 --sss"])]
+        Tang(disk_keys::Tang) => disk_keys::tang,
+        /// Withhold the disk keys of machines, for example after a theft
+        #[command(after_help = examples!["machine lock hpc-08 --reason stolen", "machine lock S1001 S1002"])]
+        Lock(disk_keys::Lock) => disk_keys::lock,
+        /// Serve the disk keys of a locked machine again
+        #[command(after_help = examples!["machine unlock hpc-08", "machine unlock S1001"])]
+        Unlock(Get) => disk_keys::unlock,
         /// Delete retired machines
         #[command(visible_alias = "rm", after_help = examples!["machine delete S1001", "machine delete S1001 S1002 --yes"])]
         Delete(retire::Delete) => retire::delete,
@@ -163,6 +183,10 @@ pub struct Register {
     /// The MAC address of a network interface; may be repeated
     #[arg(long, value_name = "ADDRESS")]
     mac: Vec<String>,
+    /// A network interface; may be repeated. Each item is an IP address, a network (for its next free address), `plan`, or the
+    /// interface's MAC address [default: addresses from the address plan]
+    #[arg(long, value_name = "NAME=ITEM,...", value_parser = interfaces::parse)]
+    interface: Vec<Interface>,
     /// The BMC type, such as redfish or iDRAC-9
     #[arg(long, value_name = "KIND")]
     bmc_kind: Option<String>,
@@ -229,7 +253,11 @@ async fn state(session: &mut Session<'_>, arguments: State) -> Result {
     let state = change.state;
     session.output.done(&done, |done| {
         format!("machine {serial} marked {state} at revision {}", done.revision)
-    })
+    })?;
+    if matches!(state.as_str(), "retiring" | "retired") {
+        disk_keys::warn_of_lagging_servers(session, done.revision).await;
+    }
+    Ok(())
 }
 
 async fn list(session: &mut Session<'_>, arguments: List) -> Result {
@@ -251,6 +279,11 @@ async fn list(session: &mut Session<'_>, arguments: List) -> Result {
         machines.items.retain(noted);
         machines.items.truncate(arguments.limit.unwrap_or(usize::MAX));
     }
+    if session.output.ansible() {
+        return session
+            .output
+            .bytes(format!("{:#}\n", ansible::inventory(&machines.items)).as_bytes());
+    }
     session
         .output
         .show(&machines, |machines| shown::table(&machines.items, now))
@@ -263,6 +296,7 @@ async fn register(session: &mut Session<'_>, arguments: Register) -> Result {
     spec.name = arguments.name;
     spec.labels = unique("label", arguments.label)?;
     spec.macs = arguments.mac;
+    spec.interfaces = Some(arguments.interface).filter(|interfaces| !interfaces.is_empty());
     spec.bmc = arguments.bmc_kind.map(|kind| BmcSpec { kind, address });
     let placed = session.client.machine_register(vec![spec.clone()]).await?;
     session.output.show(&placed, |placed| {

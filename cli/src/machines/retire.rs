@@ -1,6 +1,7 @@
 //! `onward machine retire` and `onward machine delete`: the end of a machine.
 
 use super::chosen;
+use super::disk_keys::warn_of_lagging_servers;
 use crate::shell::{Failure, Result, Session};
 use clap::Args;
 use onward_api_client::wire::latest::machines::{self, Reason};
@@ -48,12 +49,15 @@ pub(super) async fn retire(session: &mut Session<'_>, arguments: Retire) -> Resu
     let reason = Reason {
         reason: arguments.reason,
     };
+    let mut revision = 0;
     for serial in chosen::serials(session, arguments.serials).await? {
         let done = session.client.machine_retire(&serial, &reason).await?;
         session.output.done(&done, |done| {
             format!("machine {serial} marked retiring at revision {}", done.revision)
         })?;
+        revision = done.revision;
     }
+    warn_of_lagging_servers(session, revision).await;
     Ok(())
 }
 
@@ -76,6 +80,7 @@ async fn wipe(session: &mut Session<'_>, arguments: Retire) -> Result {
         &format!("retire {} and wipe their disks", arguments.serials.join(", ")),
         arguments.yes,
     )?;
+    let mut revision = 0;
     for serial in chosen::serials(session, arguments.serials).await? {
         // In one revision, lest the machine be switched off in between.
         let commands = vec![
@@ -99,7 +104,9 @@ async fn wipe(session: &mut Session<'_>, arguments: Retire) -> Result {
                 done.revision
             )
         })?;
+        revision = done.revision;
     }
+    warn_of_lagging_servers(session, revision).await;
     Ok(())
 }
 

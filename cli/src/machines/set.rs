@@ -1,9 +1,11 @@
 //! `onward machine set`: changes what is named, and keeps the rest.
 
-use super::{import, shown};
-use crate::shell::{Result, Session};
+use super::{import, interfaces, shown};
+use crate::shell::{Failure, Result, Session};
 use clap::{ArgGroup, Args};
+use onward_api_client::spelling;
 use onward_api_client::wire::Command;
+use onward_api_client::wire::interfaces::Interface;
 use onward_api_client::wire::latest::machines::{Arrange, Declare};
 
 /// Arguments of `machine set`.
@@ -15,7 +17,7 @@ pub struct Set {
     /// The host name, which must be unique within the site; '' removes it
     #[arg(long, group = "change")]
     name: Option<String>,
-    /// Move the machine to this rack, which changes its IP addresses
+    /// Move the machine to this rack, which changes any addresses that come from the address plan
     #[arg(long, value_name = "NUMBER", group = "change")]
     rack: Option<u32>,
     /// The index in the rack; defaults to the lowest free index when moving to another rack
@@ -27,6 +29,13 @@ pub struct Set {
     /// The MAC address of a network interface; may be repeated. Replaces all current ones; '' removes them
     #[arg(long, value_name = "ADDRESS", group = "change")]
     mac: Vec<String>,
+    /// Add or change a network interface; may be repeated. Each item is an IP address, a network (for its next free address),
+    /// `plan`, or the interface's MAC address
+    #[arg(long, value_name = "NAME=ITEM,...", value_parser = interfaces::parse, group = "change")]
+    interface: Vec<Interface>,
+    /// Remove a network interface; may be repeated
+    #[arg(long, value_name = "NAME", group = "change")]
+    remove_interface: Vec<String>,
     /// The DHCP client identifier (option 61), as text or as bytes such as 01:52:54:00:00:00:01; '' removes it
     #[arg(long, value_name = "ID", group = "change")]
     client_id: Option<String>,
@@ -43,6 +52,14 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
     if !arguments.mac.is_empty() {
         machine.macs = arguments.mac.into_iter().filter(|mac| !mac.is_empty()).collect();
     }
+    if !arguments.interface.is_empty() || !arguments.remove_interface.is_empty() {
+        machine.interfaces = Some(changed(
+            present.interfaces,
+            arguments.interface,
+            &arguments.remove_interface,
+            &machine.macs,
+        )?);
+    }
     // Without an index, the cluster keeps the present one where it can.
     machine.index = arguments.index;
     (machine.client_id, machine.switch_port) = (arguments.client_id, arguments.switch_port);
@@ -53,7 +70,46 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
         expect_revision: Some(present.modified),
     }];
     let placed = import::place(session, vec![Command::MachineArrange(Arrange { machines })]).await?;
+    for placement in &placed.value.placements {
+        for lost in present
+            .addresses
+            .iter()
+            .filter(|address| placement.addresses.iter().all(|kept| kept.ip != address.ip))
+        {
+            session.output.message(&format!(
+                "{} no longer has the address {}",
+                placement.serial, lost.ip
+            ));
+        }
+    }
     session
         .output
         .show(&placed, |placed| shown::placed(&placed.value.placements, &[name]))
+}
+
+fn changed(
+    mut all: Vec<Interface>,
+    given: Vec<Interface>,
+    removed: &[String],
+    macs: &[String],
+) -> Result<Vec<Interface>> {
+    if let Some(name) = removed
+        .iter()
+        .find(|name| all.iter().all(|interface| interface.name != **name))
+    {
+        return Err(Failure::Refused(format!("the machine has no interface `{name}`")));
+    }
+    all.retain(|interface| !removed.contains(&interface.name));
+    for interface in &mut all {
+        // An interface would add its MAC address to the machine again.
+        interface.mac.take_if(|own| {
+            !macs
+                .iter()
+                .any(|mac| spelling::mac_address(mac).as_ref() == Some(own))
+        });
+    }
+    for interface in given {
+        interfaces::merge(&mut all, interface);
+    }
+    Ok(all)
 }

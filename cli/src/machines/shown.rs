@@ -1,8 +1,9 @@
 //! Machines as people read them.
 
-use super::discovered;
+use super::{discovered, interfaces};
 use crate::shell::{Cell, Details, Table, Tone, age, exact, joined};
 use onward_api_client::wire::Time;
+use onward_api_client::wire::interfaces::AssignedAddress;
 use onward_api_client::wire::latest::machines::{Machine, Placement};
 
 /// A row with the name behind the serial, where a table has names.
@@ -27,8 +28,11 @@ pub(super) fn table(machines: &[Machine], now: Time) -> Table {
             Cell::from(machine.rack),
             Cell::from(machine.index),
             Cell::from(&machine.role),
-            state_cell(&machine.state),
-            Cell::maybe(machine.addresses.first().map(|address| address.ip)),
+            match machine.lock {
+                Some(_) => Cell::toned(format!("{}, locked", machine.state), Tone::Bad),
+                None => state_cell(&machine.state),
+            },
+            Cell::maybe(addresses(machine).first().map(|address| address.ip)),
             Cell::from(age(machine.status.since, now)),
             Cell::maybe(bmc.and_then(|bmc| bmc.address)),
             Cell::from(machine.macs.join(",")),
@@ -64,11 +68,34 @@ fn state_cell(state: &str) -> Cell {
     Cell::toned(state, tone)
 }
 
+/// All addresses of a machine, whether or not it declares interfaces.
+pub(super) fn addresses(machine: &Machine) -> Vec<AssignedAddress> {
+    if !machine.assigned.is_empty() {
+        return machine.assigned.clone();
+    }
+    let planned = machine.addresses.iter().map(|own| AssignedAddress {
+        ip: own.ip.into(),
+        mask_bits: own.mask_bits,
+        gateway: Some(own.gateway.into()),
+        network: None,
+        vlan: None,
+        interface: None,
+    });
+    planned.collect()
+}
+
 pub(super) fn details(machine: &Machine) -> Details {
-    let addresses = machine
-        .addresses
-        .iter()
-        .map(|own| format!("{}/{} via {}", own.ip, own.mask_bits, own.gateway));
+    let addresses = addresses(machine).into_iter().map(|own| {
+        let gateway = own.gateway.map(|gateway| format!(" via {gateway}"));
+        let network = own.network.map(|network| format!(" in {network}"));
+        format!(
+            "{}/{}{}{}",
+            own.ip,
+            own.mask_bits,
+            gateway.unwrap_or_default(),
+            network.unwrap_or_default()
+        )
+    });
     let bmc = machine.bmc.as_ref().map(|bmc| match bmc.address {
         Some(address) => format!("{} at {address}", bmc.kind),
         None => bmc.kind.clone(),
@@ -85,6 +112,19 @@ pub(super) fn details(machine: &Machine) -> Details {
         .field("set by", &status.by)
         .field("reason", &status.reason)
         .field("addresses", addresses.collect::<Vec<_>>().join(", "))
+        .field(
+            "interfaces",
+            Vec::from_iter(machine.interfaces.iter().map(interfaces::text)).join(" "),
+        )
+        .field(
+            "locked",
+            Cell::maybe(
+                machine
+                    .lock
+                    .as_ref()
+                    .map(|lock| format!("since {} by {}: {}", exact(lock.at), lock.by, lock.reason)),
+            ),
+        )
         .field("bmc", Cell::maybe(bmc))
         .field("macs", machine.macs.join(", "))
         .field("client id", Cell::maybe(machine.client_id.as_ref()))

@@ -1,7 +1,7 @@
 //! Explains errors in the fields of an object, by its kind.
 
 use onward_api_client::wire::manifest::{App, KINDS, Pair, ServiceCheck, ServiceInstance};
-use onward_api_client::wire::{ipam, latest, netboot, zones};
+use onward_api_client::wire::{ipam, latest, netboot, networks, zones};
 use onward_api_client::yaml;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -12,6 +12,8 @@ pub(super) fn field(kind: &str, value: &Value) -> Option<(Vec<String>, String)> 
     value.as_object_mut()?.remove("kind");
     match kind {
         "address_plan" => error::<ipam::AddressPlan>(&value),
+        "network" => error::<networks::Spec>(&value),
+        "service_address" => error::<networks::ServiceAddressSpec>(&value),
         "machine" => error::<latest::machines::Spec>(&value),
         "boot_template" => error::<netboot::Spec>(&value),
         "service_check" => error::<ServiceCheck>(&value),

@@ -29,7 +29,9 @@ A manifest is a YAML or JSON file with one or more documents. Each document has 
   kind: app                  name, spec
   kind: service_instance     service, instance, spec
   kind: service_check        service, instance, spec
-  kind: machine              serial, rack, role; index, labels, macs, bmc, notes
+  kind: network              name, cidr; gateway, vlan, pools, reserved, lease_s, options
+  kind: service_address      address, mode; services, interface, selector
+  kind: machine              serial, rack, role; index, labels, macs, interfaces, bmc, notes
   kind: machine_inventory    file (CSV, relative to the manifest), encoding, place_by;
                              defaults for role, labels, bmc_kind
   kind: boot_template        name, makes, body; selector, priority

@@ -64,6 +64,16 @@ pub(super) async fn read(session: &mut Session<'_>, files: &[PathBuf]) -> Result
             None => address_plan::current(session).await?,
         };
         defaults.registered = import::registered(session).await?;
+        defaults.networks = crate::networks::readable(session).await?;
+        // The cluster reports a network that is invalid.
+        let declared =
+            documents
+                .iter()
+                .filter_map(|document| match Declaration::from_value(document.value.clone()) {
+                    Ok(Declaration::Network(network)) => Some(network),
+                    _ => None,
+                });
+        defaults.networks.extend(declared);
     }
     let mut objects = Vec::new();
     for document in documents {
@@ -107,6 +117,17 @@ fn add_machines(
         &documents::read_bytes(file)?,
         defaults,
     )?;
+    for network in inventory.networks {
+        let value = serde_json::to_value(Declaration::Network(network)).map_err(std::io::Error::from)?;
+        // Several files may have addresses in one subnet.
+        if objects.iter().all(|object| object.value != value) {
+            objects.push(Object {
+                origin: file.display().to_string(),
+                value,
+                document: None,
+            });
+        }
+    }
     for machine in inventory.machines {
         let origin = format!("{} line {}", file.display(), machine.line);
         let declaration = Declaration::Machine(machine.spec);

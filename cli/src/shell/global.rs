@@ -89,6 +89,8 @@ pub enum Format {
     Json,
     /// YAML
     Yaml,
+    /// An Ansible inventory; only for `machine list`
+    Ansible,
 }
 
 /// How fresh a read is.

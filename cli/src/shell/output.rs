@@ -128,6 +128,11 @@ impl Output {
         self.format == Format::Json
     }
 
+    /// Whether the result is an Ansible inventory.
+    pub(crate) fn ansible(&self) -> bool {
+        self.format == Format::Ansible
+    }
+
     /// Whether tables show all their columns.
     pub(crate) fn wide(&self) -> bool {
         self.format == Format::Wide
@@ -176,7 +181,7 @@ impl Output {
         let text = match self.format {
             Format::Json => pretty_json(value)?,
             Format::Yaml => yaml(value)?,
-            Format::Table | Format::Wide => match view(value).into() {
+            Format::Table | Format::Wide | Format::Ansible => match view(value).into() {
                 View::Table(table) => table.render(self.format == Format::Wide, self.streams.color),
                 View::Details(details) => details.render(self.streams.color),
                 View::Text(text) => text,
@@ -211,7 +216,7 @@ impl Output {
         let text = match self.format {
             Format::Json => json_line(value)?,
             Format::Yaml => format!("---\n{}", yaml(value)?),
-            Format::Table | Format::Wide => line(value),
+            Format::Table | Format::Wide | Format::Ansible => line(value),
         };
         self.bytes(text.as_bytes())
     }

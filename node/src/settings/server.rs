@@ -78,6 +78,9 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     "dhcp.interfaces": List = "[]", or "all";
     /// Listen address and port for TFTP on this server, such as `0.0.0.0:69` for all interfaces. Overrides `tftp.port`.
     "tftp.listen": Text, or "derived from `tftp.port`";
+    /// Serve the [disk keys](../guides/disk-encryption.md) of every machine to clients on loopback. `onward dev` sets
+    /// this. Do not set it in production, where apps and proxies run on loopback.
+    "boot.tang_on_loopback": Boolean = "false";
     /// Listen address and port for ZEO clients on this server. Overrides `zeo.port`.
     "zeo.listen": Text, or "derived from `zeo.port`";
     /// PEM file with the ZEO server certificate. If set, clients must use TLS. The file is reloaded when it changes.

@@ -40,6 +40,8 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
 
     /// Port for [DHCP](../guides/dhcp.md), usually 67. Each server listens on all of its addresses. 0 disables DHCP.
     "dhcp.port": Number, or "7467 on loopback";
+    /// Serve [DHCPv6](../guides/dhcp.md#dhcpv6) to registered machines, on UDP port 547 of all of a server's addresses.
+    "dhcp.ipv6": Boolean = "false";
     /// DHCP mode: `server` assigns addresses; `proxy` provides only boot information while another DHCP server assigns
     /// addresses.
     "dhcp.mode": Text = "server";
@@ -85,6 +87,24 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "bmc.silent_after_s": Number = "0";
     /// How long to retry a failed power operation, in seconds. A BMC can take several minutes to restart.
     "bmc.retry_s": Number = "900";
+
+    /// URL of the [NetBox](../guides/inventory-integrations.md#synchronize-from-netbox) instance that machines are
+    /// synchronized from, such as `https://netbox.example`.
+    "netbox.url": Text;
+    /// Name of the secret that contains a read-only NetBox API token.
+    "netbox.token_secret": Text, or "anonymous access";
+    /// NetBox query parameters that select the devices, such as `site=north&role=server`.
+    "netbox.filter": Text = "", or "all devices";
+    /// Interval between synchronizations, in seconds (minimum 10). With 0, only `onward machine sync` synchronizes.
+    "netbox.interval_s": Number = "0";
+    /// Changes to the mapping from device status to machine state, such as `{offline = "retiring"}`. An empty state
+    /// ignores the status.
+    "netbox.states": Table = "{}", or "none";
+    /// Where rack numbers come from: `name` (the last number in the rack's name) or `id` (the rack's ID in NetBox).
+    "netbox.rack_numbers": Text = "name";
+    /// Maximum number of machines that a scheduled synchronization retires or takes an address from. A larger change
+    /// raises an alarm and waits for `onward machine sync`.
+    "netbox.disruptions_max": Number = "3";
 
     /// Port on which ZEO clients connect to [ZODB storages](../guides/zodb.md). 0 disables the listener. A server uses
     /// TLS on this port only if its configuration file sets `zeo.certificate`.

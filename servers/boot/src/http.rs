@@ -1,6 +1,5 @@
 //! The routes that firmware and first-boot agents ask.
 
-use crate::agent;
 use crate::allowance::{Allowance, Bucket};
 use crate::preview::{ONCE, template};
 use crate::progress::note;
@@ -8,21 +7,22 @@ use crate::refusal::{Refusal, for_consoles, text};
 use crate::render::{Source, With, render};
 use crate::report::report;
 use crate::request::{BootRequest, MachineIdentity};
+use crate::{agent, tang};
 use axum::Router;
-use axum::extract::{FromRequestParts, Path, RawQuery, Request, State};
+use axum::extract::{DefaultBodyLimit, FromRequestParts, Path, RawQuery, Request, State};
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use onward_access::{AuthorizedView, Denied, KeyRing, Session};
+use onward_access::{AuthorizedView, Denied, DiskKeys, KeyRing, Session};
 use onward_node::{Freshness, NodeContext, Proposal, Unsealed};
+use onward_statemachine::machines::boots;
 use onward_statemachine::machines::boots::Denial;
 use onward_statemachine::machines::netboot::{self, Kind};
 use onward_statemachine::machines::progress::Stage;
-use onward_statemachine::machines::registry::{self, Machine, Serial, State as Life};
-use onward_statemachine::machines::{assets, boots};
+use onward_statemachine::machines::registry::{Machine, Serial, State as Life};
 use onward_statemachine::{Actor, Command, Fault, Outcome, Reply, Revision, View, system};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -51,6 +51,8 @@ pub(crate) struct Node {
     session: Session,
     pub(crate) allowance: Arc<Allowance>,
     pub(crate) keys: Option<KeyRing>,
+    /// Whether clients on loopback get the disk keys of every machine.
+    pub(crate) tang_on_loopback: bool,
 }
 
 impl Deref for Node {
@@ -91,6 +93,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 /// | `/boot/v1/ipxe?serial=S`, `?mac=M`, both, or `/boot/v1/ipxe/S` | the machine's iPXE script |
 /// | `/boot/v1/agent` | this server's executable, for machines that join as agents |
 /// | `/boot/v1/ignition/S` | its Ignition configuration |
+/// | `/boot/v1/tang/S/adv` | its Tang advertisement; `POST /boot/v1/tang/S/rec/KID` recovers a disk key |
 /// | `/boot/v1/cloud-init/S/user-data`, `meta-data`, `vendor-data`, `network-config` | its NoCloud documents: `ds=nocloud;dsmode=net;s=URL/boot/v1/cloud-init/S/` |
 ///
 /// A machine calls `POST /boot/v1/report/S` from its own address once it is up; `?failed=WHY` reports a failure.
@@ -107,7 +110,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 /// Refusals are plain text, which iPXE gets as a script that shows it and fails: 400 for an invalid parameter, 403 for
 /// a machine that leaves service, 404 for an unknown machine or template, 410 for a revision that is not kept, 422 for
 /// a template that fails for the machine, 429 and 503 where a retry may succeed.
-pub fn router(context: NodeContext, keys: Option<KeyRing>) -> Router {
+pub fn router(context: NodeContext, keys: Option<KeyRing>, tang_on_loopback: bool) -> Router {
     Router::new()
         .route("/boot/v1/ipxe", get(ipxe))
         .route("/boot/v1/ipxe/{*serial}", get(ipxe_of))
@@ -116,6 +119,12 @@ pub fn router(context: NodeContext, keys: Option<KeyRing>) -> Router {
         .route("/boot/v1/ignition/{*serial}", get(ignition_of))
         .route("/boot/v1/cloud-init/{*path}", get(cloud_init_of))
         .route("/boot/v1/agent", get(agent::binary))
+        .route(
+            "/boot/v1/tang/{*path}",
+            get(tang::advertise)
+                .post(tang::recover)
+                .layer(DefaultBodyLimit::max(tang::REQUEST_BYTES_MAX)),
+        )
         .route("/boot/v1/report/{*serial}", post(report))
         .layer(middleware::from_fn(uncached))
         .with_state(Node {
@@ -123,6 +132,7 @@ pub fn router(context: NodeContext, keys: Option<KeyRing>) -> Router {
             context,
             keys,
             allowance: Arc::default(),
+            tang_on_loopback,
         })
 }
 
@@ -208,10 +218,7 @@ struct Material {
     machine: Option<Machine>,
     /// The template's name and text.
     template: Option<(String, String)>,
-    /// The version of each asset that the machine gets.
-    assets: BTreeMap<String, String>,
-    /// The machine's host name.
-    name: Option<String>,
+    with: With,
     /// Whether the machine retires, and boots to wipe its disks.
     wipes: bool,
 }
@@ -233,26 +240,20 @@ pub(crate) fn is_in_service(machine: &Machine) -> bool {
 
 fn gather(view: &dyn View, wanted: &MachineIdentity, document: Document) -> Result<Material, Fault> {
     let machine = wanted.find(view)?;
-    let (template, assets) = match (&machine, document) {
-        (Some(machine), Document::Made(kind)) => {
-            (template(view, kind, machine)?, assets::chosen(view, machine)?)
-        }
-        _ => (None, BTreeMap::new()),
+    let (template, with) = match (&machine, document) {
+        (Some(machine), Document::Made(kind)) => (template(view, kind, machine)?, With::of(view, machine)?),
+        _ => (None, With::default()),
     };
-    let (name, wipes) = match &machine {
-        Some(machine) => (
-            registry::host_name(view, &machine.serial)?,
-            netboot::wipes(view, machine)?,
-        ),
-        None => (None, false),
+    let wipes = match &machine {
+        Some(machine) => netboot::wipes(view, machine)?,
+        None => false,
     };
     Ok(Material {
-        name,
         wipes,
         revision: system::clock(view)?.revision,
         machine,
         template,
-        assets,
+        with,
     })
 }
 
@@ -361,7 +362,7 @@ async fn make(
             // The minimum that every machine needs; a JSON string is a valid YAML string.
             Kind::MetaData => {
                 let line = |key: &str, text: String| format!("{key}: {}\n", serde_json::Value::from(text));
-                let name = material.name.map(|name| line("local-hostname", name));
+                let name = material.with.name.map(|name| line("local-hostname", name));
                 Ok(line("instance-id", serial.0) + &name.unwrap_or_default())
             }
             _ => Err(Refusal::NoTemplate { serial, kind }),
@@ -372,21 +373,23 @@ async fn make(
         kind,
         body: &body,
     };
-    let render = |secrets, join_token| {
-        let assets = material.assets.clone();
-        let name = material.name.clone();
-        let with = With {
-            secrets,
-            assets,
-            name,
-            join_token,
-        };
-        render(source, &machine, &caller.base_url, with).map_err(Refusal::Template)
+    let render =
+        |with: &With| render(source, &machine, &caller.base_url, with.clone()).map_err(Refusal::Template);
+    let mut with = material.with;
+    let failed = |reason: String| Refusal::Secrets {
+        serial: serial.clone(),
+        kind,
+        reason,
     };
-    let (mut made, asked) = render(BTreeMap::new(), None)?;
+    let (mut made, asked) = render(&with)?;
+    if asked.tang {
+        let binding = DiskKeys(node.context.clone()).binding(&machine).await;
+        with.tang = Some(binding.map_err(|error| failed(error.to_string()))?);
+        made = render(&with)?.0;
+    }
     let has_credentials = !asked.secrets.is_empty() || asked.join_token.is_some();
     if has_credentials && !request.is_preview && !caller.only_looks {
-        let values = give(
+        with.secrets = give(
             node,
             &machine,
             kind,
@@ -394,11 +397,11 @@ async fn make(
             Vec::from_iter(asked.secrets),
         )
         .await?;
-        let token = match asked.join_token {
+        with.join_token = match asked.join_token {
             Some(roles) => Some(agent::invite(node, &serial, kind, roles).await?),
             None => None,
         };
-        made = render(values, token)?.0;
+        made = render(&with)?.0;
     }
     let revision = material.revision.0;
     tracing::info!(%serial, %kind, template = name, revision, "boot document served");

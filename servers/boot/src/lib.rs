@@ -17,7 +17,9 @@ mod refusal;
 mod render;
 mod report;
 mod request;
+mod tang;
 pub mod uuids;
+mod variables;
 
 pub use http::{Client, Preview, REVISION_HEADER, router};
 pub use preview::{TRIED_MAX, document, try_template};

@@ -2,9 +2,9 @@
 
 use crate::http::is_in_service;
 use crate::render::{Source, TemplateError, With, render};
+use onward_statemachine::machines::boots;
 use onward_statemachine::machines::netboot::{self, Kind};
 use onward_statemachine::machines::registry::{self, Machine, State};
-use onward_statemachine::machines::{assets, boots};
 use onward_statemachine::{Fault, View};
 
 /// The most machines that a template is tried on.
@@ -50,11 +50,7 @@ fn make(
     source: Source<'_>,
     machine: &Machine,
 ) -> Result<Result<String, TemplateError>, Fault> {
-    let with = With {
-        assets: assets::chosen(view, machine)?,
-        name: registry::host_name(view, &machine.serial)?,
-        ..With::default()
-    };
+    let with = With::of(view, machine)?;
     Ok(render(source, machine, NODE, with).map(|(text, _)| text))
 }
 

@@ -4,7 +4,7 @@ use crate::allowance::{Allowance, Bucket};
 use onward_node::{NodeContext, Proposal, ProposeError};
 use onward_statemachine::apply::rehearse;
 use onward_statemachine::machines::progress::{self, Command, FEATURE_LEVEL, Stage};
-use onward_statemachine::machines::registry::{self, MacAddress, Machine, Serial, State};
+use onward_statemachine::machines::registry::{self, MacAddress, Serial, State};
 use onward_statemachine::{Actor, Event, system};
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
@@ -21,11 +21,6 @@ pub struct Observation {
     pub mac: Option<MacAddress>,
     pub text: String,
     pub address: Option<IpAddr>,
-}
-
-/// Whether the address plan has the machine at this address.
-pub fn is_own(machine: &Machine, address: IpAddr) -> bool {
-    machine.addresses.iter().any(|own| address == own.ip)
 }
 
 /// Records a boot step in the background. No machine waits for it: a record is dropped if it cannot reach the log, is
@@ -53,7 +48,11 @@ pub fn note(context: &NodeContext, allowance: &Allowance, stage: Stage, observat
             return Ok(Some(Bucket::Unknown(address, stage)));
         };
         let machine = registry::by_serial(view, serial)?;
-        let own = address.filter(|address| machine.is_some_and(|machine| is_own(&machine, *address)));
+        let ips = machine
+            .map(|machine| registry::ips(view, &machine))
+            .transpose()?
+            .unwrap_or_default();
+        let own = address.filter(|address| ips.contains(address));
         Ok(Some(own.map_or(Bucket::Other(address), Bucket::Machine)))
     });
     let is_allowed = match whose {

@@ -1,16 +1,20 @@
 //! Templates: the language is that of Jinja (minijinja), with every use of something undefined an error.
 
+use crate::variables::Variables;
 use minijinja::machinery::{Instruction, get_compiled_template};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Kwargs, Serde};
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, Template, UndefinedBehavior};
+use onward_access::Binding;
 use onward_statemachine::deployments::agents::Roles;
+use onward_statemachine::machines::assets;
 use onward_statemachine::machines::netboot::Kind;
-use onward_statemachine::machines::registry::Machine;
-use serde::Serialize;
+use onward_statemachine::machines::registry::{self, Assigned, Machine};
+use onward_statemachine::{Fault, View};
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
-use std::net::{IpAddr, Ipv4Addr};
+
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The most steps of the template engine for one document.
@@ -19,18 +23,14 @@ pub const FUEL: u64 = 200_000;
 /// The largest document, in bytes.
 pub const OUTPUT_BYTES_MAX: usize = 4 << 20;
 
-/// The variables of a template.
-///
-/// `serial`, `name` (the host name; `none` where there is none), `rack`, `index`, `role`, `state`; `labels` by name; `macs` as text; `addresses`, each with `ip`, `mask_bits`,
-/// `netmask` and `gateway`; `bmc` with `kind` and `address` (`none` where there is no BMC, or no address); and `base_url`,
-/// under which the machine reached this node, without a slash at the end. `secret(NAME)` is the value of a secret,
-/// `join_token(builder=BOOL, ingress=BOOL)` lets the machine join as an agent, and
-/// `asset(NAME)` the URL below which the files of an asset are, in the version that the machine gets.
-pub const VARIABLES: [&str; 11] = [
+/// The variables of a template. `docs/guides/network-boot.md` describes them, and the functions `asset`, `secret`, `join_token`
+/// and `tang`.
+pub const VARIABLES: [&str; 12] = [
     "addresses",
     "base_url",
     "bmc",
     "index",
+    "interfaces",
     "labels",
     "macs",
     "name",
@@ -179,6 +179,23 @@ pub(crate) struct With {
     pub(crate) name: Option<String>,
     /// Without it, `join_token()` is rendered as a placeholder.
     pub(crate) join_token: Option<String>,
+    /// Without it, `tang()` returns placeholders.
+    pub(crate) tang: Option<Binding>,
+    pub(crate) interfaces: Vec<registry::Interface>,
+    pub(crate) addresses: Vec<Assigned>,
+}
+
+impl With {
+    /// The inputs that the state has.
+    pub(crate) fn of(view: &dyn View, machine: &Machine) -> Result<Self, Fault> {
+        Ok(With {
+            assets: assets::chosen(view, machine)?,
+            name: registry::host_name(view, &machine.serial)?,
+            interfaces: registry::interfaces(view, &machine.serial)?,
+            addresses: registry::assigned(view, machine)?,
+            ..With::default()
+        })
+    }
 }
 
 /// The credentials that a template has asked for.
@@ -187,6 +204,7 @@ pub(crate) struct Credentials {
     pub(crate) secrets: BTreeSet<String>,
     /// The roles in its last call of `join_token()`.
     pub(crate) join_token: Option<Roles>,
+    pub(crate) tang: bool,
 }
 
 /// The document that `source` makes for `machine`, which reached this node under `base_url`, and what the template asked for.
@@ -198,14 +216,14 @@ pub(crate) fn render(
 ) -> Result<(String, Credentials), TemplateError> {
     let Source { name, kind, body } = source;
     let asked = Arc::new(Mutex::new(Credentials::default()));
-    let host_name = with.name.clone();
+    let variables = minijinja::Value::from(Serde(Variables::of(machine, &with, base_url)));
     let environment = environment(with, base_url, asked.clone());
     let template = environment
         .template_from_named_str(name, body)
         .map_err(|error| syntax(name, &error))?;
     let mut output = Bounded(Vec::new());
     template
-        .render_captured_to(Serde(Variables::of(machine, host_name, base_url)), &mut output)
+        .render_captured_to(variables, &mut output)
         .map_err(|error| failed(name, machine, &error))?;
     let document = String::from_utf8_lossy(&output.0).into_owned();
     check_document(name, kind, &document)?;
@@ -218,6 +236,7 @@ fn environment(with: With, base_url: &str, asked: Arc<Mutex<Credentials>>) -> En
         secrets,
         assets,
         join_token,
+        tang,
         ..
     } = with;
     let mut syntax = SyntaxConfig::builder();
@@ -228,6 +247,12 @@ fn environment(with: With, base_url: &str, asked: Arc<Mutex<Credentials>>) -> En
     environment.set_fuel(Some(FUEL));
     environment.set_syntax(syntax);
     environment.set_auto_escape_callback(|_| AutoEscape::None);
+    let tang_asked = Arc::clone(&asked);
+    environment.add_function("tang", move || {
+        tang_asked.lock().unwrap_or_else(PoisonError::into_inner).tang = true;
+        let placeholder = || Binding::new(vec!["(Tang URL)".to_owned()], "(thumbprint)".to_owned());
+        minijinja::Value::from(Serde(tang.clone().unwrap_or_else(placeholder)))
+    });
     let token_asked = Arc::clone(&asked);
     environment.add_function("join_token", move |arguments: Kwargs| {
         let role = |name| arguments.get::<Option<bool>>(name).map(Option::unwrap_or_default);
@@ -262,63 +287,6 @@ fn environment(with: With, base_url: &str, asked: Arc<Mutex<Credentials>>) -> En
         }
     });
     environment
-}
-
-/// The values of [`VARIABLES`] for one machine.
-#[derive(Serialize)]
-struct Variables<'a> {
-    serial: &'a str,
-    name: Option<String>,
-    rack: u32,
-    index: u32,
-    role: &'a str,
-    state: &'static str,
-    labels: &'a BTreeMap<String, String>,
-    macs: Vec<String>,
-    addresses: Vec<Address>,
-    bmc: Option<Bmc<'a>>,
-    base_url: &'a str,
-}
-
-#[derive(Serialize)]
-struct Address {
-    ip: Ipv4Addr,
-    mask_bits: u8,
-    netmask: Ipv4Addr,
-    gateway: Ipv4Addr,
-}
-
-#[derive(Serialize)]
-struct Bmc<'a> {
-    kind: &'a str,
-    address: Option<IpAddr>,
-}
-
-impl<'a> Variables<'a> {
-    fn of(machine: &'a Machine, name: Option<String>, base_url: &'a str) -> Self {
-        let addresses = machine.addresses.iter().map(|address| Address {
-            ip: address.ip,
-            mask_bits: address.mask_bits,
-            netmask: address.netmask(),
-            gateway: address.gateway,
-        });
-        Variables {
-            serial: &machine.serial.0,
-            name,
-            rack: machine.rack,
-            index: machine.index,
-            role: &machine.role,
-            state: machine.status.state.name(),
-            labels: &machine.labels,
-            macs: machine.macs.iter().map(ToString::to_string).collect(),
-            addresses: addresses.collect(),
-            bmc: machine.bmc.as_ref().map(|bmc| Bmc {
-                kind: &bmc.kind,
-                address: bmc.address,
-            }),
-            base_url,
-        }
-    }
 }
 
 fn check_document(name: &str, kind: Kind, document: &str) -> Result<(), TemplateError> {

@@ -2,7 +2,7 @@
 
 use crate::allowance::Bucket;
 use crate::http::{Caller, Node};
-use crate::progress::{Observation, is_own, note, set_state};
+use crate::progress::{Observation, note, set_state};
 use crate::refusal::{Refusal, text};
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
@@ -24,7 +24,8 @@ pub(crate) async fn report(
     let machine = machine.ok_or_else(|| Refusal::UnknownMachine {
         wanted: format!("serial `{serial}`"),
     })?;
-    let own = caller.address.filter(|address| is_own(&machine, *address));
+    let ips = node.reader.read(|view| registry::ips(view, &machine));
+    let own = caller.address.filter(|address| ips.contains(address));
     let Some(address) = own else {
         let serial = machine.serial;
         return Err(Refusal::Stranger { serial });

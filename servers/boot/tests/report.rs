@@ -77,7 +77,7 @@ async fn report(node: &Arc<SingleNode>, from: &str, query: &str) -> StatusCode {
         .header(header::HOST, "boot.test")
         .extension(Client(from.parse().unwrap()));
     let request = request.body(Body::empty()).unwrap();
-    router(node.context(), None)
+    router(node.context(), None, false)
         .oneshot(request)
         .await
         .unwrap()
@@ -122,7 +122,7 @@ async fn machines_report_and_fall_silent() {
 #[tokio::test]
 async fn a_machine_does_not_report_without_end() {
     let node = site().await;
-    let router = router(node.context(), None);
+    let router = router(node.context(), None, false);
     let mut refused = 0;
     for number in 0..100 {
         let request = Request::post(format!("/boot/v1/report/S1?failed={number}"))

@@ -1,13 +1,14 @@
 //! The answer to a client, as a function of the log, the settings and the request.
 
 use crate::link::Link;
-use crate::options::Registered;
 use crate::pools::{Pool, Subnet};
+use crate::registered::Registered;
 use crate::request::{Request, code};
 use dhcproto::v4::MessageType;
 use onward_servers_boot::uuids::Uuids;
-use onward_statemachine::machines::registry::{self, Alias, MacAddress, Machine, identifier};
-use onward_statemachine::machines::{ipam, leases};
+use onward_statemachine::machines::registry::{self, Alias, Assigned, MacAddress, identifier};
+use onward_statemachine::machines::{ipam, leases, networks};
+use onward_statemachine::services::addresses;
 use onward_statemachine::{Fault, Millis, View};
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -26,7 +27,7 @@ pub(crate) enum Answer {
     /// The client should get an address and cannot; with the reason, for operators.
     Nothing(&'static str),
     Offer(Assignment),
-    /// The address is the client's by the plan.
+    /// The address is the machine's fixed address.
     Acknowledge(Assignment),
     /// The address is the client's once the log says so.
     Lease(Assignment),
@@ -68,11 +69,7 @@ pub(crate) fn identify(
             found = registry::by_alias(view, Alias::SwitchPort, &port)?;
         }
     }
-    let named = |machine: Machine| {
-        let name = registry::host_name(view, &machine.serial)?;
-        Ok(Registered { machine, name })
-    };
-    found.map(named).transpose()
+    found.map(|machine| Registered::read(view, machine)).transpose()
 }
 
 /// Answers a request from a link.
@@ -81,7 +78,7 @@ pub(crate) fn answer(
     terms: &Terms<'_>,
     request: &Request,
     link: &Link,
-    machine: Option<&Machine>,
+    known: Option<&Registered>,
 ) -> Result<Answer, Fault> {
     let wanted = request.wanted();
     match request.kind {
@@ -101,16 +98,18 @@ pub(crate) fn answer(
             ));
         }
     }
-    if let Some(given) = machine.and_then(|machine| planned(machine, link)) {
-        const CONFLICT: &str = "the machine's address in the address plan conflicts with a server's address";
-        let is_conflict = !machine.is_some_and(Machine::is_server) && (terms.is_of_server)(given.address);
+    let networks = networks::on_link(view, link.place.into())?;
+    if let Some(given) = known.and_then(|known| fixed(known, request, link, &networks)) {
+        const CONFLICT: &str = "the machine's address conflicts with a server's address";
+        let is_conflict =
+            !known.is_some_and(|known| known.machine.is_server()) && (terms.is_of_server)(given.address);
         return Ok(match request.kind {
             MessageType::Inform => Answer::Inform(Some(given.subnet)),
             MessageType::Request if is_conflict && !request.is_bootp => Answer::Refuse(CONFLICT),
             _ if is_conflict => Answer::Nothing(CONFLICT),
             MessageType::Discover => Answer::Offer(given),
             _ if request.is_bootp || wanted == Some(given.address) => Answer::Acknowledge(given),
-            _ => Answer::Refuse("the address plan assigns a different address to this machine"),
+            _ => Answer::Refuse("this machine has a different fixed address"),
         });
     }
     if request.is_bootp {
@@ -120,12 +119,19 @@ pub(crate) fn answer(
     }
     let plan = ipam::plan(view)?.map(|stored| stored.plan);
     let here = terms.pools.iter().filter_map(|pool| {
-        let subnet = pool.subnet(plan.as_ref(), link.net);
-        subnet.net.contains(&link.place).then_some((pool, subnet))
+        let of_network = pool.subnet_among(&networks);
+        let subnet = of_network.unwrap_or_else(|| pool.subnet(plan.as_ref(), link.net));
+        (of_network.is_some() || subnet.net.contains(&link.place)).then_some((*pool, subnet))
     });
+    let mut reserved = (terms.reserved)();
+    for row in addresses::all(view)? {
+        if let IpAddr::V4(address) = row.spec.address {
+            reserved.push(address);
+        }
+    }
     let here = Pools {
-        pools: here.collect(),
-        reserved: (terms.reserved)(),
+        pools: networks.iter().flat_map(Pool::of_network).chain(here).collect(),
+        reserved,
         view,
         terms,
         client: request.client,
@@ -146,21 +152,27 @@ pub(crate) fn answer(
     })
 }
 
-/// The address that a registered machine has on a link.
-fn planned(machine: &Machine, link: &Link) -> Option<Assignment> {
-    machine.addresses.iter().find_map(|own| {
-        let net = ipnet::Ipv4Net::new(own.ip, own.mask_bits).ok()?.trunc();
-        let router = Some(own.gateway);
-        net.contains(&link.place).then_some(Assignment {
-            address: own.ip,
-            subnet: Subnet { net, router },
-        })
-    })
+/// The address that a registered machine has on a link with these networks.
+fn fixed(
+    known: &Registered,
+    request: &Request,
+    link: &Link,
+    networks: &[networks::Spec],
+) -> Option<Assignment> {
+    let is_on_link = |own: &Assigned| {
+        own.subnet.contains(&IpAddr::V4(link.place))
+            || (own.ip.is_ipv4() && networks.iter().any(|it| it.cidr.contains(&own.ip)))
+    };
+    let own = known.addresses_on(is_on_link, Some(request.client));
+    let own = own.first()?;
+    let IpAddr::V4(address) = own.ip else { return None };
+    let subnet = Subnet::of(own.subnet, own.gateway)?;
+    Some(Assignment { address, subnet })
 }
 
 /// The pools of a link, as one client finds them.
 struct Pools<'a> {
-    pools: Vec<(&'a Pool, Subnet)>,
+    pools: Vec<(Pool, Subnet)>,
     reserved: Vec<Ipv4Addr>,
     view: &'a dyn View,
     terms: &'a Terms<'a>,

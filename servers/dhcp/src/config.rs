@@ -18,6 +18,9 @@ pub struct Config {
     pub listen: SocketAddr,
     /// The names of the network interfaces to serve; all by default.
     pub interfaces: Vec<String>,
+    /// Whether DHCPv6 is served too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ipv6: bool,
     /// Whether addresses are given, or only what to load.
     pub mode: Mode,
     /// The address ranges leased to unregistered machines, such as `10.0.0.100-10.0.0.200`. Append `/24 via 10.0.0.1`
@@ -53,6 +56,7 @@ impl Default for Config {
         Config {
             listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 7467)),
             interfaces: Vec::new(),
+            ipv6: false,
             mode: Mode::default(),
             pools: Vec::new(),
             lease_s: 3600,
@@ -86,6 +90,10 @@ impl Config {
         }
         if !(60..=2_592_000).contains(&self.lease_s) {
             return Err(DhcpError::Lease);
+        }
+        if self.ipv6 && self.mode == Mode::Proxy {
+            let why = "DHCPv6 assigns addresses, so it requires `dhcp.mode=server`".to_owned();
+            return Err(DhcpError::Option { setting: "ipv6", why });
         }
         self.rules()?;
         self.listen.is_ipv4().then_some(()).ok_or(DhcpError::Family)
@@ -123,6 +131,12 @@ impl Config {
             }
         }
         Ok(rules)
+    }
+
+    /// Where DHCPv6 is served, if it is. Multicasts reach only a socket on all addresses.
+    pub fn ipv6_listen(&self) -> Option<SocketAddr> {
+        self.ipv6
+            .then(|| (std::net::Ipv6Addr::UNSPECIFIED, crate::v6::SERVER_PORT).into())
     }
 
     /// Where firmware asks a proxy again; `None` for a server.

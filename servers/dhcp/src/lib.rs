@@ -1,6 +1,8 @@
 //! A DHCPv4 server (RFC 2131) that assigns addresses to machines and points firmware to a boot loader.
 //!
-//! A registered machine gets its address from the address plan, whichever interface it uses. Every node gives the
+//! [`v6`] is the DHCPv6 server.
+//!
+//! A registered machine gets its fixed address, from its interfaces or the address plan. Every node gives the
 //! same response from its local replica, with or without a leader. Other clients get leases from pools. A lease is
 //! acknowledged only after it is committed to the log, so two clients never get the same address, even from different
 //! nodes or across a leader change.
@@ -21,9 +23,11 @@ mod link;
 mod offers;
 mod options;
 mod pools;
+mod registered;
 mod reply;
 mod request;
 mod socket;
+pub mod v6;
 
 use answer::{Answer, Assignment, Terms, answer, identify};
 use boot::Firmware;
@@ -39,10 +43,12 @@ use onward_servers_boot::progress::{Observation, note};
 use onward_servers_boot::uuids::Uuids;
 use onward_statemachine::apply::rehearse;
 use onward_statemachine::machines::leases::{self, Command};
+use onward_statemachine::machines::networks;
 use onward_statemachine::machines::progress::Stage;
 use onward_statemachine::{Actor, Outcome, Stop, system};
-use options::{Registered, Rules};
+use options::Rules;
 use pools::{Pool, Subnet};
+use registered::Registered;
 use reply::Reply;
 use request::{Request, code};
 use socket::PacketInfo;
@@ -66,6 +72,16 @@ pub fn bind(listen: SocketAddr) -> io::Result<Socket> {
         SocketAddr::V4(listen) => Socket::bind(listen),
         SocketAddr::V6(_) => Err(io::Error::other(DhcpError::Family)),
     }
+}
+
+/// Checks the DHCP options of a network.
+pub fn check_options(network: &networks::Spec) -> Result<(), String> {
+    let checked = if network.cidr.network().is_ipv4() {
+        Rules::of_network(network).map(drop)
+    } else {
+        v6::options::of_network(network).map(drop)
+    };
+    checked.map_err(|why| format!("network `{}`: {why}", network.name))
 }
 
 /// Answers by settings that were checked, for as long as it is polled. `http_port` is where this node serves what firmware
@@ -225,10 +241,10 @@ impl Server {
             },
             now: self.context.proposer.now(),
         };
-        let machine = known.map(|known| &known.machine);
+
         self.context
             .reader
-            .read(|view| answer(view, &terms, request, link, machine))
+            .read(|view| answer(view, &terms, request, link, known))
     }
 
     /// The answer to a request; `Err` says why there is none.
@@ -242,7 +258,7 @@ impl Server {
         let give = |kind, given: &Assignment| {
             let mut reply = Reply::new(request, link, kind);
             reply.message.set_yiaddr(given.address);
-            reply.set(code::LEASE_TIME, self.config.lease_s.to_be_bytes());
+            reply.set(code::LEASE_TIME, self.lease_s(given.address).to_be_bytes());
             Ok(self.configured(reply, (request, link, known), given.address, Some(given.subnet)))
         };
         match self.decide(request, link, known) {
@@ -286,11 +302,23 @@ impl Server {
         }
     }
 
+    fn network(&self, address: Ipv4Addr) -> Option<networks::Spec> {
+        self.context
+            .reader
+            .read(|view| networks::containing(view, address.into()))
+    }
+
+    fn lease_s(&self, address: Ipv4Addr) -> u32 {
+        self.network(address)
+            .and_then(|network| network.lease_s)
+            .unwrap_or(self.config.lease_s)
+    }
+
     /// The command that leases an address to the client.
     fn take(&self, request: &Request, given: &Assignment) -> Command {
         let (address, client, host) = (given.address.into(), request.client, request.host());
         // Longer than the duration that the client gets, so that the two clocks need not agree.
-        let duration_ms = u64::from(self.config.lease_s) * 1000 + 60_000;
+        let duration_ms = u64::from(self.lease_s(given.address)) * 1000 + 60_000;
         match self.context.reader.read(system::gate).feature_level >= leases::HOSTS_FEATURE_LEVEL {
             true => Command::Exchange {
                 address,
@@ -362,7 +390,7 @@ impl Server {
         if let Some(name) = known.and_then(|known| known.name.as_deref()) {
             reply.set(code::HOST_NAME, name);
         }
-        for (code, value) in self.rules.of(address, known) {
+        for (code, value) in self.rules.of(address, known, self.network(address).as_ref()) {
             // Firmware boots what the cluster says.
             let is_for_booting = [
                 code::VENDOR_OPTIONS,

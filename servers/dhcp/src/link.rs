@@ -3,7 +3,7 @@
 use crate::request::{Request, address, code, relay};
 use ipnet::Ipv4Net;
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -38,6 +38,7 @@ pub(crate) struct Interfaces {
 pub(crate) struct Interface {
     pub(crate) name: String,
     pub(crate) addresses: Addresses,
+    pub(crate) ipv6: Vec<Ipv6Addr>,
 }
 
 impl Interfaces {
@@ -63,6 +64,11 @@ fn look() -> ByIndex {
         };
         let interface = found.entry(index).or_default();
         interface.name.clone_from(&entry.interface_name);
+        interface.ipv6.extend(
+            entry
+                .address
+                .and_then(|address| Some(address.as_sockaddr_in6()?.ip())),
+        );
         let v4 = |address: Option<nix::sys::socket::SockaddrStorage>| Some(address?.as_sockaddr_in()?.ip());
         if let (Some(address), Some(mask)) = (v4(entry.address), v4(entry.netmask))
             && let Ok(net) = Ipv4Net::with_netmask(address, mask)

@@ -1,8 +1,10 @@
 //! The options that a site gives its clients: `dhcp.options`, by subnet, selector or machine.
 
+use crate::registered::Registered;
 use ipnet::Ipv4Net;
 use onward_statemachine::dns::zones::Name;
-use onward_statemachine::machines::registry::{Machine, Selector, Serial, hexadecimal};
+use onward_statemachine::machines::networks;
+use onward_statemachine::machines::registry::{Selector, Serial, hexadecimal};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -108,14 +110,6 @@ impl Clients {
     }
 }
 
-/// A client that is a registered machine.
-#[derive(Debug, Clone)]
-pub(crate) struct Registered {
-    pub(crate) machine: Machine,
-    /// Its host name.
-    pub(crate) name: Option<String>,
-}
-
 /// The options of a site, the most general first.
 #[derive(Debug, Default)]
 pub(crate) struct Rules(Vec<(Clients, u8, Vec<u8>)>);
@@ -137,10 +131,33 @@ impl Rules {
         Ok(())
     }
 
-    /// The options of the client with this address: of each, the most exact one.
-    pub(crate) fn of(&self, address: Ipv4Addr, known: Option<&Registered>) -> BTreeMap<u8, &[u8]> {
-        let own = self.0.iter().filter(|(clients, ..)| clients.have(address, known));
-        own.map(|(_, code, value)| (*code, &value[..])).collect()
+    /// The options of the client with this address: of each, the most exact one. The options of its network override only
+    /// the rules for all clients.
+    pub(crate) fn of(
+        &self,
+        address: Ipv4Addr,
+        known: Option<&Registered>,
+        network: Option<&networks::Spec>,
+    ) -> BTreeMap<u8, Vec<u8>> {
+        // The API has validated the network's options.
+        let of_network = network
+            .and_then(|network| Rules::of_network(network).ok())
+            .unwrap_or_default();
+        let (general, specific) = self.0.split_at(
+            self.0
+                .partition_point(|(clients, ..)| matches!(clients, Clients::All)),
+        );
+        let all = general.iter().chain(&of_network.0).chain(specific);
+        let own = all.filter(|(clients, ..)| clients.have(address, known));
+        own.map(|(_, code, value)| (*code, value.clone())).collect()
+    }
+
+    pub(crate) fn of_network(network: &networks::Spec) -> Result<Rules, String> {
+        let mut rules = Rules::default();
+        for (option, json) in &network.options {
+            rules.add("*", option, &serde_json::from_str(json).unwrap_or_default())?;
+        }
+        Ok(rules)
     }
 }
 
@@ -197,7 +214,7 @@ fn encode(form: Form, value: &Value) -> Result<Vec<u8>, String> {
 }
 
 /// The bytes of each text of a list, or of one text with commas.
-fn each(value: &Value, bytes: impl Fn(&str) -> Option<Vec<u8>>) -> Option<Vec<u8>> {
+pub(crate) fn each(value: &Value, bytes: impl Fn(&str) -> Option<Vec<u8>>) -> Option<Vec<u8>> {
     let texts: Vec<&str> = match value {
         Value::Array(values) => values.iter().map(Value::as_str).collect::<Option<_>>()?,
         value => value.as_str()?.split(',').collect(),

@@ -1,9 +1,10 @@
 //! Address pools for unregistered machines.
 
-use ipnet::Ipv4Net;
+use ipnet::{IpNet, Ipv4Net};
 use onward_node::settings::pool_range;
 use onward_statemachine::machines::ipam::AddressPlan;
-use std::net::Ipv4Addr;
+use onward_statemachine::machines::networks;
+use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;
 
 /// The most addresses of a pool.
@@ -27,7 +28,43 @@ pub(crate) struct Subnet {
     pub(crate) router: Option<Ipv4Addr>,
 }
 
+impl Subnet {
+    /// `None` for IPv6.
+    pub(crate) fn of(net: IpNet, gateway: Option<IpAddr>) -> Option<Self> {
+        let IpNet::V4(net) = net else { return None };
+        let router = match gateway {
+            Some(IpAddr::V4(router)) => Some(router),
+            _ => None,
+        };
+        Some(Subnet { net, router })
+    }
+}
+
 impl Pool {
+    /// The pools of a network, with its subnet.
+    pub(crate) fn of_network(network: &networks::Spec) -> impl Iterator<Item = (Pool, Subnet)> {
+        network.pools.iter().filter_map(|range| {
+            let (IpAddr::V4(first), IpAddr::V4(last)) = (range.first, range.last) else {
+                return None;
+            };
+            let pool = Pool {
+                first,
+                last,
+                bits: None,
+                router: None,
+            };
+            Some((pool, Subnet::of(network.cidr, network.gateway)?))
+        })
+    }
+
+    /// The subnet of the network that the pool is in, unless its setting gives the prefix length.
+    pub(crate) fn subnet_among(&self, networks: &[networks::Spec]) -> Option<Subnet> {
+        let network = networks
+            .iter()
+            .find(|it| self.bits.is_none() && it.cidr.contains(&IpAddr::V4(self.first)))?;
+        Subnet::of(network.cidr, self.router.map(IpAddr::V4).or(network.gateway))
+    }
+
     /// The pool's subnet, from its setting, the plan, or the interface that received the request.
     pub(crate) fn subnet(&self, plan: Option<&AddressPlan>, interface: Option<Ipv4Net>) -> Subnet {
         let of_plan = plan

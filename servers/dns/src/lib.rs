@@ -94,6 +94,14 @@ pub struct Sockets {
     tcp: TcpListener,
 }
 
+impl Sockets {
+    /// Takes over sockets that are bound to one port. The UDP socket must be blocking.
+    pub fn new(udp: UdpSocket, tcp: TcpListener) -> io::Result<Self> {
+        let udp = Arc::new(Socket::new(udp)?);
+        Ok(Sockets { udp, tcp })
+    }
+}
+
 /// Takes a port over UDP and TCP, and returns its address too. To be called within a tokio runtime.
 pub fn bind(listen: SocketAddr) -> io::Result<(SocketAddr, Sockets)> {
     // A port that is free over UDP may be taken over TCP; where any port will do, another one is tried.
@@ -106,8 +114,7 @@ pub fn bind(listen: SocketAddr) -> io::Result<(SocketAddr, Sockets)> {
         match std::net::TcpListener::bind(address) {
             Ok(tcp) => {
                 tcp.set_nonblocking(true)?;
-                let (udp, tcp) = (Arc::new(Socket::new(udp)?), TcpListener::from_std(tcp)?);
-                return Ok((address, Sockets { udp, tcp }));
+                return Ok((address, Sockets::new(udp, TcpListener::from_std(tcp)?)?));
             }
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && tries > 0 => {}
             Err(error) => return Err(error),

@@ -9,6 +9,7 @@ use onward_statemachine::dns::zones::kind::{A, AAAA};
 use onward_statemachine::dns::zones::{Data, DomainError, Name, Set, kind};
 use onward_statemachine::machines::leases;
 use onward_statemachine::machines::registry;
+use onward_statemachine::services::addresses::{self, Service};
 use onward_statemachine::services::catalog::{self, Filter, Health, Id, Instance, SERVICE_INSTANCES_MAX};
 use onward_statemachine::{Fault, Millis, View, every, system};
 use std::collections::BTreeSet;
@@ -157,6 +158,18 @@ impl Zone {
         }
     }
 
+    /// The ingress's service addresses that a server can hold. Without any, clients use the ingress on the name server.
+    fn ingress_addresses(&self, view: &dyn View, asked: Option<IpAddr>) -> Result<Vec<IpAddr>, Fault> {
+        let mut rows = addresses::all(view)?;
+        rows.retain(|row| {
+            row.spec.services.contains(&Service::Ingress) && row.reports.values().any(Option::is_none)
+        });
+        if rows.is_empty() {
+            return Ok(self.server_addresses(asked));
+        }
+        Ok(rows.iter().map(|row| row.spec.address).collect())
+    }
+
     pub(crate) fn name(&self) -> &Name {
         &self.origin
     }
@@ -248,9 +261,9 @@ impl Zone {
                 None => Answer::NoName,
             },
             ["apps"] => Answer::NoData,
-            // Every node leads to every app.
+
             ["apps", app] => match apps::get(view, &apps::Name(app.to_owned()))? {
-                Some(_) => question.addresses(&self.server_addresses(asked)),
+                Some(_) => question.addresses(&self.ingress_addresses(view, asked)?),
                 None => Answer::NoName,
             },
             _ => Answer::NoName,
@@ -338,8 +351,7 @@ impl Question<'_> {
         let Some(machine) = registry::by_name(self.view, name)? else {
             return Ok(Answer::NoName);
         };
-        let addresses: Vec<_> = machine.addresses.iter().map(|own| own.ip.into()).collect();
-        Ok(self.addresses(&addresses))
+        Ok(self.addresses(&registry::ips(self.view, &machine)?))
     }
 
     /// The instances of a service, bounded by how many one can have.

@@ -71,6 +71,8 @@ kinds! {
     AppFile "app_file",
     /// Teams and their quotas. A rule for a team also extends the caller's other rules to that team's objects.
     Team "team",
+    /// Networks by name, and service addresses by address.
+    Network "network",
 }
 
 impl Kind {
@@ -82,6 +84,7 @@ impl Kind {
             Kind::Storage => crate::objects::FEATURE_LEVEL,
             Kind::AppSecret | Kind::AppFile => secrets::SERVERS_FEATURE_LEVEL,
             Kind::Team => teams::FEATURE_LEVEL,
+            Kind::Network => crate::machines::networks::FEATURE_LEVEL,
             _ => FEATURE_LEVEL,
         }
     }
@@ -181,11 +184,15 @@ pub(super) fn built_in_at(role: &str, feature_level: u32) -> Option<Vec<Rule>> {
         let kinds = kinds.iter();
         kinds.map(|kind| Rule::new(verbs, Some(*kind))).collect()
     };
+    let mut site = SITE.to_vec();
+    if feature_level >= Kind::Network.feature_level() {
+        site.push(Kind::Network);
+    }
     match role {
         "admin" => Some(vec![Rule::new(WRITE, None)]),
         "operator" => {
             let rest = each(READ, &[Kind::Token, Kind::Role, Kind::Backup]);
-            let mut rules = [each(WRITE, &SITE), each(WRITE, &[Kind::Secret]), rest].concat();
+            let mut rules = [each(WRITE, &site), each(WRITE, &[Kind::Secret]), rest].concat();
             if feature_level >= Kind::Team.feature_level() {
                 rules.push(Rule::new(WRITE, Some(Kind::Team)));
             }
@@ -196,9 +203,9 @@ pub(super) fn built_in_at(role: &str, feature_level: u32) -> Option<Vec<Rule>> {
                 WRITE,
                 &[Kind::Service, Kind::Kv, Kind::Object, Kind::App, secrets, files],
             );
-            Some([own, each(READ, &SITE)].concat())
+            Some([own, each(READ, &site)].concat())
         }
-        "reader" => Some(each(READ, &SITE)),
+        "reader" => Some(each(READ, &site)),
         _ => None,
     }
 }

@@ -13,4 +13,5 @@ pub(crate) mod replies;
 mod source;
 pub(crate) mod storage_key;
 
+pub use registration::BasicDeclaration;
 pub use source::Source;

@@ -5,6 +5,7 @@ pub mod boots;
 pub mod ipam;
 pub mod leases;
 pub mod netboot;
+pub mod networks;
 pub mod power;
 pub mod progress;
 pub mod reboots;

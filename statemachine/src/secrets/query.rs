@@ -3,6 +3,7 @@ use crate::certificates;
 use crate::core::{Fault, Order, Page, Range, View};
 use crate::dns::zones;
 use crate::log::system;
+use crate::machines::{networks, registry};
 use std::collections::BTreeSet;
 
 pub fn sealing_key(view: &dyn View) -> Result<Option<SealingKey>, Fault> {
@@ -51,6 +52,9 @@ pub(crate) fn is_kept(view: &dyn View, name: &str) -> Result<bool, Fault> {
 
 /// Whether servers derive keys from a secret, which no program is given then.
 pub(super) fn is_seed(view: &dyn View, name: &str) -> Result<bool, Fault> {
+    if name == registry::TANG_SEED {
+        return Ok(system::gate(view)?.feature_level >= networks::FEATURE_LEVEL);
+    }
     Ok(name == zones::SEED || (name == certificates::SEED && certificates::are_known(view)?))
 }
 

@@ -33,13 +33,16 @@ impl Properties for Command {
             Command::Change { changes, .. } if changes.keys().any(|name| name.starts_with("sso.")) => {
                 SSO_FEATURE_LEVEL
             }
+            Command::Change { changes, .. } if changes.keys().any(|name| name.starts_with("netbox.")) => {
+                crate::machines::networks::FEATURE_LEVEL
+            }
             _ => FEATURE_LEVEL,
         }
     }
 }
 
 /// The permission that each section takes beside that to write settings, since it opens or redirects such objects.
-const SECTIONS: [(&str, Verb, Kind); 11] = [
+const SECTIONS: [(&str, Verb, Kind); 13] = [
     ("apps", Verb::Write, Kind::App),
     ("backup", Verb::Read, Kind::Backup),
     ("bmc", Verb::Write, Kind::Machine),
@@ -49,6 +52,8 @@ const SECTIONS: [(&str, Verb, Kind); 11] = [
     ("files", Verb::Write, Kind::File),
     ("git", Verb::Write, Kind::App),
     ("ingress", Verb::Write, Kind::App),
+    ("netbox", Verb::Write, Kind::Machine),
+    ("netbox", Verb::Write, Kind::Network),
     ("tftp", Verb::Write, Kind::BootTemplate),
     ("zeo", Verb::Write, Kind::Storage),
 ];
@@ -62,10 +67,11 @@ impl Needs for Command {
         need(Verb::Write, Kind::Settings, Objects::ONLY);
         for name in changes.keys() {
             let section = name.split('.').next().unwrap_or_default();
-            match SECTIONS.iter().find(|(known, ..)| *known == section) {
-                Some((_, verb, Kind::Backup)) => need(*verb, Kind::Backup, Objects::ONLY),
-                Some((_, verb, kind)) => need(*verb, *kind, Objects::Prefix(b"")),
-                None => {}
+            for (_, verb, kind) in SECTIONS.iter().filter(|(known, ..)| *known == section) {
+                match kind {
+                    Kind::Backup => need(*verb, Kind::Backup, Objects::ONLY),
+                    _ => need(*verb, *kind, Objects::Prefix(b"")),
+                }
             }
             // Whoever chooses the identity provider can sign in with any role.
             if section == "sso" {
@@ -75,7 +81,9 @@ impl Needs for Command {
                 }
             }
             // Servers send the secrets that settings name to others.
-            if name.ends_with("_secret") || name == "git.ssh_keys" || name == "apps.addon_servers" {
+            if name.ends_with("_secret")
+                || ["git.ssh_keys", "apps.addon_servers", "netbox.url"].contains(&name.as_str())
+            {
                 need(Verb::Write, Kind::Secret, Objects::Prefix(b""));
             }
         }

@@ -2,13 +2,14 @@
 
 use crate::endpoints::{
     INVENTORY_READ, MACHINE_DECLARE, MACHINE_DELETE, MACHINE_GET, MACHINE_LIST, MACHINE_REGISTER,
-    MACHINE_REHEARSE, MACHINE_RETIRE, MACHINE_SET_LABELS, MACHINE_SET_STATE,
+    MACHINE_REHEARSE, MACHINE_RETIRE, MACHINE_SET_LABELS, MACHINE_SET_STATE, NETBOX_PLAN, NETBOX_SYNC,
 };
 use crate::transport::{Answer, Client, Done, List, Paging};
 use crate::wire::inventory::{Inventory, InventoryFile};
 use crate::wire::latest::machines::{
-    Labels, Machine, Placements, Reason, Register, Rehearsal, Spec, StateChange,
+    FullRehearsal, Labels, Machine, Placements, Reason, Register, Rehearsal, Spec, StateChange,
 };
+use crate::wire::netbox;
 use serde_json::{Map, Value};
 
 /// Machines.
@@ -39,6 +40,22 @@ impl Client {
     pub async fn machine_rehearse(&self, rehearsal: &Rehearsal) -> Answer<Placements> {
         self.read(MACHINE_REHEARSE.call().read_only().json(rehearsal))
             .await
+    }
+
+    /// As [`Client::machine_rehearse`], after creating networks.
+    pub async fn machine_rehearse_full(&self, rehearsal: &FullRehearsal) -> Answer<Placements> {
+        self.read(MACHINE_REHEARSE.call().read_only().json(rehearsal))
+            .await
+    }
+
+    /// Compares NetBox with the registered machines, and changes nothing.
+    pub async fn netbox_plan(&self) -> Answer<netbox::Plan> {
+        self.call(NETBOX_PLAN.call().long()).await
+    }
+
+    /// Updates the machines from NetBox.
+    pub async fn netbox_sync(&self, request: &netbox::Synchronize) -> Answer<netbox::Plan> {
+        self.call(NETBOX_SYNC.call().long().json(request)).await
     }
 
     /// Registers machines, all of them or none, by a [`Spec`] each.

@@ -148,4 +148,6 @@ pub enum Command {
     SettingsChange(settings::Change),
     /// Creates, updates and moves machines. Machines can swap rack positions.
     MachineArrange(latest::machines::Arrange),
+    /// Creates or replaces a network.
+    NetworkSet(super::networks::Set),
 }

@@ -2,9 +2,10 @@
 
 use super::{
     Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, app_data,
-    app_figures, assets, backup, boots, catalog, certificates, cluster, files, history, inventory, ipam,
-    jobs, kv, latest, leases, manifest, members, netboot, nodes, objects, power, progress, pushes, reboots,
-    rollouts, search, secrets, settings, sso, storages, summary, system, teams, timeline, zones,
+    app_figures, assets, backup, boots, catalog, certificates, cluster, disk_keys, files, history, inventory,
+    ipam, jobs, kv, latest, leases, manifest, members, netboot, netbox, networks, nodes, objects, power,
+    progress, pushes, reboots, rollouts, search, secrets, settings, sso, storages, summary, system, teams,
+    timeline, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -64,6 +65,8 @@ stamped_decoders! {
     Page<search::FolderItem>,
     Page<secrets::Secret>,
     Page<teams::Team>,
+    Page<networks::Network>,
+    Page<networks::ServiceAddress>,
     Page<storages::Blob>,
     Page<storages::Storage>,
     Page<zones::Key>,
@@ -141,6 +144,11 @@ stamped_decoders! {
     sso::Started,
     sso::Status, sso::Visited,
     teams::Defaults,
+    networks::Network,
+    networks::ServiceAddress,
+    disk_keys::Lagging,
+    disk_keys::Tang,
+    netbox::Plan,
     teams::Team,
     storages::Imported,
     storages::Kept,
@@ -197,7 +205,7 @@ decoders! {
     latest::machines::Labels,
     latest::machines::Reason,
     latest::machines::Register,
-    latest::machines::Rehearsal,
+    latest::machines::FullRehearsal,
     latest::machines::Spec,
     latest::machines::StateChange,
     manifest::Manifest,
@@ -223,6 +231,9 @@ decoders! {
     sso::Poll,
     sso::Start, sso::Visit,
     teams::Assign,
+    networks::Spec,
+    networks::ServiceAddressSpec,
+    netbox::Synchronize,
     teams::Quota,
     storages::Pack,
     storages::Settings,

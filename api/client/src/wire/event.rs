@@ -92,11 +92,13 @@ pub enum Event {
     Certificates(certificates::Event),
     /// An event related to an app's repository.
     Pushes(pushes::Event),
+    /// An event related to a network or a service address.
+    Networks(super::networks::Event),
 }
 
 impl Event {
     /// The names of the areas, as `area` has them.
-    pub const AREAS: [&'static str; 24] = [
+    pub const AREAS: [&'static str; 25] = [
         "system",
         "kv",
         "catalog",
@@ -121,5 +123,6 @@ impl Event {
         "settings",
         "certificates",
         "pushes",
+        "networks",
     ];
 }

@@ -30,6 +30,13 @@ pub struct Inventory {
     /// The complete machine specifications. A registered machine retains its current values for fields that the file
     /// omits.
     pub machines: Vec<Spec>,
+    /// The file's subnets that the cluster lacks. They must be created before the machines.
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "super::known::fields"
+    )]
+    pub networks: Vec<super::networks::Spec>,
     /// Warnings about skipped content, with reasons.
     pub warnings: Vec<String>,
 }

@@ -2,6 +2,7 @@
 
 use super::catalog::Spec;
 use super::common::{Invalid, Problem, join_bytes};
+use super::networks;
 use super::{ipam, latest, netboot, settings, zones};
 use crate::spelling;
 use serde::{Deserialize, Serialize};
@@ -114,8 +115,12 @@ pub enum Declaration {
     Settings(settings::Spec),
     /// The address plan.
     AddressPlan(ipam::AddressPlan),
+    /// A network.
+    Network(networks::Spec),
     /// A machine.
     Machine(latest::machines::Spec),
+    /// A service address.
+    ServiceAddress(networks::ServiceAddressSpec),
     /// A boot template.
     BootTemplate(netboot::Spec),
     /// An instance of a service.
@@ -132,10 +137,12 @@ pub enum Declaration {
 }
 
 /// The kinds of objects, as `kind` has them, in the order in which they are applied.
-pub const KINDS: [&str; 9] = [
+pub const KINDS: [&str; 11] = [
     "settings",
     "address_plan",
+    "network",
     "machine",
+    "service_address",
     "boot_template",
     "service_instance",
     "service_check",
@@ -156,6 +163,14 @@ impl Declaration {
         Ok(match self {
             Declaration::Settings(_) => ("settings", String::new()),
             Declaration::AddressPlan(_) => ("address_plan", String::new()),
+            Declaration::Network(network) => ("network", network.name.clone()),
+            Declaration::ServiceAddress(it) => {
+                let spelled = it
+                    .address
+                    .parse()
+                    .map(|address: std::net::IpAddr| address.to_string());
+                ("service_address", spelled.unwrap_or_else(|_| it.address.clone()))
+            }
             Declaration::Machine(machine) => ("machine", machine.serial.clone()),
             Declaration::BootTemplate(template) => ("boot_template", template.name.clone()),
             Declaration::ServiceCheck(it) => ("service_check", format!("{}/{}", it.service, it.instance)),

@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// The topics of alarms, the gravest first.
-pub const TOPICS: [&str; 13] = [
+pub const TOPICS: [&str; 14] = [
     "members",
     "agents",
     "apps",
+    "networks",
     "dhcp",
     "zones",
     "certificates",

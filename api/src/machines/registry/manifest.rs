@@ -1,5 +1,6 @@
 //! Machines in manifests.
 
+use super::convert::interfaces::wire_interfaces;
 use super::convert::{to_declaration, with_aliases};
 use crate::convert::ConvertFrom;
 use crate::kinds::{Kind, PAGE_ROWS, TooMuch};
@@ -19,8 +20,14 @@ pub(crate) struct Desired {
     can_move: bool,
 }
 
+/// Interfaces as an export lists them: not at all if there are none.
+fn listed(interfaces: Vec<registry::Interface>) -> Option<Vec<crate::wire::interfaces::Interface>> {
+    Some(wire_interfaces(interfaces)).filter(|interfaces| !interfaces.is_empty())
+}
+
 fn declared(view: &dyn View, machine: &Machine) -> Result<Spec, Fault> {
-    let spec = Spec::convert_from((machine.spec(), registry::notes(view, &machine.serial)?));
+    let mut spec = Spec::convert_from((machine.spec(), registry::notes(view, &machine.serial)?));
+    spec.interfaces = listed(registry::interfaces(view, &machine.serial)?);
     Ok(with_aliases(spec, &registry::aliases(view, &machine.serial)?))
 }
 
@@ -43,6 +50,17 @@ impl Kind for Spec {
             wanted.aliases = registry::aliases(view, &machine.serial)?;
             wanted.machine.spec.serial = machine.serial;
         }
+        let Declaration { spec, interfaces, .. } = &mut wanted.machine;
+        // Servers of earlier releases do not know interfaces.
+        if interfaces.as_ref().is_some_and(Vec::is_empty)
+            && registry::interfaces(view, &spec.serial)?.is_empty()
+        {
+            *interfaces = None;
+        }
+        if let Some(interfaces) = interfaces {
+            spec.add_macs(interfaces);
+            registry::keep_addresses(view, &spec.serial, interfaces)?;
+        }
         wanted.can_move = system::gate(view)?.feature_level >= registry::ARRANGE_FEATURE_LEVEL;
         Ok(wanted)
     }
@@ -53,9 +71,17 @@ impl Kind for Spec {
     }
     fn shown(wanted: &Desired, present: Option<&Self>) -> Self {
         let Declaration {
-            spec, notes, aliases, ..
+            spec,
+            notes,
+            aliases,
+            interfaces,
+            ..
         } = wanted.machine.clone();
         let mut shown = Spec::convert_from((spec, notes.clone().unwrap_or_default()));
+        shown.interfaces = match interfaces {
+            Some(interfaces) => listed(interfaces),
+            None => present.and_then(|present| present.interfaces.clone()),
+        };
         if let Some(present) = present {
             shown.index = shown
                 .index

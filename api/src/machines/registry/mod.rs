@@ -64,14 +64,17 @@ codes!(registry::Refusal {
     SerialAlike => 409 "machine_serial_alike",
     /// Another machine has the host name or DHCP identifier.
     AliasTaken => 409 "machine_name_taken",
+    /// An interface is invalid, or its address is not a host address of any network.
+    Interface => 400 "machine_interface",
+    /// The network has no free address.
+    NetworkFull => 409 "machine_network_full",
+    /// The IP address is a service address.
+    ServiceAddress => 409 "machine_service_address",
 });
 
 /// The commands that arrange any number of machines.
 fn arrange(machines: &[registry::Declaration]) -> Vec<registry::Command> {
-    let arrange = |machines: &[_]| registry::Command::Arrange {
-        machines: machines.to_vec(),
-        may_move: true,
-    };
+    let arrange = |machines: &[_]| registry::Command::arrange(machines.to_vec(), true);
     machines.chunks(registry::REGISTER_MAX).map(arrange).collect()
 }
 

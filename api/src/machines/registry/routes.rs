@@ -16,7 +16,7 @@ use crate::server::problem::{self, NOT_FOUND, QUERY_INVALID};
 use crate::server::request::{Call, Conditional, Fresh, Json, LargeJson, MaybeJson, Params, Path};
 use crate::wire::Invalid;
 use crate::wire::latest::machines::{
-    Labels, Machine, Placement, Placements, Reason, Register, Rehearsal, Spec, StateChange,
+    FullRehearsal, Labels, Machine, Placement, Placements, Reason, Register, Spec, StateChange,
 };
 use onward_access::AuthorizedView;
 use onward_statemachine::machines::registry::{
@@ -40,7 +40,7 @@ endpoints! {
 
     /// Preview the placement of machines without registering them
     MACHINE_REHEARSE => rehearse,
-        All(Read, Machine), query<Read>, body<Rehearsal>, answer<Placements>;
+        All(Read, Machine), query<Read>, body<FullRehearsal>, answer<Placements>;
 
     /// Get a machine by serial number or host name
     MACHINE_GET => get,
@@ -188,7 +188,11 @@ async fn register(app: App, call: Call, LargeJson(register): LargeJson<Register>
     }
 }
 
-async fn rehearse(app: App, Params(read): Params<Read>, LargeJson(asked): LargeJson<Rehearsal>) -> Answer {
+async fn rehearse(
+    app: App,
+    Params(read): Params<Read>,
+    LargeJson(asked): LargeJson<FullRehearsal>,
+) -> Answer {
     let machines = declarations(asked.machines.into_iter().map(|spec| (spec, None)))?;
     let commands = match asked.update {
         true => super::arrange(&machines),
@@ -197,7 +201,20 @@ async fn rehearse(app: App, Params(read): Params<Read>, LargeJson(asked): LargeJ
             .map(|some| Command::register(some.to_vec()))
             .collect(),
     };
-    let batch = AnyCommand::Batch(commands.into_iter().map(AnyCommand::Registry).collect());
+    let create = |network| {
+        let set = crate::wire::networks::Set {
+            network,
+            expect_revision: Some(0),
+        };
+        set.try_convert().map(AnyCommand::Networks)
+    };
+    let mut batch = asked
+        .networks
+        .into_iter()
+        .map(create)
+        .collect::<Result<Vec<_>, Invalid>>()?;
+    batch.extend(commands.into_iter().map(AnyCommand::Registry));
+    let batch = AnyCommand::Batch(batch);
     app.check(&batch)?;
     let seen = app.read(read.fresh, |view| Ok(tried(view, batch)?.1)).await?;
     let replies = match &seen.value {

@@ -3,6 +3,7 @@
 //! Columns that are not known become notes, named by their titles; so do those of a [`Hint`]. Lists in a cell are separated by
 //! `;` or spaces. An empty cell removes a label or a note, and leaves any other field unchanged.
 
+use super::connect::Link;
 use super::merge::Entry;
 use super::places::{Address, Whereabouts};
 use super::table::{Row, Table, Wrong};
@@ -335,6 +336,27 @@ impl Columns {
         text.map(address).transpose()
     }
 
+    /// All addresses of a row.
+    fn link(&self, row: &Row) -> Link {
+        let is_ipv6 = |title: &str| {
+            ["ipv6", "ipv6address", "primaryip6", "primaryipv6"].contains(&&*words(title).concat())
+        };
+        let ipv6 = self
+            .others
+            .iter()
+            .filter(|(title, _)| is_ipv6(title))
+            .filter_map(|(_, place)| row.cells.get(*place));
+        let mut link = Link::default();
+        for text in self
+            .hinted(row, Hint::Address)
+            .chain(ipv6.map(String::as_str))
+            .flat_map(cells::list)
+        {
+            link.add(&text);
+        }
+        link
+    }
+
     fn cell<'r>(&self, row: &'r Row, column: &str) -> Option<&'r str> {
         let cell = row.cells.get(*self.places.get(column)?)?;
         Some(cell.as_str()).filter(|cell| !cell.is_empty())
@@ -390,6 +412,7 @@ impl Columns {
             role: self.cell(row, "role").map(role),
             index,
             said,
+            links: vec![self.link(row)],
             macs: macs
                 .map_err(|why| format!("column macs: {why}"))?
                 .unwrap_or_default(),

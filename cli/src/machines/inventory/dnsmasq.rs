@@ -3,7 +3,6 @@
 use super::Report;
 use super::cells::canonical;
 use super::hosts::Host;
-use super::places::Address;
 
 /// Whether a text is such a configuration and not a table.
 pub(super) fn is_hosts(text: &str) -> bool {
@@ -16,7 +15,12 @@ pub(super) fn is_hosts(text: &str) -> bool {
         let mut cells = cells.skip_while(|cell| cell.starts_with("set:"));
         cells.next().is_some_and(|cell| hardware_address(cell).is_some())
     };
-    first.is_some_and(begins_with_mac) || lines.any(|line| host(line).is_some())
+    first.is_some_and(begins_with_mac) || lines.any(is_setting)
+}
+
+/// Whether a line belongs to a configuration, as opposed to a hosts file.
+fn is_setting(line: &str) -> bool {
+    host(line).is_some() || line.starts_with("dhcp-range=")
 }
 
 /// The value of a `dhcp-host` line.
@@ -35,7 +39,7 @@ fn hardware_address(cell: &str) -> Option<&str> {
 }
 
 pub(super) fn read(text: &str, report: &mut Report) -> Vec<Host> {
-    let is_configuration = text.lines().any(|line| host(line.trim()).is_some());
+    let is_configuration = text.lines().any(|line| is_setting(line.trim()));
     let mut hosts = Vec::new();
     for (line, number) in text.lines().zip(1..) {
         let line = line.split('#').next().unwrap_or_default().trim();
@@ -61,8 +65,8 @@ fn described(said: &str, line: u64) -> Result<Host, &'static str> {
     for cell in said.split(',').map(str::trim).filter(|cell| !cell.is_empty()) {
         if let Some(mac) = hardware_address(cell) {
             host.macs.push(mac.to_owned());
-        } else if let Some(address) = Address::parse(cell) {
-            host.address = Some(address);
+        } else if host.add_address(cell) {
+            continue;
         } else if let Some(tag) = cell.strip_prefix("set:").or_else(|| cell.strip_prefix("net:")) {
             host.labels.entry(tag.to_owned()).or_default();
         } else if let Some(id) = cell.strip_prefix("id:") {

@@ -1,6 +1,7 @@
 //! Hosts as DHCP servers and provisioning tools know them: by name and hardware address, mostly without serial or rack.
 
 use super::cells::canonical;
+use super::connect::Link;
 use super::merge::Entry;
 use super::places::{Address, Whereabouts};
 use super::{Defaults, Machine, Report};
@@ -25,18 +26,68 @@ pub(super) struct Host {
     pub(super) serial: Option<String>,
     pub(super) name: Option<String>,
     pub(super) macs: Vec<String>,
+    /// The first IPv4 address.
     pub(super) address: Option<Address>,
+    /// All addresses. A link without a MAC address gets the host's, if that is unambiguous.
+    pub(super) links: Vec<Link>,
     pub(super) client_id: Option<String>,
     pub(super) switch_port: Option<String>,
     pub(super) labels: BTreeMap<String, String>,
     pub(super) bmc: Option<BmcSpec>,
 }
 
+impl Host {
+    /// Adds `ADDRESS` or `ADDRESS/LENGTH`. Returns whether the text is one.
+    pub(super) fn add_address(&mut self, text: &str) -> bool {
+        if self.links.is_empty() {
+            self.links.push(Link::default());
+        }
+        self.address = self.address.or(Address::parse(text));
+        self.links[0].add(text)
+    }
+}
+
+/// Joins the hosts that have a name or a MAC address in common. A DHCP server has an entry for each subnet of a machine.
+fn joined(hosts: Vec<Host>) -> Vec<Host> {
+    let (mut all, mut positions) = (Vec::<Host>::new(), HashMap::new());
+    for mut host in hosts {
+        if let ([link], [mac]) = (&mut host.links[..], &host.macs[..]) {
+            link.mac.get_or_insert_with(|| mac.clone());
+        }
+        let name = host.name.iter().map(|name| name.to_ascii_lowercase());
+        let keys = Vec::from_iter(name.chain(host.macs.iter().filter_map(|mac| canonical(mac))));
+        let has_address = host.links.iter().any(|link| !link.addresses.is_empty());
+        let earlier = keys
+            .iter()
+            .find_map(|key| positions.get(key).copied())
+            .filter(|_| has_address && host.serial.is_none());
+        let position = earlier.unwrap_or(all.len());
+        positions.extend(keys.into_iter().map(|key| (key, position)));
+        let Some(first) = all.get_mut(position) else {
+            all.push(host);
+            continue;
+        };
+        host.macs
+            .retain(|mac| first.macs.iter().all(|own| canonical(own) != canonical(mac)));
+        first.macs.extend(host.macs);
+        first.links.extend(
+            host.links
+                .into_iter()
+                .filter(|_| host.address.is_none() || host.address != first.address),
+        );
+        first.address = first.address.or(host.address);
+        first.name = first.name.take().or(host.name);
+        first.client_id = first.client_id.take().or(host.client_id);
+        first.switch_port = first.switch_port.take().or(host.switch_port);
+    }
+    all
+}
+
 /// A machine for each host. Without a serial, its name is one, or else its hardware address.
 pub(super) fn machines(hosts: Vec<Host>, defaults: &Defaults, report: &mut Report) -> Vec<Machine> {
     let mut entries: Vec<Entry> = Vec::new();
     let mut by_address = HashMap::new();
-    for host in hosts {
+    for host in joined(hosts) {
         let is_serial =
             |serial: &String| !serial.is_empty() && !NO_SERIALS.contains(&serial.to_lowercase().as_str());
         let serial = host.serial.filter(is_serial);
@@ -71,6 +122,8 @@ pub(super) fn machines(hosts: Vec<Host>, defaults: &Defaults, report: &mut Repor
                     ),
                 );
                 first.macs.extend(host.macs);
+                // Either card may ask for the address.
+                first.links.iter_mut().for_each(|link| link.mac = None);
                 continue;
             }
         }
@@ -83,6 +136,7 @@ pub(super) fn machines(hosts: Vec<Host>, defaults: &Defaults, report: &mut Repor
                 address: host.address,
                 ..Whereabouts::default()
             },
+            links: host.links,
             macs: host.macs,
             labels: host
                 .labels

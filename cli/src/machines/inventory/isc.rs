@@ -2,17 +2,17 @@
 
 use super::Report;
 use super::hosts::{Host, padded};
-use super::places::Address;
-use std::net::Ipv4Addr;
+use super::subnets::Subnet;
+use std::net::IpAddr;
 
 /// The words up to `;`, `{` or `}`.
-struct Statement {
-    line: u64,
-    words: Vec<String>,
-    end: char,
+pub(super) struct Statement {
+    pub(super) line: u64,
+    pub(super) words: Vec<String>,
+    pub(super) end: char,
 }
 
-fn statements(text: &str) -> Vec<Statement> {
+pub(super) fn statements(text: &str) -> Vec<Statement> {
     let (mut all, mut words, mut first) = (Vec::new(), Vec::new(), 0);
     for (line, number) in text.lines().zip(1..) {
         let mut rest = line.trim_start();
@@ -47,7 +47,7 @@ fn statements(text: &str) -> Vec<Statement> {
 pub(super) fn is_configuration(text: &str) -> bool {
     let opens = |statement: &Statement| match &statement.words[..] {
         [keyword, _, mask, _] if keyword == "subnet" => mask == "netmask",
-        [.., keyword, _] => keyword == "host",
+        [.., keyword, _] => keyword == "host" || keyword == "subnet6",
         _ => false,
     };
     // The default configuration file has global parameters but no blocks.
@@ -62,8 +62,8 @@ pub(super) fn is_configuration(text: &str) -> bool {
                 .any(|statement| statement.end == '{' && opens(statement)))
 }
 
-pub(super) fn read(text: &str, report: &mut Report) -> Vec<Host> {
-    let (mut hosts, mut subnets) = (Vec::new(), Vec::new());
+pub(super) fn read(text: &str, subnets: &[Subnet], report: &mut Report) -> Vec<Host> {
+    let mut hosts = Vec::new();
     // The host whose block is open, and how many blocks are open inside of it.
     let (mut open, mut depth) = (None::<Host>, 0);
     for Statement { line, words, end } in statements(text) {
@@ -82,9 +82,6 @@ pub(super) fn read(text: &str, report: &mut Report) -> Vec<Host> {
                     format!("unexpected `{first}` before `host {name}`; is a `;` missing?"),
                 );
             }
-            (None, ["subnet", network, "netmask", mask], '{') => {
-                subnets.extend(bits(network).zip(bits(mask)));
-            }
             (_, ["include", file], _) => {
                 report.warn(
                     line,
@@ -101,7 +98,7 @@ pub(super) fn read(text: &str, report: &mut Report) -> Vec<Host> {
     if let Some(host) = open {
         report.refuse(host.line, "unclosed `host` block");
     }
-    if hosts.is_empty() && report.errors.is_empty() {
+    if hosts.is_empty() && subnets.is_empty() && report.errors.is_empty() {
         report.refuse(0, "the ISC DHCP configuration has no `host` blocks");
         // The hosts may be in an included file, so show the warnings about those files too.
         report.errors.append(&mut report.warnings);
@@ -109,28 +106,26 @@ pub(super) fn read(text: &str, report: &mut Report) -> Vec<Host> {
     for address in hosts.iter_mut().filter_map(|host| host.address.as_mut()) {
         let subnet = subnets
             .iter()
-            .find(|(network, mask)| address.ip.to_bits() & mask == *network);
-        address.mask_bits = subnet.map(|(_, mask)| mask.leading_ones() as u8);
+            .find(|subnet| subnet.cidr.contains(&IpAddr::V4(address.ip)));
+        address.mask_bits = subnet.map(|subnet| subnet.cidr.prefix_len());
     }
     hosts
-}
-
-fn bits(address: &str) -> Option<u32> {
-    address.parse().map(Ipv4Addr::to_bits).ok()
 }
 
 fn describe(host: &mut Host, statement: &[&str], report: &mut Report) {
     match statement {
         ["hardware", "ethernet", mac] => host.macs.push(padded(mac)),
-        ["fixed-address", address, ..] => {
-            host.address = Address::parse(address);
-            if host.address.is_none() {
-                report.refuse(
-                    host.line,
-                    format!("fixed-address `{address}` is a host name; replace it with an IP address"),
-                );
+        ["fixed-address" | "fixed-address6", addresses @ ..] => {
+            for address in addresses {
+                if !host.add_address(address) {
+                    report.refuse(
+                        host.line,
+                        format!("fixed-address `{address}` is a host name; replace it with an IP address"),
+                    );
+                }
             }
         }
+        ["host-identifier", "option", "dhcp6.client-id", duid] => host.client_id = Some((*duid).to_owned()),
         ["option", "host-name", name] | ["ddns-hostname", name] => host.name = Some((*name).to_owned()),
         ["option", "dhcp-client-identifier", id] => {
             host.client_id = Some(id.trim_start_matches("\\000").to_owned());

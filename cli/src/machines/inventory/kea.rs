@@ -1,4 +1,4 @@
-//! The reservations of Kea's DHCPv4 server: in its configuration, or in the answer to `config-get`.
+//! The reservations of Kea's DHCP servers: in their configuration, or in the answer to `config-get`.
 
 use super::hosts::{Host, Lines, items, padded, text};
 use super::places::Address;
@@ -47,43 +47,62 @@ fn string_length(text: &str) -> usize {
     text.len()
 }
 
-fn server(value: &Value) -> Option<&Value> {
-    ["/Dhcp4", "/arguments/Dhcp4", "/0/arguments/Dhcp4"]
-        .iter()
-        .find_map(|path| value.pointer(path))
+/// The sections for DHCPv4 and DHCPv6.
+pub(super) fn servers(value: &Value) -> impl Iterator<Item = &Value> {
+    let roots = ["", "/arguments", "/0/arguments"]
+        .into_iter()
+        .filter_map(|path| value.pointer(path));
+    roots
+        .flat_map(|root| [root.get("Dhcp4"), root.get("Dhcp6")])
+        .flatten()
 }
 
 pub(super) fn is_configuration(value: &Value) -> bool {
-    server(value).is_some()
+    servers(value).next().is_some()
 }
 
 pub(super) fn read(value: &Value, json: &str) -> Vec<Host> {
-    let (server, lines) = (server(value).unwrap_or(value), Lines::of(json));
-    let networks = [server].into_iter().chain(items(&server["shared-networks"]));
-    let scopes = networks
-        .flat_map(|network| items(&network["subnet4"]))
-        .chain([server]);
-    let mut hosts = Vec::new();
-    for scope in scopes {
-        let mask_bits = scope["subnet"]
-            .as_str()
-            .and_then(|subnet| Address::parse(subnet)?.mask_bits);
-        hosts.extend(items(&scope["reservations"]).map(|host| {
-            Host {
-                line: lines.find(&[&host["hw-address"], &host["ip-address"], &host["hostname"]]),
-                name: text(&host["hostname"]).map(|name| name.trim_end_matches('.').to_owned()),
-                macs: host["hw-address"].as_str().map(padded).into_iter().collect(),
-                address: host["ip-address"]
-                    .as_str()
-                    .and_then(Address::parse)
-                    .map(|address| Address { mask_bits, ..address }),
-                client_id: host["client-id"].as_str().map(identifier),
-                switch_port: host["circuit-id"].as_str().map(identifier),
-                ..Host::default()
-            }
-        }));
+    let (lines, mut hosts) = (Lines::of(json), Vec::new());
+    for server in servers(value) {
+        let networks = [server].into_iter().chain(items(&server["shared-networks"]));
+        let subnets =
+            networks.flat_map(|network| items(&network["subnet4"]).chain(items(&network["subnet6"])));
+        for scope in subnets.chain([server]) {
+            let mask_bits = scope["subnet"]
+                .as_str()
+                .and_then(|subnet| Address::parse(subnet)?.mask_bits);
+            hosts.extend(
+                items(&scope["reservations"]).map(|reservation| host(reservation, mask_bits, &lines)),
+            );
+        }
     }
     hosts
+}
+
+fn host(reservation: &Value, mask_bits: Option<u8>, lines: &Lines<'_>) -> Host {
+    let mut host = Host {
+        line: lines.find(&["hw-address", "ip-address", "duid", "hostname"].map(|key| &reservation[key])),
+        name: text(&reservation["hostname"]).map(|name| name.trim_end_matches('.').to_owned()),
+        macs: reservation["hw-address"]
+            .as_str()
+            .map(padded)
+            .into_iter()
+            .collect(),
+        client_id: reservation["client-id"]
+            .as_str()
+            .or(reservation["duid"].as_str())
+            .map(identifier),
+        switch_port: reservation["circuit-id"].as_str().map(identifier),
+        ..Host::default()
+    };
+    let addresses = [&reservation["ip-address"]]
+        .into_iter()
+        .chain(items(&reservation["ip-addresses"]));
+    for address in addresses.filter_map(Value::as_str) {
+        host.add_address(address);
+    }
+    host.address = host.address.map(|address| Address { mask_bits, ..address });
+    host
 }
 
 /// Kea writes an identifier as `'text'`, or as hexadecimal digits with or without colons.

@@ -3,6 +3,7 @@
 //! Each field comes from the file, else from the registered machine, else from the [`Defaults`].
 
 use super::cells::canonical;
+use super::connect::Link;
 use super::places::Whereabouts;
 use super::{Defaults, Machine};
 use onward_api_client::wire::latest::machines::{self as wire, BmcSpec, Spec};
@@ -86,6 +87,7 @@ pub(super) struct Entry {
     pub(super) role: Option<String>,
     pub(super) index: Option<u32>,
     pub(super) said: Whereabouts,
+    pub(super) links: Vec<Link>,
     pub(super) macs: Vec<String>,
     /// Whether `macs` lists all interfaces. A DHCP reservation lists only some.
     pub(super) has_all_macs: bool,
@@ -170,6 +172,7 @@ impl Entry {
             line: self.line,
             spec,
             said: self.said,
+            links: self.links,
             is_registered: present.is_some(),
             ignored_serial: is_other_serial.then_some(self.serial),
         })

@@ -1,10 +1,12 @@
 //! Machines out of an inventory: a table ([`columns`]), or what another tool knows of them ([`hosts`]).
 //!
 //! A reader lists what the file specifies about each machine, and [`merge`] adds the other fields of registered machines.
-//! [`places`] then puts each machine where it keeps its address, and [`names`] drops invalid and duplicate host names.
+//! [`connect`] gives interfaces to the machines whose addresses are in networks or in the file's [`subnets`]. [`places`] puts
+//! the other machines where the address plan gives them their addresses, and [`names`] drops invalid and duplicate host names.
 
 mod cells;
 mod columns;
+mod connect;
 mod dnsmasq;
 mod hosts;
 mod ironic;
@@ -18,6 +20,7 @@ mod places;
 mod proposal;
 mod racks;
 mod sabakan;
+mod subnets;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -29,12 +32,14 @@ pub(crate) use names::is_name;
 use onward_api_client::wire::inventory as wire;
 use onward_api_client::wire::ipam::AddressPlan;
 use onward_api_client::wire::latest::machines::{self, Spec};
+use onward_api_client::wire::networks;
 pub(crate) use places::PlaceBy;
 use places::Whereabouts;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use subnets::Subnet;
 
 /// The most errors that one message lists.
 const ERRORS_SHOWN_MAX: usize = 10;
@@ -48,6 +53,8 @@ pub(crate) struct Defaults {
     pub(crate) rack: Option<u32>,
     /// The plan by which an address is a place.
     pub(crate) plan: Option<AddressPlan>,
+    /// The networks that exist already.
+    pub(crate) networks: Vec<networks::Spec>,
     pub(crate) place_by: PlaceBy,
     /// How the file is encoded, unless it says so itself.
     pub(crate) encoding: Option<&'static Encoding>,
@@ -60,6 +67,8 @@ pub(crate) struct Defaults {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Inventory {
     pub(crate) machines: Vec<Machine>,
+    /// The networks to create.
+    pub(crate) networks: Vec<networks::Spec>,
     /// Warnings for the author of the file.
     pub(crate) warnings: Vec<String>,
 }
@@ -70,6 +79,7 @@ pub(crate) struct Machine {
     pub(crate) line: u64,
     pub(crate) spec: Spec,
     said: Whereabouts,
+    links: Vec<connect::Link>,
     is_registered: bool,
     /// The serial in the file, if the machine is registered under its host name instead.
     ignored_serial: Option<String>,
@@ -78,7 +88,7 @@ pub(crate) struct Machine {
 impl Machine {
     /// Whether the machine's rack is known without its address.
     fn has_rack(&self, defaults: &Defaults) -> bool {
-        self.is_registered || self.said.rack.or(defaults.rack).is_some()
+        self.is_registered || self.spec.interfaces.is_some() || self.said.rack.or(defaults.rack).is_some()
     }
 }
 
@@ -132,7 +142,8 @@ pub(crate) fn parse(name: &str, bytes: &[u8], defaults: &Defaults) -> Result<Inv
         return Err(wrong(&"the file is empty"));
     }
     let mut report = Report::default();
-    let mut machines = read(&text, defaults, &mut report);
+    let (mut machines, subnets) = read(&text, defaults, &mut report);
+    let networks = connect::settle(&mut machines, subnets, defaults, &mut report);
     places::settle(&mut machines, defaults, &mut report);
     names::settle(&mut machines, &mut report);
     let ignored = machines.iter().filter_map(|machine| {
@@ -145,7 +156,11 @@ pub(crate) fn parse(name: &str, bytes: &[u8], defaults: &Defaults) -> Result<Inv
     let named = |text: &String| format!("{name}{text}");
     if report.errors.is_empty() {
         let warnings = report.warnings.iter().map(named).collect();
-        return Ok(Inventory { machines, warnings });
+        return Ok(Inventory {
+            machines,
+            networks,
+            warnings,
+        });
     }
     let mut errors: Vec<String> = report.errors.iter().take(ERRORS_SHOWN_MAX).map(named).collect();
     if let more @ 1.. = report.errors.len() - errors.len() {
@@ -162,35 +177,46 @@ pub(crate) fn parse(name: &str, bytes: &[u8], defaults: &Defaults) -> Result<Inv
 pub fn read_inventory(
     file: &wire::InventoryFile,
     registered: Vec<machines::Machine>,
+    networks: Vec<networks::Spec>,
 ) -> std::result::Result<wire::Inventory, String> {
     let defaults = Defaults {
         role: file.role.clone(),
         bmc_kind: file.bmc_kind.clone(),
         rack: file.rack,
         plan: file.plan.clone(),
+        networks,
         encoding: file.encoding.as_deref().map(text::encoding).transpose()?,
         registered: Arc::new(Registered::new(registered)),
         ..Defaults::default()
     };
-    let Inventory { machines, warnings } =
-        parse(&file.name, &file.bytes, &defaults).map_err(|failure| failure.to_string())?;
-    if machines.is_empty() {
+    let Inventory {
+        machines,
+        networks,
+        warnings,
+    } = parse(&file.name, &file.bytes, &defaults).map_err(|failure| failure.to_string())?;
+    if machines.is_empty() && networks.is_empty() {
         return Err(format!("{}: no machines found", file.name));
     }
     let machines = machines.into_iter().map(|machine| machine.spec).collect();
-    Ok(wire::Inventory { machines, warnings })
+    Ok(wire::Inventory {
+        machines,
+        networks,
+        warnings,
+    })
 }
 
-/// Tells the format of a text, and lists its machines.
-fn read(text: &str, defaults: &Defaults, report: &mut Report) -> Vec<Machine> {
-    let hosts = if let Some(json) = kea::without_comments(text) {
+/// Detects the format of a text, and lists its machines and subnets.
+fn read(text: &str, defaults: &Defaults, report: &mut Report) -> (Vec<Machine>, Vec<Subnet>) {
+    let (hosts, subnets) = if let Some(json) = kea::without_comments(text) {
         match serde_json::Value::deserialize(&mut serde_json::Deserializer::from_str(&json)) {
-            Ok(value) if kea::is_configuration(&value) => kea::read(&value, &json),
-            Ok(value) if maas::is_dump(&value) => maas::read(&value, &json),
-            Ok(value) if ironic::is_dump(&value) => ironic::read(&value, &json),
+            Ok(value) if kea::is_configuration(&value) => {
+                (kea::read(&value, &json), subnets::kea::read(&value, &json))
+            }
+            Ok(value) if maas::is_dump(&value) => (maas::read(&value, &json), maas::subnets(&value)),
+            Ok(value) if ironic::is_dump(&value) => (ironic::read(&value, &json), Vec::new()),
             Err(error) => {
                 report.refuse(0, format!("invalid JSON: {error}"));
-                return Vec::new();
+                return Default::default();
             }
             Ok(_) => {
                 let machines = sabakan::read(&json, defaults).map_err(|error| {
@@ -200,17 +226,18 @@ fn read(text: &str, defaults: &Defaults, report: &mut Report) -> Vec<Machine> {
                         format!("unrecognized format: expected a table, or JSON from {tools}: {error}"),
                     );
                 });
-                return machines.unwrap_or_default();
+                return (machines.unwrap_or_default(), Vec::new());
             }
         }
     } else if dnsmasq::is_hosts(text) {
-        dnsmasq::read(text, report)
+        (dnsmasq::read(text, report), subnets::dnsmasq::read(text, report))
     } else if isc::is_configuration(text) {
-        isc::read(text, report)
+        let subnets = subnets::isc::read(text);
+        (isc::read(text, &subnets, report), subnets)
     } else {
-        return columns::read(text, defaults, report);
+        return (columns::read(text, defaults, report), Vec::new());
     };
-    hosts::machines(hosts, defaults, report)
+    (hosts::machines(hosts, defaults, report), subnets)
 }
 
 /// Whether `apply` and `plan` take a file for an inventory.

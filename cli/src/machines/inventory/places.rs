@@ -11,11 +11,22 @@ use std::net::Ipv4Addr;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum PlaceBy {
-    /// Keep the address, and derive the rack and index from it
+    /// Keep the address: with the address plan if it fits there, and otherwise on an interface in a network
     #[default]
+    Auto,
+    /// Keep the address on an interface in a network, and keep the rack
+    Network,
+    /// Keep the address, and derive the rack and index from it with the address plan
     Address,
     /// Keep the rack, and assign an address from the address plan
     Rack,
+}
+
+impl PlaceBy {
+    /// Whether an address can decide a machine's rack and index.
+    pub(super) fn uses_plan(self) -> bool {
+        matches!(self, PlaceBy::Auto | PlaceBy::Address)
+    }
 }
 
 /// What a file says of where a machine is.
@@ -68,7 +79,7 @@ fn has_index(plan: &AddressPlan, index: u32) -> bool {
 /// Gives each machine its rack, and its index where the file says something of it.
 pub(super) fn settle(machines: &mut [Machine], defaults: &Defaults, report: &mut Report) {
     let has_addresses = machines.iter().any(|machine| machine.said.address.is_some());
-    let is_by_address = has_addresses && defaults.place_by == PlaceBy::Address;
+    let is_by_address = has_addresses && defaults.place_by.uses_plan();
     match (&defaults.plan, is_by_address) {
         (Some(plan), true) => by_address(machines, plan, defaults, report),
         (None, true) => without_plan(machines, defaults, report),
@@ -182,7 +193,9 @@ fn by_position(machines: &mut [Machine], plan: Option<&AddressPlan>, report: &mu
         };
         let is_free = taken.insert((spec.rack, index));
         if spec.index.is_none()
-            && (index == 0 || !is_free || plan.is_some_and(|plan| !has_index(plan, index)))
+            && (index == 0
+                || !is_free
+                || plan.is_some_and(|plan| spec.interfaces.is_none() && !has_index(plan, index)))
         {
             let why = format!(
                 "position {index} in rack {} is already taken or out of range for a machine index, so \

@@ -12,7 +12,8 @@ const POOL_BITS_MIN: u32 = 12;
 
 /// The plan that fits, and how to set it; or what is left to do.
 pub(super) fn remedy(machines: &[Machine]) -> String {
-    let other = "use `--place-by rack` to assign new addresses by rack position instead";
+    let other = "to keep the addresses without a plan, declare their subnets with `onward network set`, or use `--place-by network` \
+                 if the file has prefix lengths\nuse `--place-by rack` to assign new addresses by rack position instead";
     let Some(plan) = keeping_places(machines).or_else(|| keeping_addresses(machines)) else {
         return format!("cannot suggest an address plan that covers all addresses in the file; {other}");
     };

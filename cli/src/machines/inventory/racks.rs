@@ -1,7 +1,7 @@
 //! Racks that have names, as `Rack 9`: a rack is known here by the number in its name.
 
 use super::table::Table;
-use super::{Defaults, PlaceBy, Report, cells};
+use super::{Defaults, Report, cells};
 use std::collections::BTreeMap;
 
 /// The note that a rack's name becomes.
@@ -38,7 +38,7 @@ pub(super) fn check_sites(
             continue;
         }
         let both = format!("sites `{first}` and `{site}` both have a rack `{rack}`");
-        let is_by_address = defaults.plan.is_some() && defaults.place_by == PlaceBy::Address;
+        let is_by_address = defaults.plan.is_some() && defaults.place_by.uses_plan();
         if is_netbox && !is_by_address {
             report.refuse(
                 row.line,

@@ -1,5 +1,6 @@
 //! Machines as `sabactl machines get` prints them: the JSON of sabakan's `GET /api/v1/machines`.
 
+use super::connect::Link;
 use super::merge::Entry;
 use super::places::{Address, Whereabouts};
 use super::{Defaults, Machine};
@@ -51,7 +52,12 @@ pub(super) fn read(text: &str, defaults: &Defaults) -> Result<Vec<Machine>, Stri
             .transpose()?;
         // Go writes the year 1 for a date that was never set.
         let retires = spec.retire_date.filter(|date| date.0.year() > 1);
+        let mut link = Link::default();
+        for address in spec.ipv4.iter().flatten() {
+            link.add(address);
+        }
         let entry = Entry {
+            links: vec![link],
             line: lines.next().unwrap_or(1),
             serial: spec.serial,
             has_serial: true,

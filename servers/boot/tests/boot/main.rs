@@ -90,7 +90,7 @@ impl Site {
 
     async fn response(&self, uri: &str) -> Response<Body> {
         let request = Request::get(uri).header(header::HOST, "boot.test:7400");
-        router(self.0.context(), None)
+        router(self.0.context(), None, false)
             .oneshot(request.body(Body::empty()).unwrap())
             .await
             .unwrap()
@@ -307,7 +307,7 @@ async fn refusals_say_why() {
     }
     let request = Request::get("/boot/v1/ipxe").body(Body::empty()).unwrap();
     assert_eq!(
-        router(site.0.context(), None)
+        router(site.0.context(), None, false)
             .oneshot(request)
             .await
             .unwrap()
@@ -338,7 +338,7 @@ async fn a_console_shows_why_nothing_boots_and_firmware_goes_on() {
         let request = Request::get(uri)
             .header(header::HOST, "h")
             .header(header::USER_AGENT, "iPXE/1.21.1 (g988d2)");
-        let response = router(site.0.context(), None)
+        let response = router(site.0.context(), None, false)
             .oneshot(request.body(Body::empty()).unwrap())
             .await
             .unwrap();
@@ -437,7 +437,7 @@ async fn firmware_may_ask_for_the_size_first() {
     let site = Site::new().await;
     site.template("default", Kind::Ipxe, "", "#!ipxe\n").await;
     let request = Request::head("/boot/v1/ipxe/SN%201").header(header::HOST, "h");
-    let response = router(site.0.context(), None)
+    let response = router(site.0.context(), None, false)
         .oneshot(request.body(Body::empty()).unwrap())
         .await
         .unwrap();
@@ -496,7 +496,7 @@ async fn strangers_do_not_fill_the_log() {
         .await;
     let mut context = site.0.context();
     context.secrets = Some(Arc::new(secrets::Opened));
-    let router = router(context.clone(), None);
+    let router = router(context.clone(), None, false);
     let revision = || context.reader.stamp().applied.0;
     let before = revision();
     for number in 0..300 {
@@ -528,7 +528,7 @@ async fn who_looks_with_a_browser_uses_nothing_up() {
         body: Some("#!ipxe\n".to_owned()),
     }))
     .await;
-    let router = router(site.0.context(), None);
+    let router = router(site.0.context(), None, false);
     let ask = async |browser| ask(&router, "/boot/v1/ipxe/SN%201", [10, 69, 0, 66], browser).await;
     assert_eq!([ask(true).await, ask(true).await], [StatusCode::OK; 2]);
     assert_eq!(
@@ -542,7 +542,7 @@ async fn who_looks_with_a_browser_uses_nothing_up() {
 async fn links_lead_to_where_the_node_was_asked() {
     let site = Site::new().await;
     let request = Request::get("https://boot.test:7400/boot/v1/ipxe").body(Body::empty());
-    let answer = router(site.0.context(), None)
+    let answer = router(site.0.context(), None, false)
         .oneshot(request.unwrap())
         .await
         .unwrap();

@@ -39,7 +39,10 @@ async fn a_document_with_secrets_is_given_once_for_a_boot_that_was_announced() {
             .header(header::HOST, "boot.test:7400")
             .extension(Client(address.into()));
         let request = request.body(Body::empty()).unwrap();
-        let response = router(context.clone(), None).oneshot(request).await.unwrap();
+        let response = router(context.clone(), None, false)
+            .oneshot(request)
+            .await
+            .unwrap();
         let status = response.status().as_u16();
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
         (status, String::from_utf8(body.to_vec()).unwrap())

@@ -10,7 +10,18 @@ import { button, empty, link, name, quiet, section, when } from "./widgets.js";
 
 /** The areas of the journal, by the part of the console that shows them. */
 export const AREAS = {
-  machines: ["machines", "address_plan", "boot_templates", "boots", "progress", "power", "reboots", "leases", "assets"],
+  machines: [
+    "machines",
+    "address_plan",
+    "boot_templates",
+    "boots",
+    "progress",
+    "power",
+    "reboots",
+    "leases",
+    "assets",
+    "networks",
+  ],
   apps: ["apps", "builds", "releases", "rollouts", "pushes", "certificates"],
   names: ["zones", "catalog"],
   objects: ["objects", "files"],
@@ -47,6 +58,12 @@ const SENTENCES = {
   "machines.state_changed": (e) => `${e.from} → ${e.to}${because(e.reason)}`,
   "machines.relabelled": (e) => `labels: ${pairs(e.labels) || "none"}`,
   "machines.named": (e) => (e.name ? `named ${e.name}` : "name removed"),
+  "machines.interfaces_set": (e) =>
+    `interfaces: ${shortened(e.interfaces.map((it) => [it.name, ...(it.addresses ?? [])].join(" ")).join(", ")) || "none"}`,
+  "networks.set": (e) => `network ${e.name} set to ${e.spec.cidr}`,
+  "networks.holder_changed": (e) =>
+    `${e.address} ${e.node ? `${e.holding ? "is held by" : "moves to"} server ${e.node}` : "was released"}`,
+  "networks.address_reported": (e) => `server ${e.node} ${e.problem ? "cannot" : "can"} serve ${e.address}${because(e.problem)}`,
   "progress.progressed": (e) => `boot: ${e.progress.text || e.progress.stage}`,
   "power.ordered": (e) => `power ${e.action}${because(e.reason)}`,
   "kv.put": (e) => (e.value ? `set to ${shortened(e.value)}` : "set"),

@@ -30,9 +30,16 @@ export function importInventory(dropped) {
     },
     verb: "Import",
     async review({ file = dropped, ...defaults }) {
-      const { machines, warnings } = await send("POST", "inventories", { body: file, query: { name: file.name, ...defaults } });
-      const { placements } = await send("POST", "placements", { body: { machines, update: true } });
-      const { plan, apply } = await reviewManifest(machines.map((machine) => ({ kind: "machine", ...machine })));
+      const {
+        machines,
+        networks = [],
+        warnings,
+      } = await send("POST", "inventories", { body: file, query: { name: file.name, ...defaults } });
+      const { placements } = await send("POST", "placements", { body: { machines, networks, update: true } });
+      const { plan, apply } = await reviewManifest([
+        ...networks.map((network) => ({ kind: "network", ...network })),
+        ...machines.map((machine) => ({ kind: "machine", ...machine })),
+      ]);
       const declared = new Map(machines.map((machine) => [machine.serial, machine]));
       const placed = table(placements.slice(0, ROWS), {
         Serial: (one) => name(one.serial),

@@ -20,4 +20,6 @@ pub use event::Event;
 pub(crate) use event::evolve;
 pub use exclusions::{Exclusion, Exclusions};
 pub(crate) use types::TABLES;
-pub use types::{Capacity, Drained, LABELS_MAX, NodeProfile, Offer, capacities, capacity, drained, places};
+pub use types::{
+    Capacity, Drained, LABELS_MAX, NodeProfile, Offer, capacities, capacity, drained, labels, places,
+};

@@ -90,6 +90,11 @@ pub fn places(view: &dyn View) -> Result<BTreeMap<NodeId, NodeProfile>, Fault> {
     Ok(places)
 }
 
+/// The labels that users have set on a node.
+pub fn labels(view: &dyn View, node: NodeId) -> Result<BTreeMap<String, String>, Fault> {
+    Ok(PLACES.get(view, &node.0)?.unwrap_or_default().labels)
+}
+
 /// The nodes that are drained.
 pub fn drained(view: &dyn View) -> Result<BTreeMap<NodeId, Drained>, Fault> {
     let rows = DRAINED.list(view, &Range::all(), usize::MAX)?;

@@ -1,7 +1,7 @@
 use super::types::*;
 use crate::core::{Fault, Millis, Order, Range, View, Violation};
 use crate::machines::netboot::Kind;
-use crate::machines::registry::Machine;
+use crate::machines::registry::{self, Machine};
 use std::net::IpAddr;
 use std::ops::ControlFlow;
 
@@ -26,11 +26,7 @@ pub fn denial(
     address: IpAddr,
     now: Millis,
 ) -> Result<Option<Denial>, Fault> {
-    if !machine
-        .addresses
-        .iter()
-        .any(|planned| IpAddr::from(planned.ip) == address)
-    {
+    if !registry::ips(view, machine)?.contains(&address) {
         return Ok(Some(Denial::Address));
     }
     let boot = get(view, &machine.serial.0)?.unwrap_or_default();

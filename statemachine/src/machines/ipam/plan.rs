@@ -2,7 +2,7 @@
 
 use super::types::*;
 use serde::{Deserialize, Serialize};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// Why a plan cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -96,6 +96,18 @@ impl AddressPlan {
         self.holds(rack, index).then(|| pool.address(rack, 1, index, 0))
     }
 
+    /// The rack and index of the machine that would have this address.
+    pub fn slot_of(&self, address: IpAddr) -> Option<(u32, u32)> {
+        let slot = self.machines.slot_of(address, self.addresses_per_machine);
+        slot.filter(|(rack, index)| self.holds(*rack, *index))
+    }
+
+    /// Whether a machine or a BMC in some slot would have this address.
+    pub fn covers(&self, address: IpAddr) -> bool {
+        let bmc_slot = self.bmcs.as_ref().and_then(|pool| pool.slot_of(address, 1));
+        self.slot_of(address).is_some() || bmc_slot.is_some_and(|(rack, index)| self.holds(rack, index))
+    }
+
     fn holds(&self, rack: u32, index: u32) -> bool {
         let Slots { boot, last } = self.slots();
         rack < self.racks() && (boot..=last).contains(&index)
@@ -133,6 +145,17 @@ fn in_range(field: &str, value: u32, min: u32, max: u32) -> Result<(), PlanError
 }
 
 impl Pool {
+    fn slot_of(&self, address: IpAddr, blocks: u32) -> Option<(u32, u32)> {
+        let IpAddr::V4(address) = address else { return None };
+        let distance = address
+            .to_bits()
+            .checked_sub(self.cidr.network().to_bits() + self.offset)?;
+        Some((
+            (distance >> self.range_bits) / blocks,
+            distance % (1 << self.range_bits),
+        ))
+    }
+
     /// Addresses in the whole pool.
     fn size(&self) -> u64 {
         1 << (32 - u32::from(self.cidr.prefix_len()))

@@ -1,8 +1,8 @@
 use crate::core::{Revision, Table, Tables};
 use crate::keys;
-use ipnet::Ipv4Net;
+use ipnet::{IpNet, Ipv4Net};
 use serde::{Deserialize, Serialize};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// The most addresses of a machine.
 pub const ADDRESSES_PER_MACHINE_MAX: u32 = 8;
@@ -52,6 +52,19 @@ pub struct Address {
 }
 
 impl Address {
+    /// An address of a network in this form, unless it is IPv6. Without a gateway, `gateway` is 0.0.0.0.
+    pub fn of(ip: IpAddr, subnet: IpNet, gateway: Option<IpAddr>) -> Option<Self> {
+        let IpAddr::V4(ip) = ip else { return None };
+        Some(Address {
+            ip,
+            mask_bits: subnet.prefix_len(),
+            gateway: match gateway {
+                Some(IpAddr::V4(gateway)) => gateway,
+                _ => Ipv4Addr::UNSPECIFIED,
+            },
+        })
+    }
+
     /// The size of its subnet, as a mask.
     pub fn netmask(&self) -> Ipv4Addr {
         Ipv4Addr::from(u32::MAX.checked_shl(32 - u32::from(self.mask_bits)).unwrap_or(0))

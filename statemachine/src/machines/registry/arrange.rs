@@ -1,12 +1,16 @@
 //! Many machines declared at once: they may exchange places, hardware addresses and aliases among themselves.
 
 use super::aliases::{self, Alias, Aliases};
-use super::command::{Refusal, annotate, check_count, check_expected, check_stays, refuse};
+use super::command::{annotate, check_count, check_expected, check_stays};
+use super::connect::{self, check_interfaces, keep_addresses};
 use super::draft::Draft;
+use super::interfaces::{self, Interface, uses_plan};
+use super::refusal::{Refusal, refuse};
 use super::rules::check_serial;
 use super::types::*;
 use super::{Event, Notes, query};
-use crate::core::{Accepted, Decision, Revision, Stop, View};
+use crate::core::{Accepted, Decision, Fault, Revision, Stop, View};
+use crate::machines::{ipam, networks};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +24,8 @@ pub struct Declaration {
     pub aliases: Aliases,
     /// Only if the machine's modified revision is this; 0 for "is new".
     pub expect: Option<Revision>,
+    /// All its interfaces; `None` keeps them.
+    pub interfaces: Option<Vec<Interface>>,
 }
 
 pub(super) fn arrange(
@@ -29,7 +35,14 @@ pub(super) fn arrange(
 ) -> Decision<Event, Refusal, Reply> {
     check_count(declarations.len())?;
     let (mut specs, mut present) = (Vec::new(), BTreeMap::new());
-    for Declaration { spec, expect, .. } in declarations {
+    let mut connections = Vec::new();
+    for Declaration {
+        spec,
+        expect,
+        interfaces,
+        ..
+    } in declarations
+    {
         check_serial(&spec.serial)?;
         let mut spec = spec.clone();
         // The draft refuses a new machine whose serial is taken.
@@ -46,10 +59,29 @@ pub(super) fn arrange(
             spec.serial = machine.serial.clone();
             present.insert(machine.serial.clone(), machine);
         }
+        connections.push(wanted_interfaces(view, &mut spec, interfaces.as_deref())?);
         specs.push(spec);
     }
-    let draft = Draft::new(view)?.without(present.keys().cloned().collect());
-    let (placed, placements) = draft.place(&specs)?;
+    let unplanned = specs
+        .iter()
+        .zip(&connections)
+        .filter(|(_, interfaces)| !uses_plan(interfaces));
+    let mut draft = Draft::new(view)?
+        .without(present.keys().cloned().collect())
+        .outside_plan(unplanned.map(|(spec, _)| spec.serial.clone()).collect());
+    let (placed, mut placements) = draft.place(&specs)?;
+    connect::assign(view, &mut draft, &specs, &mut connections)?;
+    let mut connected = Vec::new();
+    for (placement, wanted) in placements.iter_mut().zip(connections) {
+        add_addresses(view, placement, &wanted)?;
+        let serial = placement.serial.clone();
+        if wanted != interfaces::interfaces(view, &serial)? {
+            connected.push(Event::Connected {
+                serial,
+                interfaces: wanted,
+            });
+        }
+    }
     let events = placed
         .into_iter()
         .filter_map(|event| match present.get(event.serial()) {
@@ -57,7 +89,7 @@ pub(super) fn arrange(
             None => Some(event),
         });
     let mut accepted = Accepted {
-        events: events.collect(),
+        events: events.chain(connected).collect(),
         reply: Some(Reply::Registered(placements)),
     };
     let serials = || specs.iter().map(|spec| &spec.serial).zip(declarations);
@@ -71,6 +103,35 @@ pub(super) fn arrange(
         .events
         .extend(rename(view, &changes.collect::<Vec<_>>())?);
     Ok(accepted)
+}
+
+/// The interfaces that a machine is to have. Their MAC addresses are added to the machine's.
+fn wanted_interfaces(
+    view: &dyn View,
+    spec: &mut Spec,
+    declared: Option<&[Interface]>,
+) -> Result<Vec<Interface>, Stop<Refusal>> {
+    let Some(declared) = declared else {
+        let mut present = interfaces::interfaces(view, &spec.serial)?;
+        interfaces::detach(&mut present, &spec.macs);
+        return Ok(present);
+    };
+    check_interfaces(&spec.serial, declared)?;
+    spec.add_macs(declared);
+    let mut wanted = declared.to_vec();
+    keep_addresses(view, &spec.serial, &mut wanted)?;
+    Ok(wanted)
+}
+
+/// Adds the IPv4 addresses of interfaces to a reply, whose stored format has no place for IPv6 addresses.
+fn add_addresses(view: &dyn View, placement: &mut Placement, interfaces: &[Interface]) -> Result<(), Fault> {
+    for address in interfaces.iter().flat_map(Interface::fixed) {
+        let network = networks::containing(view, address)?;
+        placement
+            .addresses
+            .extend(network.and_then(|it| ipam::Address::of(address, it.cidr, it.gateway)));
+    }
+    Ok(())
 }
 
 /// The event that makes `machine` what the event `registered` would make a new one; none where it is so.
@@ -88,7 +149,7 @@ fn change(machine: &Machine, registered: Event) -> Option<Event> {
     else {
         return None;
     };
-    if (rack, index) != (machine.rack, machine.index) {
+    if (rack, index, &addresses) != (machine.rack, machine.index, &machine.addresses) {
         return Some(Event::Moved {
             serial,
             rack,

@@ -1,6 +1,9 @@
 //! Invariants of machines.
 
 use super::aliases::{ALIASES, OWNERS};
+use super::connect;
+use super::interfaces::{INTERFACES, Interface, uses_plan};
+use super::locks::LOCKS;
 use super::notes::{NOTES, check_notes};
 use super::rules::check_spec;
 use super::types::*;
@@ -36,8 +39,16 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
                 "machine `{serial}` made an invalid state transition: {status:?}"
             ));
         }
+        let interfaces = super::interfaces(view, serial)?;
+        let fixed = Vec::from_iter(interfaces.iter().flat_map(Interface::fixed));
+        for address in &fixed {
+            if let Some(reason) = connect::objection(view, *address)? {
+                broken(format!("machine `{serial}`: {reason}"));
+            }
+        }
         let planned = plan
             .as_ref()
+            .filter(|_| uses_plan(&interfaces))
             .map(|plan| plan.addresses(machine.rack, machine.index));
         if planned.unwrap_or(Some(Vec::new())).as_ref() != Some(&machine.addresses) {
             broken(format!(
@@ -53,6 +64,7 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
                 .any(|mac| macs.insert(*mac, serial.clone()).is_some())
             | machine
                 .all_addresses()
+                .chain(fixed)
                 .any(|address| addresses.insert(address, serial.clone()).is_some());
         if twice {
             broken(format!(
@@ -77,6 +89,21 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
         }
         Ok(ControlFlow::Continue(()))
     })?;
+    let connected = INTERFACES
+        .list(view, &Range::all(), usize::MAX)?
+        .into_iter()
+        .map(|(serial, _)| serial);
+    let locked = LOCKS
+        .list(view, &Range::all(), usize::MAX)?
+        .into_iter()
+        .map(|(serial, _)| serial);
+    for serial in connected.chain(locked) {
+        if !MACHINES.contains(view, &serial)? {
+            broken(format!(
+                "machine `{serial}` has interfaces or a lock, but does not exist"
+            ));
+        }
+    }
     let mut owners = Vec::new();
     for (serial, aliases) in ALIASES.list(view, &Range::all(), usize::MAX)? {
         let is_sound = aliases.iter().all(|(alias, text)| alias.check(text).is_ok());

@@ -1,18 +1,17 @@
-use super::aliases::Alias;
 use super::arrange::{Declaration, arrange};
 use super::draft::Draft;
 use super::notes::{SpecWithNotes, check_notes, notes};
+use super::refusal::{Refusal, refuse};
 use super::rules::{check_labels, check_reason, check_serial, check_spec};
 use super::types::*;
 use super::{Event, FEATURE_LEVEL, Notes, query};
 use crate::access::{Kind, Needs, Objects, Verb};
-use crate::core::{
-    Accepted, Context, Decision, DiskEffect, Fault, NameError, Properties, Revision, Stop, View,
-};
+use crate::compat::BasicDeclaration;
+use crate::core::{Accepted, Context, Decision, DiskEffect, Fault, Properties, Revision, Stop, View};
 use crate::log::system::{self, FEATURE_LEVEL_OLDEST};
+use crate::machines::networks;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
@@ -78,9 +77,22 @@ pub enum Command {
     /// Register or change machines: all of them or none. Each may take what another one gives up. From feature level 8 on.
     Arrange {
         /// 1 to [`REGISTER_MAX`] of them.
-        machines: Vec<Declaration>,
+        machines: Vec<BasicDeclaration>,
         /// Whether registered machines may get another slot, and so other addresses.
         may_move: bool,
+    },
+    /// As [`Command::Arrange`], with interfaces. From feature level 11 on.
+    Connect {
+        machines: Vec<Declaration>,
+        may_move: bool,
+    },
+    /// Withhold a machine's disk keys. From feature level 11 on.
+    Lock {
+        serial: Serial,
+        reason: String,
+    },
+    Unlock {
+        serial: Serial,
     },
 }
 
@@ -92,8 +104,12 @@ impl Properties for Command {
             | Command::SetLabels { .. }
             | Command::RegisterWithNotes { .. }
             | Command::DeclareWithNotes { .. }
-            | Command::Arrange { .. } => DiskEffect::Grows,
-            Command::SetState { .. } | Command::Retire { .. } => DiskEffect::Keeps,
+            | Command::Arrange { .. }
+            | Command::Connect { .. } => DiskEffect::Grows,
+            Command::SetState { .. }
+            | Command::Retire { .. }
+            | Command::Lock { .. }
+            | Command::Unlock { .. } => DiskEffect::Keeps,
             Command::Delete { .. } => DiskEffect::Frees,
         }
     }
@@ -102,6 +118,9 @@ impl Properties for Command {
         match self {
             Command::RegisterWithNotes { .. } | Command::DeclareWithNotes { .. } => FEATURE_LEVEL,
             Command::Arrange { .. } => ARRANGE_FEATURE_LEVEL,
+            Command::Connect { .. } | Command::Lock { .. } | Command::Unlock { .. } => {
+                networks::FEATURE_LEVEL
+            }
             Command::Register { .. }
             | Command::Declare { .. }
             | Command::SetLabels { .. }
@@ -123,185 +142,19 @@ impl Needs for Command {
             Command::Arrange { machines, .. } => {
                 machines.iter().for_each(|machine| write(&machine.spec.serial));
             }
+            Command::Connect { machines, .. } => {
+                machines.iter().for_each(|machine| write(&machine.spec.serial));
+            }
             Command::Declare { machine, .. } => write(&machine.serial),
             Command::DeclareWithNotes { machine, .. } => write(&machine.spec.serial),
             Command::SetLabels { serial, .. }
             | Command::SetState { serial, .. }
             | Command::Retire { serial, .. }
+            | Command::Lock { serial, .. }
+            | Command::Unlock { serial }
             | Command::Delete { serial, .. } => write(serial),
         }
     }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum Refusal {
-    /// Too many machines at once, or none.
-    #[error("a request must register 1 to {REGISTER_MAX} machines (got {count})")]
-    RegisterLength { count: usize },
-    /// An invalid serial.
-    #[error(transparent)]
-    Serial(NameError),
-    /// A role, label, BMC kind or reason that breaks its rule.
-    #[error("machine `{serial}`: {error}")]
-    Field {
-        serial: Serial,
-        /// Which field, and the rule.
-        error: NameError,
-    },
-    /// A label that would hide a field from selectors.
-    #[error("cannot set label `{label}` on machine `{serial}`: the name is reserved for a built-in field")]
-    LabelReserved {
-        serial: Serial,
-        /// The label.
-        label: String,
-    },
-    /// More labels than a machine has room for.
-    #[error("too many labels for machine `{serial}`: {count} (maximum {LABELS_MAX})")]
-    TooManyLabels {
-        serial: Serial,
-        /// How many there would be.
-        count: usize,
-    },
-    /// More interfaces than a machine has room for.
-    #[error("too many MAC addresses for machine `{serial}`: {count} (maximum {MACS_MAX})")]
-    TooManyMacs {
-        serial: Serial,
-        /// How many there would be.
-        count: usize,
-    },
-    /// A hardware address that names no single interface.
-    #[error(
-        "invalid MAC address {mac} for machine `{serial}`: multicast and all-zero addresses are not allowed"
-    )]
-    MacNotUnicast { serial: Serial, mac: MacAddress },
-    /// The serial is in use.
-    #[error("machine `{serial}` is already registered or appears twice in the request")]
-    SerialTaken { serial: Serial },
-    /// The hardware address is in use.
-    #[error("MAC address {mac} of machine `{serial}` is already used by machine `{owner}`")]
-    MacTaken {
-        serial: Serial,
-        mac: MacAddress,
-        owner: Serial,
-    },
-    /// The address is in use.
-    #[error("address {address} of machine `{serial}` is already used by machine `{owner}`")]
-    AddressTaken {
-        serial: Serial,
-        address: IpAddr,
-        owner: Serial,
-    },
-    /// The slot is in use.
-    #[error(
-        "cannot place machine `{serial}` at index {index} of rack {rack}: the slot is occupied by machine \
-         `{owner}`"
-    )]
-    SlotTaken {
-        serial: Serial,
-        /// The rack.
-        rack: u32,
-        index: u32,
-        owner: Serial,
-    },
-    /// The role does not have this slot.
-    #[error(
-        "cannot place machine `{serial}` at index {index}: role `{role}` requires an index from {first} to \
-         {last}"
-    )]
-    SlotOutside {
-        serial: Serial,
-        role: String,
-        index: u32,
-        /// The first index of the role.
-        first: u32,
-        /// The last index of the role.
-        last: u32,
-    },
-    /// No slot is left.
-    #[error(
-        "cannot place machine `{serial}`: rack {rack} is full (maximum {capacity} machines plus the boot \
-         machine)"
-    )]
-    RackFull {
-        serial: Serial,
-        /// The rack.
-        rack: u32,
-        /// How many machines it takes.
-        capacity: u32,
-    },
-    /// The plan has no addresses for the rack.
-    #[error("rack {rack} of machine `{serial}` is outside the address plan, which covers racks 0 to {last}")]
-    RackOutsidePlan {
-        serial: Serial,
-        /// The rack.
-        rack: u32,
-        /// The last rack with addresses.
-        last: u32,
-    },
-    /// No such machine.
-    #[error("machine `{serial}` not found")]
-    NotFound {
-        /// The serial.
-        serial: Serial,
-    },
-    /// A compare-and-set lost.
-    #[error("revision mismatch: machine `{serial}` is at revision {actual}, expected {expected}")]
-    RevisionMismatch {
-        serial: Serial,
-        /// The revision that the caller read.
-        expected: Revision,
-        /// The current revision; 0 if the machine does not exist.
-        actual: Revision,
-    },
-    /// The command moves no machine.
-    #[error(
-        "this request cannot move machine `{serial}` from index {index} of rack {rack}, because its \
-         addresses depend on its position; use `onward machine set` or `onward apply`"
-    )]
-    Moved {
-        serial: Serial,
-        /// The rack that it is in.
-        rack: u32,
-        /// The index that it has.
-        index: u32,
-    },
-    /// The boot role goes with a slot, and the command moves no machine.
-    #[error(
-        "changing machine `{serial}` to or from the role `{ROLE_BOOT}` also changes its index in the rack; \
-         use `onward machine set` or `onward apply`"
-    )]
-    RoleFixed { serial: Serial },
-    /// The transition is not allowed.
-    #[error("machine `{serial}` cannot change state from {from} to {to}")]
-    Transition {
-        serial: Serial,
-        /// The state that it is in.
-        from: State,
-        /// The state wanted.
-        to: State,
-    },
-    /// Still in service.
-    #[error("cannot delete machine `{serial}` while it is {state}; retire it first")]
-    NotRetired {
-        serial: Serial,
-        /// The state that it is in.
-        state: State,
-    },
-    /// The serial is in use, in another spelling.
-    #[error("machine `{serial}` is already registered as `{owner}` (serial numbers are case-insensitive)")]
-    SerialAlike { serial: Serial, owner: Serial },
-    /// The alias is in use; a host name also as a serial, and the other way round.
-    #[error("{alias} `{text}` of machine `{serial}` is already used by machine `{owner}`")]
-    AliasTaken {
-        serial: Serial,
-        alias: Alias,
-        text: String,
-        owner: Serial,
-    },
-}
-
-pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
-    Err(Stop::Refuse(refusal))
 }
 
 pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
@@ -323,7 +176,14 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             annotate(view, &serial, notes, &mut accepted)?;
             Ok(accepted)
         }
-        Command::Arrange { machines, may_move } => arrange(view, machines, *may_move),
+        Command::Arrange { machines, may_move } => arrange(
+            view,
+            &Vec::from_iter(machines.iter().cloned().map(Declaration::from)),
+            *may_move,
+        ),
+        Command::Connect { machines, may_move } => arrange(view, machines, *may_move),
+        Command::Lock { serial, reason } => set_lock(view, serial, Some(reason)),
+        Command::Unlock { serial } => set_lock(view, serial, None),
         Command::SetLabels {
             serial,
             set,
@@ -463,6 +323,21 @@ fn set_state(machine: Machine, to: State, reason: &str) -> Decision<Event, Refus
         to,
         reason,
     }))
+}
+
+/// Locks a machine for a reason, or unlocks it.
+fn set_lock(view: &dyn View, serial: &Serial, reason: Option<&String>) -> Decision<Event, Refusal, Reply> {
+    let serial = find(view, serial, None)?.serial;
+    if super::lock(view, &serial)?.is_some() == reason.is_some() {
+        return Ok(Accepted::unchanged());
+    }
+    let Some(reason) = reason.cloned() else {
+        return Ok(Accepted::event(Event::Unlocked { serial }));
+    };
+    if let Err(error) = check_reason(&reason) {
+        return refuse(Refusal::Field { serial, error });
+    }
+    Ok(Accepted::event(Event::Locked { serial, reason }))
 }
 
 /// The machine with this serial; from feature level 4 on, in any letter case.

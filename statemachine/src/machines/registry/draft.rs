@@ -1,7 +1,7 @@
 //! Assigning slots to machines, given the free slots in the state and those taken earlier in the same command.
 
 use super::aliases::{self, Alias};
-use super::command::{Refusal, refuse};
+use super::refusal::{Refusal, refuse};
 use super::rules::check_spec;
 use super::types::*;
 use super::{Event, query};
@@ -9,6 +9,7 @@ use crate::core::mutant::{self, Mutant};
 use crate::core::{Fault, Stop, View};
 use crate::log::system;
 use crate::machines::ipam::{self, AddressPlan, Slots};
+use crate::services::addresses;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -21,6 +22,8 @@ pub(super) struct Draft<'a> {
     level: u32,
     /// The registered machines that are placed anew: what they have in the state counts as free.
     leaving: BTreeSet<Serial>,
+    /// The machines whose interfaces do not use the address plan.
+    unplanned: BTreeSet<Serial>,
     racks: BTreeMap<u32, Rack>,
     /// The boot machines of this command, by rack, where there is no plan.
     boots: BTreeMap<u32, (u32, Serial)>,
@@ -43,6 +46,7 @@ impl<'a> Draft<'a> {
             slots: ipam::slots(view)?,
             level: system::gate(view)?.feature_level,
             leaving: BTreeSet::new(),
+            unplanned: BTreeSet::new(),
             racks: BTreeMap::new(),
             boots: BTreeMap::new(),
             macs: BTreeMap::new(),
@@ -55,12 +59,41 @@ impl<'a> Draft<'a> {
         Draft { leaving, ..self }
     }
 
+    /// Places these machines as if there were no address plan, except for their BMCs.
+    pub(super) fn outside_plan(self, unplanned: BTreeSet<Serial>) -> Self {
+        Draft { unplanned, ..self }
+    }
+
+    fn plan_of(&self, spec: &Spec) -> Option<&AddressPlan> {
+        self.plan
+            .as_ref()
+            .filter(|_| !self.unplanned.contains(&spec.serial))
+    }
+
+    fn slots_of(&self, spec: &Spec) -> Slots {
+        self.plan_of(spec).map_or(
+            Slots {
+                boot: 0,
+                last: INDEX_MAX,
+            },
+            AddressPlan::slots,
+        )
+    }
+
+    /// Whether an interface can get an address as the next free one.
+    pub(super) fn is_free(&self, address: IpAddr) -> Result<bool, Fault> {
+        Ok(!self.addresses.contains_key(&address)
+            && !self.plan.as_ref().is_some_and(|plan| plan.covers(address))
+            && query::address_owner(self.view, address)?.is_none()
+            && addresses::get(self.view, address)?.is_none())
+    }
+
     fn stays(&self, serial: &Serial) -> bool {
         !self.leaving.contains(serial)
     }
 
     /// Finds a slot for every machine. Machines that ask for an index go first, so that no other machine takes it.
-    pub(super) fn place(mut self, specs: &[Spec]) -> Result<(Vec<Event>, Vec<Placement>), Stop<Refusal>> {
+    pub(super) fn place(&mut self, specs: &[Spec]) -> Result<(Vec<Event>, Vec<Placement>), Stop<Refusal>> {
         self.check_serials(specs)?;
         let mut indices = Vec::with_capacity(specs.len());
         for spec in specs {
@@ -128,7 +161,7 @@ impl<'a> Draft<'a> {
     fn settle(&mut self, spec: &Spec, index: u32) -> Result<(Event, Placement), Stop<Refusal>> {
         let (serial, rack) = (spec.serial.clone(), spec.rack);
         self.take_macs(spec)?;
-        let addresses = match &self.plan {
+        let addresses = match self.plan_of(spec) {
             None => Vec::new(),
             Some(plan) => match plan.addresses(rack, index) {
                 Some(addresses) => addresses,
@@ -193,10 +226,10 @@ impl<'a> Draft<'a> {
 
     fn take_slot(&mut self, spec: &Spec, index: u32) -> Result<(), Stop<Refusal>> {
         let (serial, rack) = (spec.serial.clone(), spec.rack);
-        let Slots { boot, last } = self.slots;
+        let Slots { boot, last } = self.slots_of(spec);
         let (first, last) = match spec.role.as_str() {
             // Its required index depends on a plan, which may come later.
-            ROLE_BOOT if self.plan.is_none() && self.level >= FEATURE_LEVEL => {
+            ROLE_BOOT if self.plan_of(spec).is_none() && self.level >= FEATURE_LEVEL => {
                 self.take_boot(spec)?;
                 (boot, last)
             }
@@ -254,7 +287,7 @@ impl<'a> Draft<'a> {
 
     fn take_lowest_slot(&mut self, spec: &Spec) -> Result<u32, Stop<Refusal>> {
         let (serial, number) = (spec.serial.clone(), spec.rack);
-        let Slots { boot, last } = self.slots;
+        let Slots { boot, last } = self.slots_of(spec);
         let rack = self.rack(number)?;
         let Some(index) = (rack.full_below..=last).find(|index| !rack.taken.contains_key(index)) else {
             return refuse(Refusal::RackFull {
@@ -283,11 +316,14 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    fn take_address(&mut self, spec: &Spec, address: Option<IpAddr>) -> Result<(), Stop<Refusal>> {
+    pub(super) fn take_address(&mut self, spec: &Spec, address: Option<IpAddr>) -> Result<(), Stop<Refusal>> {
         let Some(address) = address.filter(|_| !mutant::on(Mutant::IpamNotUnique)) else {
             return Ok(());
         };
         let serial = spec.serial.clone();
+        if addresses::get(self.view, address)?.is_some() {
+            return refuse(Refusal::ServiceAddress { serial, address });
+        }
         let stored = query::address_owner(self.view, address)?.filter(|owner| self.stays(owner));
         // A registered machine may keep its BMC's address, but not give its BMC one of its own.
         let kept = stored.as_ref() == Some(&serial) && !self.is_own(spec, address)?;
@@ -308,11 +344,9 @@ impl<'a> Draft<'a> {
     /// Whether `address` is one of the machine's own in the state, not its BMC's.
     fn is_own(&self, spec: &Spec, address: IpAddr) -> Result<bool, Fault> {
         let machine = query::get(self.view, &spec.serial)?;
-        Ok(machine.is_some_and(|machine| {
-            machine
-                .addresses
-                .iter()
-                .any(|own| IpAddr::from(own.ip) == address)
-        }))
+        let own = machine
+            .map(|machine| super::ips(self.view, &machine))
+            .transpose()?;
+        Ok(own.is_some_and(|own| own.contains(&address)))
     }
 }

@@ -1,4 +1,6 @@
 use super::aliases::{self, Aliases};
+use super::interfaces::{self, INTERFACES, Interface};
+use super::locks::{LOCKS, Lock};
 use super::notes::{NOTES, Notes};
 use super::types::*;
 use crate::core::{Context, Fault, Generation, Key, Table, Txn};
@@ -46,7 +48,9 @@ pub enum Event {
         reason: String,
     },
     /// A machine was deleted; its slot, addresses and hardware addresses are free.
-    Deleted { serial: Serial },
+    Deleted {
+        serial: Serial,
+    },
     /// The notes of a machine changed.
     Annotated {
         serial: Serial,
@@ -71,6 +75,19 @@ pub enum Event {
         /// All its aliases from now on.
         aliases: Aliases,
     },
+    /// The interfaces of a machine were replaced.
+    Connected {
+        serial: Serial,
+        interfaces: Vec<Interface>,
+    },
+    /// A machine gets no disk keys from now on.
+    Locked {
+        serial: Serial,
+        reason: String,
+    },
+    Unlocked {
+        serial: Serial,
+    },
 }
 
 impl Event {
@@ -84,7 +101,10 @@ impl Event {
             | Event::Deleted { serial }
             | Event::Annotated { serial, .. }
             | Event::Moved { serial, .. }
-            | Event::Aliased { serial, .. } => serial,
+            | Event::Aliased { serial, .. }
+            | Event::Connected { serial, .. }
+            | Event::Locked { serial, .. }
+            | Event::Unlocked { serial } => serial,
         }
     }
 }
@@ -134,6 +154,10 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             if NOTES.contains(txn, &serial.0)? {
                 NOTES.delete(txn, &serial.0);
             }
+            if LOCKS.contains(txn, &serial.0)? {
+                LOCKS.delete(txn, &serial.0);
+            }
+            interfaces::replace(txn, serial, &Vec::new())?;
             return aliases::replace(txn, serial, &Aliases::new());
         }
         Event::Annotated { serial, notes } if notes.is_empty() => NOTES.delete(txn, &serial.0),
@@ -166,12 +190,29 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             machine.labels.clone_from(labels);
             machine.macs.clone_from(macs);
             machine.bmc.clone_from(bmc);
+            let mut interfaces = interfaces::interfaces(txn, &machine.serial)?;
+            if interfaces::detach(&mut interfaces, macs) {
+                INTERFACES.put(txn, &machine.serial.0, &interfaces);
+            }
             machine.generation = machine.generation.next();
         }
         Event::Aliased { serial, aliases } => {
             aliases::replace(txn, serial, aliases)?;
             machine.generation = machine.generation.next();
         }
+        Event::Connected { serial, interfaces } => {
+            interfaces::replace(txn, serial, interfaces)?;
+            machine.generation = machine.generation.next();
+        }
+        Event::Locked { serial, reason } => {
+            let lock = Lock {
+                reason: reason.clone(),
+                at: ctx.now,
+                by: ctx.actor.clone(),
+            };
+            LOCKS.put(txn, &serial.0, &lock);
+        }
+        Event::Unlocked { serial } => LOCKS.delete(txn, &serial.0),
         Event::Relabelled { labels, .. } => {
             machine.labels.clone_from(labels);
             machine.generation = machine.generation.next();

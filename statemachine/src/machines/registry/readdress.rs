@@ -1,11 +1,13 @@
 //! The effect of a new address plan on existing machines: those with addresses keep them, and the others are given
 //! theirs.
 
-use super::command::Refusal;
+use super::interfaces::{Interface, interfaces, uses_plan};
+use super::refusal::Refusal;
 use super::types::*;
 use crate::core::{Context, Fault, Range, Stop, Txn, View};
 use crate::log::system;
 use crate::machines::ipam::{self, AddressPlan, Slots};
+use crate::services::addresses as service_addresses;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
@@ -58,8 +60,14 @@ fn follow(view: &dyn View, plan: &AddressPlan) -> Result<Vec<(Machine, Machine)>
     let boots = machines.iter().filter(|machine| machine.role == ROLE_BOOT);
     let with_boot: BTreeSet<u32> = boots.map(|machine| machine.rack).collect();
     let first_is_free = system::gate(view)?.feature_level >= ARRANGE_FEATURE_LEVEL;
+    let mut connections = BTreeMap::new();
+    for machine in &machines {
+        connections.insert(machine.serial.clone(), interfaces(view, &machine.serial)?);
+    }
+    let is_planned = |machine: &Machine| uses_plan(&connections[&machine.serial]);
     let suits = |machine: &Machine| {
-        indices(machine, slots).contains(&machine.index)
+        !is_planned(machine)
+            || indices(machine, slots).contains(&machine.index)
             || first_is_free && machine.index == slots.boot && !with_boot.contains(&machine.rack)
     };
     let mut racks: BTreeMap<u32, BTreeMap<u32, Serial>> = BTreeMap::new();
@@ -74,8 +82,16 @@ fn follow(view: &dyn View, plan: &AddressPlan) -> Result<Vec<(Machine, Machine)>
         if !suits(&before) {
             after.index = place(&before, slots, racks.entry(before.rack).or_default())?;
         }
-        address(&before, &mut after, plan)?;
-        for address in after.all_addresses() {
+        if is_planned(&before) {
+            address(&before, &mut after, plan)?;
+        }
+        address_bmc(&mut after, plan)?;
+        let fixed = connections[&before.serial].iter().flat_map(Interface::fixed);
+        for address in after.all_addresses().chain(fixed) {
+            if service_addresses::get(view, address)?.is_some() {
+                let serial = after.serial.clone();
+                return unsuited(Refusal::ServiceAddress { serial, address });
+            }
             if let Some(owner) = addresses.insert(address, after.serial.clone()) {
                 let serial = after.serial.clone();
                 return unsuited(Refusal::AddressTaken {
@@ -136,25 +152,31 @@ fn place(
 
 /// Gives `after` the addresses of its index; those that `before` has must be the same.
 fn address(before: &Machine, after: &mut Machine, plan: &AddressPlan) -> Result<(), Stop<ipam::Refusal>> {
-    let renumbered = |address: IpAddr| {
-        let serial = before.serial.clone();
-        Err(Stop::Refuse(ipam::Refusal::Renumbers { serial, address }))
-    };
     let planned = plan.addresses(after.rack, after.index);
     match (before.addresses.first(), planned) {
         (None, Some(planned)) => after.addresses = planned,
         (Some(_), Some(planned)) if planned == before.addresses => {}
-        (Some(own), _) => return renumbered(own.ip.into()),
+        (Some(own), _) => return renumbered(&before.serial, own.ip.into()),
         (None, None) => {
             let (serial, rack, last) = (before.serial.clone(), before.rack, plan.racks() - 1);
             return unsuited(Refusal::RackOutsidePlan { serial, rack, last });
         }
     }
+    Ok(())
+}
+
+fn renumbered(serial: &Serial, address: IpAddr) -> Result<(), Stop<ipam::Refusal>> {
+    let serial = serial.clone();
+    Err(Stop::Refuse(ipam::Refusal::Renumbers { serial, address }))
+}
+
+/// Gives a BMC without an address the address of its slot.
+fn address_bmc(after: &mut Machine, plan: &AddressPlan) -> Result<(), Stop<ipam::Refusal>> {
     let Some(bmc) = &mut after.bmc else { return Ok(()) };
     let planned = plan.bmc_address(after.rack, after.index);
     let planned = planned.map(|address| IpAddr::from(address.ip));
     match bmc.address {
-        Some(own) if bmc.planned && planned != Some(own) => return renumbered(own),
+        Some(own) if bmc.planned && planned != Some(own) => return renumbered(&after.serial, own),
         Some(_) => {}
         None => (bmc.address, bmc.planned) = (planned, planned.is_some()),
     }

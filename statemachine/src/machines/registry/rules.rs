@@ -2,7 +2,7 @@
 //!
 //! Texts that this file puts into refusals or events are frozen: see `core::wording`.
 
-use super::command::{Refusal, refuse};
+use super::refusal::{Refusal, refuse};
 use super::types::*;
 use crate::core::{NameError, Stop, check_label_key, check_label_value, check_length};
 

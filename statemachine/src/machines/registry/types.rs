@@ -1,4 +1,6 @@
 use super::aliases::{ALIASES, OWNERS};
+use super::interfaces::INTERFACES;
+use super::locks::LOCKS;
 use super::notes::NOTES;
 use crate::core::{Actor, Fault, Generation, Key, Millis, Revision, Table, Tables, take_array};
 use crate::keys;
@@ -333,7 +335,7 @@ pub struct Machine {
     /// Its network interfaces, as declared.
     pub macs: Vec<MacAddress>,
     pub bmc: Option<Bmc>,
-    /// Its addresses by the plan of the time; empty where there was none.
+    /// Its addresses from the address plan. [`super::assigned`] also lists the addresses of its interfaces.
     pub addresses: Vec<ipam::Address>,
     /// The lifecycle status.
     pub status: Status,
@@ -403,7 +405,16 @@ pub(super) const NAMES: Table<(String, String), ()> = Table::new(keys::MACHINE_N
 
 /// This area's tables.
 pub(crate) const TABLES: Tables = &[
-    &MACHINES, &NOTES, &MACS, &SLOTS, &ADDRESSES, &NAMES, &ALIASES, &OWNERS,
+    &MACHINES,
+    &NOTES,
+    &MACS,
+    &SLOTS,
+    &ADDRESSES,
+    &NAMES,
+    &ALIASES,
+    &OWNERS,
+    &INTERFACES,
+    &LOCKS,
 ];
 
 /// The key of a machine among the names.

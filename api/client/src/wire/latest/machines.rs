@@ -2,9 +2,12 @@
 
 use crate::spelling;
 use crate::wire::common::Time;
+use crate::wire::disk_keys::Lock;
+use crate::wire::interfaces::{AssignedAddress, Interface};
 use crate::wire::ipam::Address;
 use crate::wire::progress::Progress;
 use crate::wire::text;
+use crate::wire::{known, networks};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -53,6 +56,10 @@ pub struct Spec {
     /// to keep the current value, or use an empty string to clear it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switch_port: Option<String>,
+    /// The machine's network interfaces. Omit to keep the current interfaces. A machine without interfaces gets its
+    /// addresses from the address plan. Maximum: 32.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interfaces: Option<Vec<Interface>>,
 }
 
 /// The specification of a BMC.
@@ -110,8 +117,22 @@ pub struct Machine {
     pub macs: Vec<String>,
     /// The machine's BMC; null if it has none.
     pub bmc: Option<Bmc>,
-    /// The machine's IP addresses, from the address plan in effect when they were assigned. Empty if there was no plan.
+    /// The machine's IPv4 addresses, from the address plan and from its interfaces. In a network without a gateway,
+    /// `gateway` is `0.0.0.0`.
     pub addresses: Vec<Address>,
+    /// The machine's network interfaces, if it declares any.
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "known::fields"
+    )]
+    pub interfaces: Vec<Interface>,
+    /// All IPv4 and IPv6 addresses of a machine that declares interfaces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assigned: Vec<AssignedAddress>,
+    /// Present while the machine's disk keys are withheld.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lock: Option<Lock>,
     /// The lifecycle state: `uninitialized`, `healthy`, `unhealthy`, `unreachable`, `updating`, `retiring` or
     /// `retired`.
     pub state: String,
@@ -327,7 +348,7 @@ pub struct Placement {
     pub rack: u32,
     /// The machine's index in the rack.
     pub index: u32,
-    /// The machine's IP addresses, derived from the address plan.
+    /// The machine's IPv4 addresses, from the address plan and from its interfaces.
     pub addresses: Vec<Address>,
     /// The IP address of the machine's BMC.
     #[schema(value_type = Option<String>)]
@@ -344,10 +365,25 @@ pub struct Arrange {
     pub machines: Vec<Declare>,
 }
 
-/// A dry run of registering machines.
+/// A dry run of registering machines. Later versions may add fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = MachineRehearsal)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct FullRehearsal {
+    /// The machines to check. There is no limit on their number.
+    pub machines: Vec<Spec>,
+    /// Whether machines that are already registered would be updated and moved instead of rejected.
+    #[serde(default)]
+    pub update: bool,
+    /// Networks that would be created first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub networks: Vec<networks::Spec>,
+}
+
+/// A dry run of registering machines. Fields are never added. See [`FullRehearsal`] for all fields.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Rehearsal {
     /// The machines to check. There is no limit on their number.
     pub machines: Vec<Spec>,
@@ -452,5 +488,25 @@ pub enum Event {
         client_id: Option<String>,
         /// The machine's switch port.
         switch_port: Option<String>,
+    },
+    /// A machine's network interfaces changed.
+    InterfacesSet {
+        /// The machine's serial number.
+        serial: String,
+        /// The complete new list of interfaces.
+        #[serde(deserialize_with = "known::fields")]
+        interfaces: Vec<Interface>,
+    },
+    /// A machine was locked, so that it gets no disk keys.
+    Locked {
+        /// The machine's serial number.
+        serial: String,
+        /// The reason given for the lock.
+        reason: String,
+    },
+    /// A machine's lock was removed.
+    Unlocked {
+        /// The machine's serial number.
+        serial: String,
     },
 }

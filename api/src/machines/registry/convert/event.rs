@@ -81,6 +81,15 @@ impl ConvertFrom<registry::Event> for Event {
                 client_id: aliases.remove(&Alias::ClientId),
                 switch_port: aliases.remove(&Alias::SwitchPort),
             },
+            registry::Event::Connected { serial, interfaces } => Event::InterfacesSet {
+                serial: serial.0,
+                interfaces: super::interfaces::wire_interfaces(interfaces),
+            },
+            registry::Event::Locked { serial, reason } => Event::Locked {
+                serial: serial.0,
+                reason,
+            },
+            registry::Event::Unlocked { serial } => Event::Unlocked { serial: serial.0 },
             registry::Event::Deleted { serial } => Event::Deleted { serial: serial.0 },
             registry::Event::Annotated { serial, notes } => Event::Annotated {
                 serial: serial.0,

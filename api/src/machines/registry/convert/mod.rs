@@ -1,17 +1,20 @@
 //! Conversions to and from [`wire::latest::machines`](crate::wire::latest::machines).
 
 mod event;
+pub(crate) mod interfaces;
 pub(crate) mod placing;
 
 use crate::convert::{ConvertFrom, TryConvertFrom, time};
 use crate::wire::Invalid;
+use crate::wire::disk_keys::Lock;
+use crate::wire::interfaces::AssignedAddress;
 use crate::wire::ipam::Address;
 use crate::wire::latest::machines::{
     Bmc, BmcSpec, Declare, Delete, Machine, Placement, Retire, SetLabels, SetState, Spec, Status,
 };
 use crate::wire::progress::Progress;
-use onward_statemachine::machines::progress;
 use onward_statemachine::machines::registry::{self, Alias, Declaration, Serial};
+use onward_statemachine::machines::{ipam, progress};
 use onward_statemachine::{Fault, Revision, View};
 use serde_json::{Value, json};
 
@@ -46,7 +49,14 @@ pub(crate) fn to_declaration(mut spec: Spec, expect: Option<Revision>) -> Result
         (Alias::SwitchPort, &spec.switch_port),
     ];
     let spelled = |(alias, text): (Alias, &Option<String>)| Some((alias, alias.spelled(text.as_ref()?)));
+    let interfaces = spec.interfaces.take();
+    let interfaces = interfaces.map(|all| {
+        all.into_iter()
+            .map(registry::Interface::try_convert_from)
+            .collect()
+    });
     Ok(Declaration {
+        interfaces: interfaces.transpose()?,
         aliases: aliases.into_iter().filter_map(spelled).collect(),
         spec: log_spec(spec)?,
         notes,
@@ -129,6 +139,9 @@ impl ConvertFrom<(registry::Machine, registry::Notes)> for Machine {
             client_id: None,
             switch_port: None,
             progress: None,
+            interfaces: Vec::new(),
+            assigned: Vec::new(),
+            lock: None,
             generation: machine.generation.0,
             created: machine.created.0,
             modified: machine.modified.0,
@@ -144,14 +157,32 @@ pub(crate) fn read_with_progress(view: &dyn View, machine: registry::Machine) ->
     })
 }
 
-/// A machine with its notes and aliases.
+/// A machine with its notes, aliases, interfaces and lock.
 pub(crate) fn read_machine(view: &dyn View, machine: registry::Machine) -> Result<Machine, Fault> {
     let notes = registry::notes(view, &machine.serial)?;
     let mut aliases = registry::aliases(view, &machine.serial)?;
+    let interfaces = interfaces::wire_interfaces(registry::interfaces(view, &machine.serial)?);
+    let assigned = registry::assigned(view, &machine)?;
+    let ipv4 = assigned
+        .iter()
+        .filter_map(|it| ipam::Address::of(it.ip, it.subnet, it.gateway));
+    let lock = registry::lock(view, &machine.serial)?.map(|lock| Lock {
+        reason: lock.reason,
+        at: time(lock.at),
+        by: lock.by.to_string(),
+    });
     Ok(Machine {
         name: aliases.remove(&Alias::Name),
         client_id: aliases.remove(&Alias::ClientId),
         switch_port: aliases.remove(&Alias::SwitchPort),
+        addresses: ipv4.map(Address::convert_from).collect(),
+        assigned: if interfaces.is_empty() {
+            Vec::new()
+        } else {
+            assigned.into_iter().map(AssignedAddress::convert_from).collect()
+        },
+        interfaces,
+        lock,
         ..Machine::convert_from((machine, notes))
     })
 }

@@ -34,10 +34,8 @@ impl ConvertFrom<registry::Placement> for Placement {
 impl TryConvertFrom<Arrange> for registry::Command {
     fn try_convert_from(arrange: Arrange) -> Result<Self, Invalid> {
         let each = |declare: Declare| (declare.machine, declare.expect_revision.map(Revision));
-        Ok(registry::Command::Arrange {
-            machines: declarations(arrange.machines.into_iter().map(each))?,
-            may_move: true,
-        })
+        let machines = declarations(arrange.machines.into_iter().map(each))?;
+        Ok(registry::Command::arrange(machines, true))
     }
 }
 

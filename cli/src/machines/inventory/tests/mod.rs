@@ -2,6 +2,7 @@
 
 mod merging;
 mod moving;
+mod networks;
 
 use super::*;
 use onward_api_client::wire::latest::machines::BmcSpec;
@@ -403,7 +404,10 @@ fn hosts_of_dnsmasq_stand_where_the_plan_gives_them_their_addresses() {
     );
     assert_eq!(
         read.warnings,
-        ["dnsmasq.conf line 5 skipped: wildcard MAC addresses are not supported"]
+        [
+            "dnsmasq.conf line 5 skipped: wildcard MAC addresses are not supported",
+            "dnsmasq.conf line 6: skipped a `dhcp-range` that does not specify its subnet; add the netmask, or declare the network"
+        ]
     );
     // Another network, behind that of the plan.
     let lines = "52:54:00:00:00:01,web-1,10.71.0.5\n";

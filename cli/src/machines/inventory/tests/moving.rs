@@ -160,7 +160,11 @@ fn where_addresses_do_not_fit_the_plan_that_does_is_proposed() {
             ["A - 0/9", "B - 1/250"],
         ),
     ] {
-        let said = refusal(text, &site());
+        let by_plan = Defaults {
+            place_by: PlaceBy::Address,
+            ..site()
+        };
+        let said = refusal(text, &by_plan);
         assert!(said.starts_with("f line 2: machine `A` has "), "{said}");
         assert_eq!(places(&imported(text, &proposed(&said))), wanted, "{said}");
     }

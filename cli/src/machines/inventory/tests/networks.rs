@@ -1,0 +1,74 @@
+//! Imports that create networks.
+
+use super::*;
+use serde_json::json;
+
+fn imported(text: &str) -> Inventory {
+    let defaults = Defaults {
+        role: Some("worker".to_owned()),
+        ..Defaults::default()
+    };
+    parse("f", text.as_bytes(), &defaults).unwrap_or_else(|failure| panic!("{failure}"))
+}
+
+fn addresses(machine: &Machine) -> Vec<&str> {
+    let interfaces = machine.spec.interfaces.iter().flatten();
+    interfaces
+        .flat_map(|it| &it.addresses)
+        .map(String::as_str)
+        .collect()
+}
+
+#[test]
+fn isc_kea_and_dnsmasq_subnets_become_the_same_network() {
+    let isc = "default-lease-time 7200; option domain-name-servers 10.1.0.53;
+        subnet 10.20.0.0 netmask 255.255.254.0 { option routers 10.20.0.1; range 10.20.1.100 10.20.1.200; }
+        host a { hardware ethernet 2:0:0:0:0:8; fixed-address 10.20.0.77; }";
+    let kea = r#"{"Dhcp4": {"valid-lifetime": 7200, "option-data": [{"code": 6, "data": "10.1.0.53"}],
+        "subnet4": [{"subnet": "10.20.0.0/23", "pools": [{"pool": "10.20.1.100 - 10.20.1.200"}],
+        "option-data": [{"name": "routers", "data": "10.20.0.1"}],
+        "reservations": [{"hw-address": "02:00:00:00:00:08", "ip-address": "10.20.0.77", "hostname": "a"}]}]}}"#;
+    let dnsmasq = "dhcp-range=set:lab,10.20.1.100,10.20.1.200,255.255.254.0,2h\n\
+        dhcp-option=tag:lab,option:router,10.20.0.1\ndhcp-option=6,10.1.0.53\ndhcp-option=tag:other,3,10.20.0.2\n\
+        dhcp-host=02:00:00:00:00:08,a,10.20.0.77\n";
+    for text in [isc, kea, dnsmasq] {
+        let inventory = imported(text);
+        assert_eq!(
+            json!(inventory.networks),
+            json!([{
+                "name": "net-10-20-0-0-23", "cidr": "10.20.0.0/23", "gateway": "10.20.0.1", "lease_s": 7200,
+                "pools": ["10.20.1.100-10.20.1.200"], "options": {"domain-name-servers": ["10.1.0.53"]},
+            }]),
+            "{text}"
+        );
+        assert_eq!(addresses(&inventory.machines[0]), ["10.20.0.77"], "{text}");
+    }
+}
+
+#[test]
+fn a_restricted_pool_is_not_opened_to_all_clients() {
+    let inventory = imported(
+        "shared-network Lab_2 { subnet 10.20.0.0 netmask 255.255.255.0 { option routers 10.20.0.1; option nds-context \"x\"; }
+            pool { deny unknown-clients; range 10.20.0.100 10.20.0.110; } }
+        host a { hardware ethernet 2:0:0:0:0:8; fixed-address 10.20.0.7; }",
+    );
+    let network = &inventory.networks[0];
+    assert_eq!(network.shared_network.as_deref(), Some("lab-2"));
+    assert!(network.pools.is_empty());
+    assert_eq!(network.reserved, ["10.20.0.100-10.20.0.110"]);
+    let warnings = inventory.warnings.join("\n");
+    assert!(
+        warnings.contains("nds-context") && warnings.contains("restricted"),
+        "{warnings}"
+    );
+}
+
+#[test]
+fn a_table_with_prefix_lengths_keeps_both_racks_and_addresses() {
+    let inventory = imported("serial,rack,ip\nA,7,192.168.4.9/24\nB,7,10.1.2.3/16\n");
+    let subnets = Vec::from_iter(inventory.networks.iter().map(|network| &network.cidr));
+    assert_eq!(subnets, ["192.168.4.0/24", "10.1.0.0/16"]);
+    for (machine, address) in inventory.machines.iter().zip(["192.168.4.9", "10.1.2.3"]) {
+        assert_eq!((machine.spec.rack, addresses(machine)), (7, vec![address]));
+    }
+}
