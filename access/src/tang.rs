@@ -9,7 +9,7 @@ use hkdf::Hkdf;
 use onward_node::{CallError, Freshness, NodeContext, Proposal, Secrets};
 use onward_statemachine::machines::networks::FEATURE_LEVEL;
 use onward_statemachine::machines::registry::{Machine, TANG_SEED};
-use onward_statemachine::{Actor, Command, Outcome, system};
+use onward_statemachine::{Actor, Command, Outcome, secrets, system};
 use p256::ecdsa::signature::Signer;
 use p256::ecdsa::{Signature, SigningKey};
 use p256::{PublicKey, SecretKey};
@@ -58,7 +58,12 @@ impl DiskKeys {
 
     /// A machine's keys, from this server's replica alone.
     pub fn existing(&self, machine: &Machine) -> Result<TangKeys, CallError> {
-        Ok(TangKeys::derive(&self.secrets()?.own(TANG_SEED)?.0, machine))
+        let secrets = self.secrets()?;
+        // Before the feature level reserved the name, a user may have stored a value that others know.
+        if !self.0.reader.read(secrets::of_servers).kept.contains(TANG_SEED) {
+            return Err(CallError::permanent("no disk has been bound to this cluster"));
+        }
+        Ok(TangKeys::derive(&secrets.own(TANG_SEED)?.0, machine))
     }
 
     /// A machine's keys. The cluster's first request creates the secret, which requires a leader.

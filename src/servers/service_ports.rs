@@ -2,7 +2,7 @@
 
 use super::listeners::Listeners;
 use crate::manager;
-use onward_appliers_addresses::Ports;
+use onward_appliers_addresses::AddressSockets;
 use onward_node::{Listener, Live};
 use onward_servers_dns as dns;
 use onward_statemachine::services::addresses::{Service, Spec};
@@ -42,7 +42,7 @@ impl ServicePorts {
     }
 }
 
-impl Ports for ServicePorts {
+impl AddressSockets for ServicePorts {
     fn open(&mut self, specs: &[&Spec]) -> BTreeMap<IpAddr, String> {
         let addresses_of = |service| {
             Vec::from_iter(

@@ -254,7 +254,7 @@ fn no_socket_serves_the_objects_of_another_team() {
 #[test]
 fn boot_networks_hold_for_every_way_to_a_boot_file() {
     let mut site = site();
-    site.restart_with(|text| format!("{text}\n[boot]\nnetworks = [\"192.0.2.0/24\"]\n"));
+    site.restart_with(|text| text.replace("[boot]\nnetworks = []", "[boot]\nnetworks = [\"192.0.2.0/24\"]"));
     let url = format!("{}/boot/v1/files/x", site.text("/nodes/0/http"));
     assert_eq!(stranger(&site).get(url).send().expect("an answer").status(), 403);
     assert_eq!(tftp(site.text("/nodes/0/tftp"), "x"), Some(TFTP_FORBIDDEN));

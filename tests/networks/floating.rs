@@ -1,6 +1,6 @@
 //! A floating service address on one bridge.
 
-use super::{SetOnDrop, within};
+use super::{SetOnDrop, shell, within};
 use crate::support::command::{run, words};
 use crate::support::site::{Site, ip};
 use crate::support::{eventually, signal};
@@ -68,6 +68,14 @@ fn a_floating_address_fails_over_and_never_has_two_holders() {
         &words(&format!("network address set {ADDRESS} --mode floating")),
     );
     eventually("clients reach the address", || serves(&site));
+    site.ok(1, &words("app set shop --archive shop.tar.gz --run true"));
+    eventually(
+        "a server's own address resolves apps to the service address",
+        || {
+            let query = "dig @10.72.9.242 +short shop.apps.onward.internal";
+            within(&format!("{}-0", site.name), || shell(site.dir.path(), query)).trim() == ADDRESS
+        },
+    );
     let pid = |id: u64| site.servers[id as usize - 1].id();
     let link = |id: u64, state: &str| {
         ip(&format!("-n {}-0 link set port{id} {state}", site.name));

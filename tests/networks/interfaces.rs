@@ -111,3 +111,23 @@ fn manifests_and_history_cover_networks_and_interfaces() {
     told(&cluster, &format!("revert {before} --yes"));
     assert_eq!(addresses(&cluster, "S1"), ADDRESSES);
 }
+
+#[test]
+fn a_first_interface_does_not_silently_replace_the_planned_address() {
+    let cluster = site();
+    let plan = cluster.file(
+        "plan.yaml",
+        "{index_offset: 3, machines_per_rack_max: 28, addresses_per_machine: 1,
+          machines: {cidr: 10.72.8.0/21, range_bits: 8, mask_bits: 24, gateway_offset: 254}}",
+    );
+    told(&cluster, &format!("machine plan set -f {plan}"));
+    told(&cluster, "machine register S2 --rack 1 --index 5 --role worker");
+    let message = cluster.refusal(&words("machine set S2 --interface eno2=lab"));
+    assert!(message.contains("10.72.9.5"), "{message}");
+    told(
+        &cluster,
+        "machine set S2 --interface eno1=plan --interface eno2=lab",
+    );
+    told(&cluster, "machine set S2 --rack 2 --index 5");
+    assert_eq!(addresses(&cluster, "S2"), ["10.72.10.5", "10.20.0.11"]);
+}

@@ -49,7 +49,7 @@ fn objects(endpoint: &str, id: usize, status: &str) -> Vec<Value> {
     };
     match endpoint {
         "dcim/devices/" => vec![json!({
-            "id": id, "name": name, "serial": if id == 5 { String::new() } else { format!("S{id}") },
+            "id": id, "name": name, "serial": format!("S{}", id.min(5)),
             "role": brief(1, "compute"), "site": brief(1, "north"), "rack": brief(40, "Rack 7"), "position": 12.0,
             "status": choice(status), "primary_ip4": {"id": 10 * id, "address": own}, "primary_ip6": null,
             "oob_ip": {"id": 10 * id + 1, "address": bmc}, "tenant": null, "tags": [], "custom_fields": {},
@@ -101,10 +101,17 @@ async fn list(
     (StatusCode::OK, Json(page))
 }
 
-/// Starts a cluster that is configured for a mock with five devices, of which the last has no serial number.
+/// Starts a cluster that is configured for a mock with six devices, of which the last two have the same serial number.
 fn site() -> (Cluster, Shared, tokio::runtime::Runtime) {
     let data = Shared::new(Mutex::new(Data {
-        statuses: vec!["active", "active", "offline", "planned", "active"],
+        statuses: vec![
+            "active",
+            "active",
+            "offline",
+            "planned",
+            "decommissioning",
+            "active",
+        ],
         is_failing: false,
     }));
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
@@ -145,7 +152,7 @@ fn a_synchronization_shows_its_plan_and_a_second_one_changes_nothing() {
         plan.contains("+ machine S4") && plan.contains("+ network net-10-20-0-0-24"),
         "{plan}"
     );
-    assert!(plan.contains("hpc-5"), "{plan}");
+    assert!(plan.contains("hpc-5.example.org, hpc-6"), "{plan}");
 
     data.lock().expect("not poisoned").is_failing = true;
     let message = cluster.refusal(&words("machine sync --yes"));

@@ -11,15 +11,14 @@ const MAC: &str = "52:54:00:00:00:01";
 
 /// On its first boot, the machine binds the disk and writes a file. Later, it prints the file.
 const INIT: &str = r#"#!/bin/busybox sh
-/bin/busybox mkdir -p /proc /sys /dev /tmp /run/cryptsetup /mnt /busybox
-/bin/busybox --install -s /busybox
-export PATH=/usr/bin:/usr/sbin:/busybox DM_DISABLE_UDEV=1
+/bin/busybox mkdir -p /proc /sys /dev /tmp /run/cryptsetup
+/bin/busybox --install -s /bin
+export PATH=/usr/bin:/bin DM_DISABLE_UDEV=1
 mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t devtmpfs dev /dev
 ln -s /proc/self/fd /dev/fd
 ln -s /proc/self/fd/0 /dev/stdin
-ln -s /busybox/sh /bin/sh
 ln -s /usr/bin/bash /bin/bash
 for module in virtio_ring virtio virtio_pci_modern_dev virtio_pci_legacy_dev virtio_pci failover net_failover virtio_net \
     dm-mod dm-crypt ecb xts; do
@@ -44,11 +43,12 @@ poweroff -f
 
 /// Copies Clevis and the programs that it runs into `root`.
 const COPY_PROGRAMS: &str = r#"mkdir root
-for program in $(which bash curl jose cryptsetup sed grep sort awk mktemp) /usr/bin/clevis*; do
+for program in $(which bash curl jose cryptsetup sed grep sort awk mktemp pwmake) /usr/bin/clevis*; do
     install -D "$program" "root/usr/bin/${program##*/}"
     ldd "$program" 2>/dev/null | grep -o '/[^ ]*' | xargs -r cp -n --parents -L -t root
 done
-cp --parents -L /lib/x86_64-linux-gnu/libgcc_s.so.1 root"#;
+cp --parents -L /lib/x86_64-linux-gnu/libgcc_s.so.1 root
+echo 'dictcheck = 0' | install -D /dev/stdin root/etc/security/pwquality.conf"#;
 
 #[test]
 #[ignore = "takes minutes: `make nightly`"]

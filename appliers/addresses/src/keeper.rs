@@ -26,13 +26,13 @@ const ANNOUNCE_INTERVAL_MAX: Duration = Duration::from_secs(16);
 const HANDOVER_MS: u64 = 1_000;
 
 /// The sockets of a server on service addresses.
-pub trait Ports: Send + 'static {
+pub trait AddressSockets: Send + 'static {
     /// Listens on exactly these addresses, whether or not the host has them now. Returns why some cannot be served.
     fn open(&mut self, specs: &[&Spec]) -> BTreeMap<IpAddr, String>;
 }
 
 /// Holds addresses until `stop`, and then hands them over.
-pub async fn keep(ports: impl Ports, context: NodeContext, stop: CancellationToken) {
+pub async fn keep(ports: impl AddressSockets, context: NodeContext, stop: CancellationToken) {
     let keeper = Arc::new(Mutex::new(Keeper {
         node: context.cluster.status().node,
         ports: Box::new(ports),
@@ -60,7 +60,7 @@ impl Applier for Shared {
 
 struct Keeper {
     node: NodeId,
-    ports: Box<dyn Ports>,
+    ports: Box<dyn AddressSockets>,
     kernel: Kernel,
     addresses: BTreeMap<IpAddr, Local>,
     /// Proposals run in the background, because routed addresses must be renewed without a leader.
@@ -73,11 +73,11 @@ struct Local {
     run: u64,
     /// The revision of the last change of the holder, and when this process first saw it.
     holder_seen: (Revision, Instant),
-    held: Option<Held>,
+    held: Option<Holding>,
     failure: Option<(Instant, String)>,
 }
 
-struct Held {
+struct Holding {
     interface: u32,
     announce_at: Instant,
     announce_interval: Duration,
@@ -273,7 +273,7 @@ impl Keeper {
             Err(error) => local.failure = Some((Instant::now(), error)),
             Ok(()) if local.held.is_none() => {
                 tracing::info!(%address, interface = interface.name, "holding a service address");
-                local.held = Some(Held {
+                local.held = Some(Holding {
                     interface: interface.index(),
                     announce_at: Instant::now(),
                     announce_interval: INTERVAL,

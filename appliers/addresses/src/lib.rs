@@ -15,7 +15,7 @@ mod kernel;
 mod role;
 
 pub use assigner::Assigner;
-pub use keeper::{Ports, keep};
+pub use keeper::{AddressSockets, keep};
 use std::time::Duration;
 
 const LIFETIME_S: u32 = 3;

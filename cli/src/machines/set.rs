@@ -42,6 +42,9 @@ pub struct Set {
     /// The switch port reported in DHCP option 82, as CIRCUIT or CIRCUIT@SWITCH; '' removes it
     #[arg(long, value_name = "PORT", group = "change")]
     switch_port: Option<String>,
+    /// Skip the confirmation prompt when interfaces replace the addresses from the address plan
+    #[arg(short, long)]
+    yes: bool,
 }
 
 pub(super) async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
@@ -51,6 +54,23 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
     machine.role = arguments.role.unwrap_or(machine.role);
     if !arguments.mac.is_empty() {
         machine.macs = arguments.mac.into_iter().filter(|mac| !mac.is_empty()).collect();
+    }
+    let keeps_plan = |interface: &Interface| interface.addresses.iter().any(|address| address == "plan");
+    if let Some(planned) = present.addresses.first()
+        && present.interfaces.is_empty()
+        && !arguments.interface.is_empty()
+        && !arguments.interface.iter().any(keeps_plan)
+    {
+        session.output.message(
+            "to keep the address from the address plan, add an interface such as `--interface eth0=plan`",
+        );
+        session.output.confirm(
+            &format!(
+                "remove the address {} from machine {}",
+                planned.ip, present.serial
+            ),
+            arguments.yes,
+        )?;
     }
     if !arguments.interface.is_empty() || !arguments.remove_interface.is_empty() {
         machine.interfaces = Some(changed(

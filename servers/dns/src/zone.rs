@@ -160,14 +160,22 @@ impl Zone {
 
     /// The ingress's service addresses that a server can hold. Without any, clients use the ingress on the name server.
     fn ingress_addresses(&self, view: &dyn View, asked: Option<IpAddr>) -> Result<Vec<IpAddr>, Fault> {
-        let mut rows = addresses::all(view)?;
-        rows.retain(|row| {
-            row.spec.services.contains(&Service::Ingress) && row.reports.values().any(Option::is_none)
-        });
-        if rows.is_empty() {
+        let mut found = Vec::new();
+        for row in addresses::all(view)?
+            .iter()
+            .filter(|row| row.spec.services.contains(&Service::Ingress))
+        {
+            for node in row.reports.keys().filter(|node| row.is_ready(**node)) {
+                if addresses::is_selected(view, &row.spec, *node)? {
+                    found.push(row.spec.address);
+                    break;
+                }
+            }
+        }
+        if found.is_empty() {
             return Ok(self.server_addresses(asked));
         }
-        Ok(rows.iter().map(|row| row.spec.address).collect())
+        Ok(found)
     }
 
     pub(crate) fn name(&self) -> &Name {

@@ -1,3 +1,4 @@
+mod avoiding;
 mod framing;
 mod options;
 mod sign_in;

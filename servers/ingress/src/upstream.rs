@@ -7,8 +7,10 @@ use crate::upload::Upload;
 use crate::wire::{LastByte, Wire};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use onward_node::Stream;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Active;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -17,8 +19,10 @@ use tokio_util::sync::CancellationToken;
 /// How long a connection may be idle. Servers close idle connections themselves, gunicorn after two seconds, and a request
 /// that is sent into a connection that is being closed may be lost.
 const IDLE: Duration = Duration::from_secs(1);
-/// How long other instances are preferred to one that could not be connected to.
-const AVOIDED: Duration = Duration::from_secs(2);
+/// A replica is avoided once a connection takes this long, because clients may give up before the attempt times out.
+const CONNECT_SLOW: Duration = Duration::from_millis(250);
+/// The pause between attempts to connect to an avoided replica.
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The most idle connections of one instance.
 const IDLE_MAX: usize = 256;
 
@@ -33,8 +37,8 @@ pub(crate) struct Upstream {
     shared: Mutex<Option<SharedLink>>,
     /// Whether a task is running that closes expired connections in `idle`.
     watched: AtomicBool,
-    /// When a connection attempt last failed.
-    missed: Mutex<Option<Instant>>,
+    /// Whether the last connection attempt was slow or failed.
+    avoided: AtomicBool,
     /// Ends its WebSockets, which would never end by themselves.
     pub(crate) tunnels: CancellationToken,
 }
@@ -52,7 +56,7 @@ impl Upstream {
             idle: Mutex::default(),
             shared: Mutex::default(),
             watched: AtomicBool::new(false),
-            missed: Mutex::default(),
+            avoided: AtomicBool::new(false),
             tunnels: CancellationToken::new(),
         }
     }
@@ -92,13 +96,9 @@ impl Upstream {
         self.retired.load(Ordering::SeqCst)
     }
 
-    fn missed(&self) -> std::sync::MutexGuard<'_, Option<Instant>> {
-        self.missed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Whether a connection attempt failed lately, so that other instances are tried first.
+    /// Whether other replicas are tried first.
     pub(crate) fn is_out_of_reach(&self) -> bool {
-        self.missed().is_some_and(|at| at.elapsed() < AVOIDED)
+        self.avoided.load(Ordering::SeqCst)
     }
 
     fn idle(&self) -> std::sync::MutexGuard<'_, Vec<(Instant, Link)>> {
@@ -125,19 +125,16 @@ impl Upstream {
     }
 
     /// A new connection.
-    pub(crate) async fn connect(&self, reach: &Reach) -> std::io::Result<Link> {
-        Link::over(self.noted(reach.connect(self.app(), &self.active).await)?).await
+    pub(crate) async fn connect(self: &Arc<Self>, reach: &Reach) -> std::io::Result<Link> {
+        Link::over(self.dial(reach).await?).await
     }
 
     /// The connection by HTTP/2, which is made if there is none.
-    pub(crate) async fn connect_shared(&self, reach: &Reach) -> std::io::Result<SharedLink> {
+    pub(crate) async fn connect_shared(self: &Arc<Self>, reach: &Reach) -> std::io::Result<SharedLink> {
         if let Some(link) = self.shared().clone().filter(|(sender, _)| !sender.is_closed()) {
             return Ok(link);
         }
-        let (stream, last_byte) = (
-            self.noted(reach.connect(self.app(), &self.active).await)?,
-            LastByte::now(),
-        );
+        let (stream, last_byte) = (self.dial(reach).await?, LastByte::now());
         let made = http2::handshake(
             TokioExecutor::new(),
             TokioIo::new(Wire::new(stream, Arc::clone(&last_byte))),
@@ -150,9 +147,42 @@ impl Upstream {
         Ok(link)
     }
 
-    fn noted<T>(&self, connected: std::io::Result<T>) -> std::io::Result<T> {
-        *self.missed() = connected.is_err().then(Instant::now);
+    async fn dial(self: &Arc<Self>, reach: &Reach) -> std::io::Result<Stream> {
+        let mut connecting = pin!(reach.connect(self.app(), &self.active));
+        let connected = match tokio::time::timeout(CONNECT_SLOW, &mut connecting).await {
+            Ok(connected) => connected,
+            Err(_) => {
+                self.avoid(reach);
+                connecting.await
+            }
+        };
+        match connected {
+            Ok(_) => self.avoided.store(false, Ordering::SeqCst),
+            Err(_) => self.avoid(reach),
+        }
         connected
+    }
+
+    /// Avoids the replica until it accepts a connection. A background task finds that out, so that no request has to.
+    fn avoid(self: &Arc<Self>, reach: &Reach) {
+        if self.avoided.swap(true, Ordering::SeqCst) {
+            return;
+        }
+        let (weak, reach) = (Arc::downgrade(self), reach.clone());
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(PROBE_INTERVAL).await;
+                let Some(upstream) = weak
+                    .upgrade()
+                    .filter(|it| it.is_out_of_reach() && !it.is_retired())
+                else {
+                    return;
+                };
+                if reach.connect(upstream.app(), &upstream.active).await.is_ok() {
+                    return upstream.avoided.store(false, Ordering::SeqCst);
+                }
+            }
+        });
     }
 
     /// Keeps a connection that is free for the next request.

@@ -16,6 +16,7 @@ use onward_statemachine::machines::registry::{self, Machine, Selector};
 use onward_statemachine::{Fault, Outcome, View};
 use similar::TextDiff;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 /// The most machines whose documents are compared.
 const MACHINES_MAX: usize = 1000;
@@ -88,7 +89,11 @@ fn compare(
             let (old, new) = (old.unwrap_or_default(), new.unwrap_or_default());
             let diff = TextDiff::from_lines(&old, &new).unified_diff().to_string();
             let serial = machine.serial.0.clone();
-            let same = (kind.name(), anybodys(failure.as_ref().unwrap_or(&diff), machine));
+            let addresses = registry::ips(before, machine)?;
+            let same = (
+                kind.name(),
+                anybodys(failure.as_ref().unwrap_or(&diff), machine, &addresses),
+            );
             let difference = found.entry(same).or_insert_with(|| Difference {
                 document: kind.to_string(),
                 machines: Vec::new(),
@@ -102,13 +107,13 @@ fn compare(
 }
 
 /// A diff without the machine's own values, so that machines with the same change can be grouped.
-fn anybodys(diff: &str, machine: &Machine) -> String {
+fn anybodys(diff: &str, machine: &Machine, addresses: &[IpAddr]) -> String {
     // Lines around a change begin with a space.
     let changed = diff.lines().filter(|line| !line.starts_with([' ', '@']));
     let mut text = changed.collect::<Vec<_>>().join("\n");
     let own = [machine.serial.0.clone()].into_iter();
     let own = own.chain(machine.macs.iter().map(ToString::to_string));
-    let own = own.chain(machine.addresses.iter().map(|address| address.ip.to_string()));
+    let own = own.chain(addresses.iter().map(ToString::to_string));
     for (place, own) in own.enumerate() {
         if own.len() >= OWN_BYTES_MIN {
             text = text.replace(&own, &format!("\0{place}\0"));

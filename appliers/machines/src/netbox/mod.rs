@@ -8,7 +8,9 @@ mod plan;
 use client::Netbox;
 pub use config::Config;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
-use onward_node::{BoxFuture, CallError, Freshness, InventorySource, Live, Member, NodeContext, SyncPlan};
+use onward_node::{
+    BoxFuture, CallError, Freshness, InventorySource, Live, Member, NodeContext, SyncPlan, Unsealed,
+};
 use onward_statemachine::{Command, Outcome};
 use std::time::Duration;
 
@@ -20,14 +22,20 @@ pub struct Source {
 }
 
 impl Source {
-    fn token(&self, name: &str) -> Result<String, CallError> {
+    async fn token(&self, name: &str) -> Result<String, CallError> {
         let secrets = self.context.secrets.as_ref();
         let secrets = secrets.ok_or_else(|| {
             CallError::permanent(
                 "cannot read the NetBox token: the cluster has no keys; see `onward secure --help`",
             )
         })?;
-        let token = secrets.own(name)?.into_text().unwrap_or_default();
+        let mut values = secrets.read(vec![name.to_owned()], "netbox".to_owned()).await?;
+        let token = values.remove(name).and_then(Unsealed::into_text);
+        let token = token.ok_or_else(|| {
+            CallError::permanent(format!(
+                "secret `{name}` does not contain a NetBox token: it is not text"
+            ))
+        })?;
         Ok(token.trim_start_matches('\u{feff}').trim().to_owned())
     }
 
@@ -36,11 +44,10 @@ impl Source {
         self.context.reader.barrier(Freshness::Linearizable).await?;
         let config = self.config.get();
         let Some(url) = &config.url else { return Ok(None) };
-        let token = config
-            .token_secret
-            .as_deref()
-            .map(|name| self.token(name))
-            .transpose()?;
+        let token = match &config.token_secret {
+            Some(name) => Some(self.token(name).await?),
+            None => None,
+        };
         let netbox = Netbox::new(url, token.as_deref()).map_err(CallError::Permanent)?;
         let devices = netbox
             .devices(&config.filter)

@@ -39,11 +39,15 @@ pub(super) fn plan(
         revision: system::clock(view)?.revision,
         ..SyncPlan::default()
     };
-    let (mut changed, mut serials, mut skipped) = (Vec::new(), BTreeSet::new(), Vec::new());
+    let mut serials = BTreeMap::<String, usize>::new();
+    for device in devices.iter().filter(|device| device.rack.is_some()) {
+        *serials.entry(Serial::new(&device.serial).folded()).or_default() += 1;
+    }
+    let (mut changed, mut skipped) = (Vec::new(), Vec::new());
     for device in devices {
         let serial = Serial::new(&device.serial).folded();
-        let is_first = !serial.is_empty() && serials.insert(serial);
-        let Some(rack) = device.rack.as_ref().filter(|_| is_first) else {
+        let is_unique = !serial.is_empty() && serials.get(&serial) == Some(&1);
+        let Some(rack) = device.rack.as_ref().filter(|_| is_unique) else {
             skipped.push(
                 device
                     .name
@@ -62,7 +66,7 @@ pub(super) fn plan(
         &skipped,
     ));
     plan.warnings.extend(listed(
-        "machines that NetBox does not list are left unchanged",
+        "machines that NetBox does not list in a rack are left unchanged",
         &vanished(view, &serials)?,
     ));
     if changed.len() > CHANGES_MAX {
@@ -85,13 +89,13 @@ fn listed(what: &str, names: &[String]) -> Option<String> {
 }
 
 /// The machines that came from NetBox and are not among these serials.
-fn vanished(view: &dyn View, serials: &BTreeSet<String>) -> Result<Vec<String>, Fault> {
+fn vanished(view: &dyn View, serials: &BTreeMap<String, usize>) -> Result<Vec<String>, Fault> {
     let selector = Selector::parse(LABEL_STATUS).expect("a label is a selector");
     let machines: Vec<_> =
         every(|after| registry::list(view, &selector, after, usize::MAX)).collect::<Result<_, _>>()?;
     let missing = machines
         .into_iter()
-        .filter(|machine| !serials.contains(&machine.serial.folded()));
+        .filter(|machine| !serials.contains_key(&machine.serial.folded()));
     Ok(missing.map(|machine| machine.serial.0).collect())
 }
 

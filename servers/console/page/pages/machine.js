@@ -62,7 +62,7 @@ function place(machine) {
     Name: machine.name,
     Rack: [h("a", { href: to("machines", { rack: machine.rack }) }, machine.rack), `, index ${machine.index}`],
     Role: machine.role,
-    Addresses: lines(machine.addresses.map(({ ip, mask_bits }) => `${ip}/${mask_bits}`)),
+    Addresses: lines((machine.assigned ?? machine.addresses).map(({ ip, mask_bits }) => `${ip}/${mask_bits}`)),
     "MAC addresses": lines(machine.macs),
     "Switch port": machine.switch_port,
     Labels: lines(labelLines(machine.labels)),

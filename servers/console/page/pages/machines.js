@@ -123,7 +123,7 @@ function rows(items, isOfOneRack) {
     "Rack#": !isOfOneRack && ((machine) => machine.rack),
     "Index#?": (machine) => machine.index,
     "Role?": (machine) => machine.role,
-    "Address?": (machine) => machine.addresses[0]?.ip,
+    "Address?": (machine) => (machine.assigned ?? machine.addresses)[0]?.ip,
     "Reason?": (machine) => machine.status.reason,
   });
 }
