@@ -125,7 +125,7 @@ fn servers_made_by_init_and_join_serve_alike_and_so_does_one_in_the_place_of_ano
             &format!("listen = '{}:{dhcp}'", first.address),
         )
         .replace("#pools = []", "pools = ['10.9.0.5-10.9.0.20/24 via 10.9.0.1']")
-        .replace("#interval_s = 0", "interval_s = 3600")
+        .replace("backups.\n#interval_s = 0", "backups.\ninterval_s = 3600")
         .replace(
             "#directory = \"/srv/backups/onward\"",
             &format!("directory = {backups:?}"),

@@ -1,9 +1,12 @@
 //! The sockets of servers, which settings open, move and close while a node runs.
 
 use crate::Live;
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Poll;
 use tokio::net::{TcpListener, TcpStream};
 
 /// Where a server listens now; `None` while it is closed.
@@ -57,18 +60,31 @@ impl<S> Listener<S> {
                 }
             }
         });
-        let aliases = self.aliases.with(|sockets| {
-            let working = Vec::from_iter(sockets.iter().map(|socket| Box::pin(work(Arc::clone(socket)))));
-            async {
-                if working.is_empty() {
-                    return std::future::pending().await;
-                }
-                futures::future::select_all(working).await.0
-            }
-        });
         tokio::select! {
             done = own => done,
-            done = aliases => done,
+            done = self.with_aliases(&work) => done,
+        }
+    }
+
+    /// Work continues on an alias when others change, because ending it may shut the socket down.
+    async fn with_aliases<F: Future>(&self, work: impl Fn(Arc<S>) -> F) -> F::Output {
+        let mut working: Vec<(Arc<S>, Pin<Box<F>>)> = Vec::new();
+        loop {
+            let sockets = self.aliases.get();
+            working.retain(|(socket, _)| sockets.iter().any(|current| Arc::ptr_eq(current, socket)));
+            for socket in sockets.iter() {
+                if !working.iter().any(|(started, _)| Arc::ptr_eq(started, socket)) {
+                    working.push((Arc::clone(socket), Box::pin(work(Arc::clone(socket)))));
+                }
+            }
+            let first_done = poll_fn(|context| {
+                let mut polls = working.iter_mut().map(|(_, work)| work.as_mut().poll(context));
+                polls.find(Poll::is_ready).unwrap_or(Poll::Pending)
+            });
+            tokio::select! {
+                done = first_done => return done,
+                () = self.aliases.until(|current| !std::ptr::eq(current, &*sockets)) => {}
+            }
         }
     }
 }

@@ -68,6 +68,11 @@ fn a_floating_address_fails_over_and_never_has_two_holders() {
         &words(&format!("network address set {ADDRESS} --mode floating")),
     );
     eventually("clients reach the address", || serves(&site));
+    site.ok(
+        1,
+        &words("network address set 10.99.0.1 --mode routed --service dns"),
+    );
+    eventually("a second address does not disturb the first", || serves(&site));
     site.ok(1, &words("app set shop --archive shop.tar.gz --run true"));
     eventually(
         "a server's own address resolves apps to the service address",

@@ -35,6 +35,8 @@ fn brief(id: usize, name: &str) -> Value {
 fn objects(endpoint: &str, id: usize, status: &str) -> Vec<Value> {
     let name = format!("hpc-{id}.example.org");
     let (own, bmc) = (format!("10.20.0.{}/24", 10 + id), format!("10.21.0.{id}/24"));
+    // The first devices leave their rack when they are decommissioned.
+    let rack = (status != "decommissioning" || id > 2).then(|| brief(40, "Rack 7"));
     let interface = |number: usize, interface: &str, mgmt_only: bool| {
         json!({
             "id": 10 * id + number, "device": brief(id, &name), "name": interface, "type": choice("1000base-t"),
@@ -50,7 +52,7 @@ fn objects(endpoint: &str, id: usize, status: &str) -> Vec<Value> {
     match endpoint {
         "dcim/devices/" => vec![json!({
             "id": id, "name": name, "serial": format!("S{}", id.min(5)),
-            "role": brief(1, "compute"), "site": brief(1, "north"), "rack": brief(40, "Rack 7"), "position": 12.0,
+            "role": brief(1, "compute"), "site": brief(1, "north"), "rack": rack, "position": 12.0,
             "status": choice(status), "primary_ip4": {"id": 10 * id, "address": own}, "primary_ip6": null,
             "oob_ip": {"id": 10 * id + 1, "address": bmc}, "tenant": null, "tags": [], "custom_fields": {},
         })],
@@ -206,6 +208,12 @@ fn the_schedule_applies_changes_but_not_a_mass_retirement() {
         String::from_utf8_lossy(&cluster.cli(&["status"]).stdout).contains("would retire or renumber 4")
     });
     assert_eq!(states(&cluster)[0], "healthy");
+    // An address conflict does not block a retirement.
+    told(&cluster, "machine set S3 --interface eno1=10.20.0.99");
+    told(
+        &cluster,
+        "machine register S9 --rack 1 --role worker --interface eno1=10.20.0.13",
+    );
     told(&cluster, "machine sync --yes");
-    assert_eq!(states(&cluster), ["retiring"; 4]);
+    assert_eq!(states(&cluster)[..4], ["retiring"; 4]);
 }

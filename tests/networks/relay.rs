@@ -179,4 +179,16 @@ fn clients_behind_a_relay_keep_their_imported_addresses() {
     assert!(guest.contains("new_ip_address=10.10.0.2"), "{guest}");
     let network = site.ok(1, &words("network get net-10-10-0-0-24"));
     assert!(network.contains("1 of 21"), "{network}");
+
+    let leased = guest
+        .lines()
+        .find_map(|line| line.strip_prefix("new_ip_address="))
+        .expect("an address");
+    site.ok(1, &words(&format!("machine set db --interface eth1={leased}")));
+    let listed = site.onward(1, &words("network list"));
+    let conflicts = String::from_utf8_lossy(&listed.stderr);
+    assert!(
+        conflicts.contains("still leased to 52:54:00:00:10:99"),
+        "{listed:?}"
+    );
 }

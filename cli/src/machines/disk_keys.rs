@@ -69,7 +69,18 @@ pub(super) async fn unlock(session: &mut Session<'_>, super::Get { serial }: sup
     let done = session.client.machine_unlock(&serial).await?;
     session.output.done(&done, |done| {
         format!("machine {serial} unlocked at revision {}", done.revision)
-    })
+    })?;
+    let state = session
+        .client
+        .machine_get(&serial)
+        .await
+        .map(|found| found.value.state);
+    if let Ok(state @ ("retiring" | "retired")) = state.as_deref() {
+        session.output.message(&format!(
+            "warning: the disk keys are still withheld, because the machine is {state}"
+        ));
+    }
+    Ok(())
 }
 
 /// Names the servers that have not applied the change at `revision`, if there are any.

@@ -142,11 +142,7 @@ impl Netbox {
     pub(super) async fn devices(&self, filter: &str) -> Result<Vec<Device>, String> {
         let filter = format!("exclude=config_context&{}", filter.trim_start_matches('?'));
         let mut devices: Vec<Device> = self.list("dcim/devices", &filter).await?;
-        let mut machines = Vec::from_iter(
-            devices
-                .iter_mut()
-                .filter(|it| !it.serial.is_empty() && it.rack.is_some()),
-        );
+        let mut machines = Vec::from_iter(devices.iter_mut().filter(|it| !it.serial.is_empty()));
         for some in machines.chunks_mut(DEVICES_PER_REQUEST) {
             let filter =
                 Vec::from_iter(some.iter().map(|device| format!("device_id={}", device.id))).join("&");

@@ -25,6 +25,22 @@ pub(super) struct Desired {
     /// The subnets of its fixed addresses, as NetBox has them.
     pub(super) subnets: Vec<IpNet>,
     pub(super) is_unchanged: bool,
+    /// The registered machine with only its new status, if that changes its state.
+    with_status: Option<Spec>,
+}
+
+impl Desired {
+    /// Drops all changes but the status, so that a faulty field cannot block a retirement. Returns whether one is left.
+    pub(super) fn reduce_to_status(&mut self) -> bool {
+        let Some(spec) = self.with_status.take() else {
+            return false;
+        };
+        self.declaration.spec = spec;
+        self.declaration.aliases.clear();
+        self.declaration.interfaces = None;
+        self.subnets.clear();
+        true
+    }
 }
 
 pub(super) struct Site<'a> {
@@ -146,6 +162,12 @@ impl Site<'_> {
             && interfaces
                 .as_ref()
                 .is_none_or(|interfaces| *interfaces == present_interfaces);
+        let with_status = present.as_ref().filter(|_| !states.is_empty()).map(|machine| {
+            let mut spec = machine.spec();
+            spec.labels
+                .insert(LABEL_STATUS.to_owned(), device.status.value.clone());
+            spec
+        });
         let declaration = Declaration {
             spec,
             notes: None,
@@ -158,6 +180,7 @@ impl Site<'_> {
             states,
             subnets,
             is_unchanged,
+            with_status,
         })
     }
 
@@ -252,7 +275,7 @@ impl Site<'_> {
         };
         let state = present.map_or(State::Uninitialized, |machine| machine.status.state);
         path(state, wanted).ok_or_else(|| {
-            format!("is {status} in NetBox but stays {state}; change it with `onward machine state`")
+            format!("is {status} in NetBox but stays {state}; to return it to service, make it `retired` and then `uninitialized` with `onward machine state`")
         })
     }
 }

@@ -39,15 +39,19 @@ pub(super) fn plan(
         revision: system::clock(view)?.revision,
         ..SyncPlan::default()
     };
-    let mut serials = BTreeMap::<String, usize>::new();
-    for device in devices.iter().filter(|device| device.rack.is_some()) {
-        *serials.entry(Serial::new(&device.serial).folded()).or_default() += 1;
-    }
+    let serials = by_serial(devices);
     let (mut changed, mut skipped) = (Vec::new(), Vec::new());
     for device in devices {
-        let serial = Serial::new(&device.serial).folded();
-        let is_unique = !serial.is_empty() && serials.get(&serial) == Some(&1);
-        let Some(rack) = device.rack.as_ref().filter(|_| is_unique) else {
+        let serial = Serial::unpadded(&device.serial);
+        // A device is often taken out of its rack when it is decommissioned.
+        let rack = match &device.rack {
+            Some(rack) => racks.get(&rack.id).copied(),
+            None => registry::by_serial(view, &serial)?.map(|machine| machine.rack),
+        };
+        let is_unique = serials
+            .get(&serial.folded())
+            .is_some_and(|ids| *ids == [device.id]);
+        let Some(rack) = rack.filter(|_| is_unique) else {
             skipped.push(
                 device
                     .name
@@ -56,7 +60,7 @@ pub(super) fn plan(
             );
             continue;
         };
-        match site.translate(device, racks[&rack.id], &mut plan.warnings)? {
+        match site.translate(device, rack, &mut plan.warnings)? {
             desired if desired.is_unchanged => plan.unchanged += 1,
             desired => changed.push(desired),
         }
@@ -66,7 +70,7 @@ pub(super) fn plan(
         &skipped,
     ));
     plan.warnings.extend(listed(
-        "machines that NetBox does not list in a rack are left unchanged",
+        "machines that NetBox does not list are left unchanged",
         &vanished(view, &serials)?,
     ));
     if changed.len() > CHANGES_MAX {
@@ -79,6 +83,24 @@ pub(super) fn plan(
     settle(view, changed, plan)
 }
 
+/// The IDs of the devices with each serial number. Devices in a rack take precedence over old records without one.
+fn by_serial(devices: &[Device]) -> BTreeMap<String, Vec<u64>> {
+    let (mut racked, mut all) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
+    for device in devices {
+        let ids = if device.rack.is_some() {
+            &mut racked
+        } else {
+            &mut all
+        };
+        ids.entry(Serial::unpadded(&device.serial).folded())
+            .or_default()
+            .push(device.id);
+    }
+    all.extend(racked);
+    all.remove("");
+    all
+}
+
 fn listed(what: &str, names: &[String]) -> Option<String> {
     let more = if names.len() > NAMED_MAX {
         format!(" and {} more", names.len() - NAMED_MAX)
@@ -89,7 +111,7 @@ fn listed(what: &str, names: &[String]) -> Option<String> {
 }
 
 /// The machines that came from NetBox and are not among these serials.
-fn vanished(view: &dyn View, serials: &BTreeMap<String, usize>) -> Result<Vec<String>, Fault> {
+fn vanished(view: &dyn View, serials: &BTreeMap<String, Vec<u64>>) -> Result<Vec<String>, Fault> {
     let selector = Selector::parse(LABEL_STATUS).expect("a label is a selector");
     let machines: Vec<_> =
         every(|after| registry::list(view, &selector, after, usize::MAX)).collect::<Result<_, _>>()?;
@@ -119,8 +141,10 @@ fn settle(
         let Some((serial, reason)) = refused_machine(&refusal) else {
             return Ok(Err(refusal.to_string()));
         };
-        changed.retain(|desired| desired.declaration.spec.serial != *serial);
-        plan.warnings.push(format!("skipped a device: {reason}"));
+        changed
+            .retain_mut(|desired| desired.declaration.spec.serial != *serial || desired.reduce_to_status());
+        plan.warnings
+            .push(format!("skipped changes to a device: {reason}"));
     }
     Ok(Err(format!(
         "more than {REFUSED_MAX} devices cannot be imported, for example: {}",
@@ -243,7 +267,10 @@ fn describe(view: &dyn View, serial: &Serial) -> Result<(BTreeMap<String, Value>
     let addresses = registry::ips(view, &machine)?;
     let interfaces = registry::interfaces(view, serial)?
         .into_iter()
-        .map(|interface| interface.name);
+        .map(|interface| match interface.mac {
+            Some(mac) => format!("{} ({mac})", interface.name),
+            None => interface.name,
+        });
     let fields = [
         ("name", json!(registry::host_name(view, serial)?)),
         ("rack", json!(machine.rack)),

@@ -85,6 +85,8 @@ pub(super) fn settle(
         && defaults.networks.is_empty()
         && subnets.is_empty()
         && proposal::keeping_places(machines).is_some();
+    // A DHCP server cannot serve an address outside its subnets, so such an address is no reason to suggest a plan.
+    let is_complete = defaults.plan.is_none() && !subnets.is_empty();
     let mut networks = Networks {
         declared: defaults
             .networks
@@ -98,7 +100,15 @@ pub(super) fn settle(
         let other = networks.all().find(|other| overlap(*other, subnet.cidr));
         match other {
             None => networks.candidates.push(subnet),
-            Some(other) if other == subnet.cidr => {}
+            Some(other) if other == subnet.cidr => {
+                if let Some(existing) = defaults
+                    .networks
+                    .iter()
+                    .find(|network| network.cidr.parse() == Ok(other))
+                {
+                    subnet.compare(existing, report);
+                }
+            }
             Some(other) => report.warn(
                 subnet.line,
                 format!("skipped subnet {}, which overlaps {other}", subnet.cidr),
@@ -107,18 +117,22 @@ pub(super) fn settle(
     }
     let mut ignored = Vec::new();
     for machine in machines.iter_mut() {
+        if is_complete {
+            machine.said.address = None;
+        }
         ignored.extend(connect(machine, &mut networks, defaults));
+        if is_complete && !machine.is_registered {
+            machine.spec.interfaces.get_or_insert_default();
+        }
     }
     if defaults.place_by == PlaceBy::Network {
         ignored
             .into_iter()
             .for_each(|(line, why)| report.refuse(line, why));
     } else {
-        report.warn_once(
-            ignored
-                .into_iter()
-                .map(|(line, why)| (line, format!("ignoring an address: {why}"))),
-        );
+        for (line, why) in ignored {
+            report.warn(line, format!("ignoring an address: {why}"));
+        }
     }
     networks
         .candidates

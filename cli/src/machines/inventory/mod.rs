@@ -97,6 +97,8 @@ impl Machine {
 struct Report {
     warnings: Vec<String>,
     errors: Vec<String>,
+    /// The warnings that may explain errors.
+    causes: Vec<String>,
     /// What would mend the errors.
     remedy: Option<String>,
 }
@@ -104,6 +106,12 @@ struct Report {
 impl Report {
     fn warn(&mut self, line: u64, why: impl std::fmt::Display) {
         self.warnings.push(located(line, why));
+    }
+
+    /// Adds a warning that is also shown if the import fails.
+    fn warn_of_cause(&mut self, line: u64, why: &str) {
+        self.warn(line, why);
+        self.causes.push(located(line, why));
     }
 
     fn refuse(&mut self, line: u64, why: impl std::fmt::Display) {
@@ -166,6 +174,7 @@ pub(crate) fn parse(name: &str, bytes: &[u8], defaults: &Defaults) -> Result<Inv
     if let more @ 1.. = report.errors.len() - errors.len() {
         errors.push(format!("{name}: {}", count(more as u64, "more error")));
     }
+    errors.extend(report.causes.iter().map(named));
     errors.extend(report.remedy);
     Err(Failure::usage(errors.join("\n")))
 }
@@ -232,7 +241,7 @@ fn read(text: &str, defaults: &Defaults, report: &mut Report) -> (Vec<Machine>, 
     } else if dnsmasq::is_hosts(text) {
         (dnsmasq::read(text, report), subnets::dnsmasq::read(text, report))
     } else if isc::is_configuration(text) {
-        let subnets = subnets::isc::read(text);
+        let subnets = subnets::isc::read(text, report);
         (isc::read(text, &subnets, report), subnets)
     } else {
         return (columns::read(text, defaults, report), Vec::new());

@@ -1,7 +1,7 @@
 //! The `dhcp-range` lines of dnsmasq, with the `dhcp-option` lines that apply to them.
 
 use super::super::Report;
-use super::Subnet;
+use super::{BOOT_SKIPPED, Subnet};
 use ipnet::IpNet;
 use std::net::IpAddr;
 
@@ -99,8 +99,23 @@ pub(in crate::machines::inventory) fn read(text: &str, report: &mut Report) -> V
     for (line, fields) in settings(text, "dhcp-range") {
         match subnet(line, &fields, &mut subnets) {
             Some(found) => tagged.push(found),
-            None => report.warn(line, "skipped a `dhcp-range` that does not specify its subnet; add the netmask, or declare the network"),
+            None => report.warn_of_cause(line, "skipped a `dhcp-range` that does not specify its subnet; add the netmask, or declare the network"),
         }
+    }
+    for (line, fields) in settings(text, "domain") {
+        let [domain] = fields[..] else {
+            report.warn(
+                line,
+                "skipped a `domain` for a range; set the network's option `domain-name`",
+            );
+            continue;
+        };
+        for subnet in subnets.iter_mut().filter(|subnet| subnet.cidr.addr().is_ipv4()) {
+            subnet.set_option("domain-name", &[domain]);
+        }
+    }
+    if let Some((line, _)) = settings(text, "dhcp-boot").next() {
+        report.warn(line, BOOT_SKIPPED);
     }
     let mut options = Vec::from_iter(settings(text, "dhcp-option").map(|(_, fields)| fields));
     let is_option = |field: &&str| field.starts_with("option") || field.parse::<u16>().is_ok();
@@ -113,9 +128,10 @@ pub(in crate::machines::inventory) fn read(text: &str, report: &mut Report) -> V
         let (tags, name, values) = (&fields[..start], fields[start], &fields[start + 1..]);
         for (position, own) in &tagged {
             let subnet = &mut subnets[*position];
-            let applies = tags
-                .iter()
-                .all(|tag| own.iter().any(|own| own == tag.trim_start_matches("tag:")));
+            let applies = tags.iter().all(|tag| {
+                let tag = tag.trim_start_matches("tag:");
+                own.iter().any(|own| own == tag.trim_start_matches('!')) != tag.starts_with('!')
+            });
             if applies && name.starts_with("option6:") == subnet.cidr.addr().is_ipv6() {
                 subnet.set_option(option_name(name.rsplit(':').next().unwrap_or(name)), values);
             }

@@ -1,8 +1,10 @@
 //! The `subnet` and `subnet6` blocks of ISC's `dhcpd.conf`, with what they inherit from the blocks around them.
 
+use super::super::Report;
 use super::super::isc::{Statement, statements};
-use super::Subnet;
+use super::{BOOT_SKIPPED, Subnet};
 use ipnet::IpNet;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 /// The file, or a block in it.
@@ -101,16 +103,46 @@ fn inherit(subnet: &mut Subnet, scope: &Scope) {
     }
 }
 
-pub(in crate::machines::inventory) fn read(text: &str) -> Vec<Subnet> {
+/// Warns of the settings that no network gets. `inherited` are the lines of the scopes that networks take options from.
+fn warn_of_skipped(scopes: &[Scope], inherited: &BTreeSet<u64>, report: &mut Report) {
+    let has = |scope: &Scope, matches: fn(&[&str]) -> bool| {
+        scope.statements.iter().any(|words| matches(&texts(words)))
+    };
+    let is_boot: fn(&[&str]) -> bool = |words| matches!(words, ["next-server" | "filename", ..]);
+    if let Some(scope) = scopes.iter().find(|scope| has(scope, is_boot)) {
+        report.warn(scope.line, BOOT_SKIPPED);
+    }
+    let is_option: fn(&[&str]) -> bool = |words| matches!(words, ["option", name, ..] if !["host-name", "dhcp-client-identifier"].contains(name));
+    let skipped = scopes
+        .iter()
+        .filter(|scope| !inherited.contains(&scope.line) && has(scope, is_option));
+    let warnings = skipped.map(|scope| {
+        let block = scope.header.join(" ");
+        (
+            scope.line,
+            format!(
+                "the options in `{block}` are not imported; set them for its machines with `dhcp.options`"
+            ),
+        )
+    });
+    report.warn_once(Vec::from_iter(warnings).into_iter());
+}
+
+pub(in crate::machines::inventory) fn read(text: &str, report: &mut Report) -> Vec<Subnet> {
     let scopes = scopes(text);
+    let mut inherited = BTreeSet::new();
     let mut subnets = Vec::new();
     for scope in &scopes {
         let Some(cidr) = cidr(scope) else { continue };
         let mut subnet = Subnet::new(scope.line, cidr);
-        lineage(&scopes, scope)
-            .into_iter()
-            .for_each(|scope| inherit(&mut subnet, scope));
+        for scope in lineage(&scopes, scope) {
+            inherit(&mut subnet, scope);
+            inherited.insert(scope.line);
+        }
         subnets.push(subnet);
+    }
+    if !subnets.is_empty() {
+        warn_of_skipped(&scopes, &inherited, report);
     }
     // A pool may be outside its subnet's block, in the shared network.
     for scope in &scopes {

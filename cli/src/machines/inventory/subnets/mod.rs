@@ -8,9 +8,12 @@ use super::Report;
 use ipnet::IpNet;
 use onward_api_client::wire::networks::Spec;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
+const BOOT_SKIPPED: &str =
+    "boot settings are not imported; configure network boot with `onward boot template set`";
 const LEASE_S: RangeInclusive<u32> = 60..=2_591_940;
 
 /// A subnet in a file.
@@ -64,12 +67,18 @@ impl Subnet {
     /// Sets an option by the name that ISC DHCP or Kea has for it.
     fn set_option(&mut self, name: &str, values: &[&str]) {
         let is_here = |text: &&str| {
-            text.parse::<IpAddr>()
-                .is_ok_and(|address| address.is_ipv4() == self.cidr.addr().is_ipv4())
+            text.parse::<IpAddr>().is_ok_and(|address| {
+                !address.is_unspecified() && address.is_ipv4() == self.cidr.addr().is_ipv4()
+            })
         };
         let are_addresses = !values.is_empty() && values.iter().all(is_here);
         let is_ipv4 = self.cidr.addr().is_ipv4();
-        let (name, value) = match (name, values) {
+        let name = if ["dns-servers", "name-servers"].contains(&name) {
+            "domain-name-servers"
+        } else {
+            name
+        };
+        let value = match (name, values) {
             // These follow from the subnet.
             ("subnet-mask" | "broadcast-address", _) => return,
             ("routers", [first, ..]) if are_addresses => {
@@ -77,27 +86,69 @@ impl Subnet {
                 self.spec.gateway = first.parse().ok().filter(|gateway| self.cidr.contains(gateway));
                 return;
             }
-            ("domain-name-servers" | "dns-servers" | "name-servers", _) if are_addresses => {
-                ("domain-name-servers", values.into())
-            }
-            ("ntp-servers", _) if are_addresses => (name, values.into()),
+            ("domain-name-servers" | "ntp-servers", _) if are_addresses => values.into(),
             ("log-servers" | "time-servers" | "netbios-name-servers" | "nis-servers", _)
                 if are_addresses && is_ipv4 =>
             {
-                (name, values.into())
+                values.into()
             }
-            ("sntp-servers", _) if are_addresses && !is_ipv4 => (name, values.into()),
-            ("domain-search", [_, ..]) => (name, values.into()),
-            ("domain-name" | "nis-domain" | "root-path", [text]) if is_ipv4 => (name, Value::from(*text)),
+            ("sntp-servers", _) if are_addresses && !is_ipv4 => values.into(),
+            ("domain-search", [_, ..]) => values.into(),
+            ("domain-name" | "nis-domain" | "root-path", [text]) if is_ipv4 => Value::from(*text),
             ("interface-mtu", [text])
                 if let Ok(mtu) = text.parse::<u16>()
                     && is_ipv4 =>
             {
-                (name, mtu.into())
+                mtu.into()
             }
-            _ => return self.skipped.push(format!("option `{name}`")),
+            _ => {
+                // The value from an outer scope is not the one that clients got.
+                self.spec.options.remove(name);
+                self.spec.gateway.take_if(|_| name == "routers");
+                let shown = if values.is_empty() {
+                    String::new()
+                } else {
+                    format!(" ({})", values.join(", "))
+                };
+                return self.skipped.push(format!("option `{name}`{shown}"));
+            }
         };
         self.spec.options.insert(name.to_owned(), value);
+    }
+
+    /// Warns if the file contradicts the existing network for this subnet.
+    pub(super) fn compare(&self, existing: &Spec, report: &mut Report) {
+        let Spec {
+            gateway,
+            pools,
+            lease_s,
+            options,
+            ..
+        } = &self.spec;
+        let fields = [
+            ("gateway", gateway.is_some() && *gateway != existing.gateway),
+            (
+                "pools",
+                !pools.is_empty() && BTreeSet::from_iter(pools) != BTreeSet::from_iter(&existing.pools),
+            ),
+            ("lease time", lease_s.is_some() && *lease_s != existing.lease_s),
+            (
+                "options",
+                options
+                    .iter()
+                    .any(|(name, value)| existing.options.get(name) != Some(value)),
+            ),
+        ];
+        let differing = Vec::from_iter(
+            fields
+                .into_iter()
+                .filter(|(_, differs)| *differs)
+                .map(|(field, _)| field),
+        );
+        if !differing.is_empty() {
+            let (name, fields) = (&existing.name, differing.join(", "));
+            report.warn(self.line, format!("network `{name}` differs from the file ({fields}) and is left unchanged; change it with `onward network set`"));
+        }
     }
 
     /// Warns of what the network lacks.

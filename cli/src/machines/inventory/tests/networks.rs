@@ -72,3 +72,61 @@ fn a_table_with_prefix_lengths_keeps_both_racks_and_addresses() {
         assert_eq!((machine.spec.rack, addresses(machine)), (7, vec![address]));
     }
 }
+
+#[test]
+fn hosts_without_a_usable_address_and_skipped_settings_are_reported() {
+    let inventory = imported(
+        "subnet 10.20.0.0 netmask 255.255.255.0 { option routers 10.20.0.1; next-server 10.20.0.9; }
+        group { option routers 10.20.0.2;
+            host a { hardware ethernet 2:0:0:0:0:1; fixed-address 10.20.0.7; } }
+        host stray { hardware ethernet 2:0:0:0:0:2; fixed-address 172.16.5.5; }
+        host known { hardware ethernet 2:0:0:0:0:3; }",
+    );
+    assert_eq!(
+        Vec::from_iter(inventory.machines.iter().map(addresses)),
+        [vec!["10.20.0.7"], vec![], vec![]]
+    );
+    let warnings = inventory.warnings.join("\n");
+    for expected in [
+        "line 1: boot settings",
+        "line 2: the options in `group`",
+        "line 4: ignoring an address: no network contains 172.16.5.5",
+    ] {
+        assert!(warnings.contains(expected), "{warnings}");
+    }
+}
+
+#[test]
+fn dnsmasq_options_keep_their_meaning() {
+    let text = "domain=lab.example\ndhcp-range=10.20.0.100,10.20.0.200,255.255.255.0\ndhcp-option=3,10.20.0.1\n\
+        dhcp-option=6,0.0.0.0\ndhcp-option=tag:!guest,option:ntp-server,10.20.0.3\ndhcp-host=02:00:00:00:00:08,a,10.20.0.77\n";
+    let inventory = imported(text);
+    assert_eq!(
+        json!(inventory.networks[0].options),
+        json!({"domain-name": "lab.example", "ntp-servers": ["10.20.0.3"]})
+    );
+    assert!(
+        inventory.warnings[0].contains("`domain-name-servers` (0.0.0.0)"),
+        "{:?}",
+        inventory.warnings
+    );
+
+    let mut defaults = Defaults {
+        role: Some("worker".to_owned()),
+        ..Defaults::default()
+    };
+    let failure = parse("f", text.replace(",255.255.255.0", "").as_bytes(), &defaults).unwrap_err();
+    assert!(failure.to_string().contains("add the netmask"), "{failure}");
+    defaults.networks = inventory.networks;
+    let changed = parse(
+        "f",
+        text.replace("3,10.20.0.1", "3,10.20.0.2").as_bytes(),
+        &defaults,
+    )
+    .unwrap();
+    assert!(
+        changed.warnings[0].contains("differs from the file (gateway)"),
+        "{:?}",
+        changed.warnings
+    );
+}
