@@ -47,8 +47,8 @@ fn the_catalog_has_every_setting_with_its_kind_and_its_default() {
     let sso = serde_json::to_value(onward_api::SsoConfig::default()).expect("plain");
     names("sso.", &sso, &mut found);
     found.extend(PORTS.map(|(port, _)| port.to_owned()));
-    // It is left out where it is empty.
-    found.insert("zeo.networks".to_owned());
+    // These are left out at their defaults.
+    found.extend(["dhcp.ipv6", "zeo.networks"].map(str::to_owned));
     let catalog = || OF_THE_SITE.iter().chain(OF_SERVERS);
     assert_eq!(
         catalog()

@@ -1,4 +1,4 @@
-# 377 objects at revision 568
+# 381 objects at revision 584
 ---
 kind: settings
 apps:
@@ -31,6 +31,24 @@ bmcs:
   range_bits: 6
   mask_bits: 26
   gateway_offset: 1
+---
+kind: network
+name: lab
+cidr: 10.120.0.0/24
+gateway: 10.120.0.1
+vlan: 20
+shared_network: floor
+pools:
+- 10.120.0.200-10.120.0.250
+reserved:
+- 10.120.0.2-10.120.0.9
+lease_s: 3600
+options:
+  domain-name-servers: 10.120.0.2
+---
+kind: network
+name: lab6
+cidr: 2001:db8:20::/64
 ---
 kind: machine
 serial: 08Z2106
@@ -2075,6 +2093,20 @@ macs:
 - 02:4f:07:1c:00:02
 bmc:
   kind: redfish
+---
+kind: machine
+serial: CONNECTED
+rack: 90
+index: 4
+role: worker
+macs:
+- 52:54:00:aa:00:01
+interfaces:
+- name: eno1
+  mac: 52:54:00:aa:00:01
+  addresses:
+  - 10.120.0.10
+  - 2001:db8:20::7
 ---
 kind: machine
 serial: CPLN8DY
@@ -4957,6 +4989,12 @@ index: 4
 role: worker
 name: moved
 ---
+kind: service_address
+address: 10.120.0.2
+mode: floating
+services:
+- dns
+---
 kind: boot_template
 name: network
 makes: ipxe
@@ -5305,7 +5343,7 @@ kind: app
 name: hello
 spec:
   source:
-    repository: /tmp/onward-format.0iGWR5/hello-site/.git
+    repository: /tmp/onward-format.wy6Htt/hello-site/.git
     ref: main
   build: python3 build.py
   run: exec python3 serve.py
@@ -5366,7 +5404,7 @@ kind: app
 name: keeper
 spec:
   source:
-    repository: /tmp/onward-format.0iGWR5/hello-site/.git
+    repository: /tmp/onward-format.wy6Htt/hello-site/.git
     ref: main
   before: echo prepared
   jobs:
@@ -5397,7 +5435,7 @@ kind: app
 name: never
 spec:
   source:
-    repository: /tmp/onward-format.0iGWR5/hello-site/.git
+    repository: /tmp/onward-format.wy6Htt/hello-site/.git
     ref: main
   run: exec sleep 600
   protocol: http
