@@ -6,7 +6,7 @@ use crate::link::{Link, Outcome};
 use crate::reach::Reach;
 use crate::respond::Refusal;
 use crate::upload::{Progress, Upload};
-use crate::upstream::Upstream;
+use crate::upstream::{GivesUp, Upstream};
 use http::{Method, Request, Response, StatusCode, header};
 use hyper::body::Incoming;
 use onward_statemachine::deployments::apps::Name;
@@ -26,6 +26,7 @@ pub(crate) enum Failed {
 pub(crate) struct Attempt<'a> {
     pub(crate) upstream: &'a Arc<Upstream>,
     pub(crate) reach: &'a Reach,
+    pub(crate) gives_up: GivesUp<'a>,
     pub(crate) upload: &'a Arc<Progress>,
     /// Where early hints go, if the client takes them.
     pub(crate) hints: Option<&'a Hints>,
@@ -49,7 +50,7 @@ impl Attempt<'_> {
             request = again.ok_or_else(|| self.broken(failure.error()))?;
         }
         // Boxed, so that the future of a request stays small.
-        let mut link = match Box::pin(self.upstream.connect(self.reach)).await {
+        let mut link = match Box::pin(self.upstream.connect(self.reach, self.gives_up)).await {
             Ok(link) => link,
             Err(error) => return Err(Failed::NotConnected(Box::new(request), error)),
         };
@@ -59,7 +60,7 @@ impl Attempt<'_> {
     }
 
     pub(crate) async fn by_http2(&self, mut request: Request<Upload>) -> Result<Answer, Failed> {
-        let (mut sender, last_byte) = match self.upstream.connect_shared(self.reach).await {
+        let (mut sender, last_byte) = match self.upstream.connect_shared(self.reach, self.gives_up).await {
             Ok(link) => link,
             Err(error) => return Err(Failed::NotConnected(Box::new(request), error)),
         };

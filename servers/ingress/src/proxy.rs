@@ -235,6 +235,7 @@ impl Ingress {
         let mut began = Instant::now();
         let upload = request.body().progress();
         let mut is_admitted = false;
+        let mut is_retry = false;
         let mut busy = None;
         let mut _released = None;
         loop {
@@ -300,7 +301,18 @@ impl Ingress {
             };
             let (counted, (_, copy, _)) = (upstream.enter(), upstream.key());
             let is_new = options.is_sticky && headers::earlier_copy(request.headers(), name) != Some(*copy);
+            // Retries wait for the connection, so that an app whose replicas are all slow still gets the request.
+            let may_switch = !std::mem::replace(&mut is_retry, true) && !options.is_sticky;
+            let has_alternative = || {
+                self.shared
+                    .table
+                    .borrow()
+                    .upstreams(name)
+                    .iter()
+                    .any(|other| !other.is_avoided())
+            };
             let attempt = Attempt {
+                gives_up: &|| may_switch && has_alternative(),
                 upstream,
                 reach: &self.shared.reach,
                 upload: &upload,

@@ -331,7 +331,7 @@ fn least_busy(copies: &[Arc<Upstream>]) -> Option<&Arc<Upstream>> {
     };
     let (before, after) = copies.split_at(first);
     let in_turn = after.iter().chain(before).take(COMPARED_MAX);
-    in_turn.min_by_key(|upstream| (upstream.is_out_of_reach(), upstream.in_flight()))
+    in_turn.min_by_key(|upstream| (upstream.is_avoided(), upstream.in_flight()))
 }
 
 /// The key of an app's active instance.

@@ -39,9 +39,14 @@ pub(crate) struct Upstream {
     watched: AtomicBool,
     /// Whether the last connection attempt was slow or failed.
     avoided: AtomicBool,
+    /// Whether it failed. Slowness alone does not end sticky sessions.
+    failed: AtomicBool,
     /// Ends its WebSockets, which would never end by themselves.
     pub(crate) tunnels: CancellationToken,
 }
+
+/// Decides whether a request abandons a slow connection attempt in favor of another replica.
+pub(crate) type GivesUp<'a> = &'a (dyn Fn() -> bool + Sync);
 
 /// A connection by HTTP/2, which all requests share.
 pub(crate) type SharedLink = (http2::SendRequest<Upload>, Arc<LastByte>);
@@ -57,6 +62,7 @@ impl Upstream {
             shared: Mutex::default(),
             watched: AtomicBool::new(false),
             avoided: AtomicBool::new(false),
+            failed: AtomicBool::new(false),
             tunnels: CancellationToken::new(),
         }
     }
@@ -97,8 +103,13 @@ impl Upstream {
     }
 
     /// Whether other replicas are tried first.
-    pub(crate) fn is_out_of_reach(&self) -> bool {
+    pub(crate) fn is_avoided(&self) -> bool {
         self.avoided.load(Ordering::SeqCst)
+    }
+
+    /// Whether the last connection attempt failed.
+    pub(crate) fn is_out_of_reach(&self) -> bool {
+        self.failed.load(Ordering::SeqCst)
     }
 
     fn idle(&self) -> std::sync::MutexGuard<'_, Vec<(Instant, Link)>> {
@@ -125,16 +136,24 @@ impl Upstream {
     }
 
     /// A new connection.
-    pub(crate) async fn connect(self: &Arc<Self>, reach: &Reach) -> std::io::Result<Link> {
-        Link::over(self.dial(reach).await?).await
+    pub(crate) async fn connect(
+        self: &Arc<Self>,
+        reach: &Reach,
+        gives_up: GivesUp<'_>,
+    ) -> std::io::Result<Link> {
+        Link::over(self.dial(reach, gives_up).await?).await
     }
 
     /// The connection by HTTP/2, which is made if there is none.
-    pub(crate) async fn connect_shared(self: &Arc<Self>, reach: &Reach) -> std::io::Result<SharedLink> {
+    pub(crate) async fn connect_shared(
+        self: &Arc<Self>,
+        reach: &Reach,
+        gives_up: GivesUp<'_>,
+    ) -> std::io::Result<SharedLink> {
         if let Some(link) = self.shared().clone().filter(|(sender, _)| !sender.is_closed()) {
             return Ok(link);
         }
-        let (stream, last_byte) = (self.dial(reach).await?, LastByte::now());
+        let (stream, last_byte) = (self.dial(reach, gives_up).await?, LastByte::now());
         let made = http2::handshake(
             TokioExecutor::new(),
             TokioIo::new(Wire::new(stream, Arc::clone(&last_byte))),
@@ -147,20 +166,29 @@ impl Upstream {
         Ok(link)
     }
 
-    async fn dial(self: &Arc<Self>, reach: &Reach) -> std::io::Result<Stream> {
+    async fn dial(self: &Arc<Self>, reach: &Reach, gives_up: GivesUp<'_>) -> std::io::Result<Stream> {
         let mut connecting = pin!(reach.connect(self.app(), &self.active));
         let connected = match tokio::time::timeout(CONNECT_SLOW, &mut connecting).await {
             Ok(connected) => connected,
             Err(_) => {
                 self.avoid(reach);
+                if gives_up() {
+                    return Err(std::io::ErrorKind::TimedOut.into());
+                }
                 connecting.await
             }
         };
-        match connected {
-            Ok(_) => self.avoided.store(false, Ordering::SeqCst),
-            Err(_) => self.avoid(reach),
-        }
+        self.record(reach, connected.is_ok());
         connected
+    }
+
+    fn record(self: &Arc<Self>, reach: &Reach, is_connected: bool) {
+        self.failed.store(!is_connected, Ordering::SeqCst);
+        if is_connected {
+            self.avoided.store(false, Ordering::SeqCst);
+        } else {
+            self.avoid(reach);
+        }
     }
 
     /// Avoids the replica until it accepts a connection. A background task finds that out, so that no request has to.
@@ -172,13 +200,12 @@ impl Upstream {
         tokio::spawn(async move {
             loop {
                 tokio::time::sleep(PROBE_INTERVAL).await;
-                let Some(upstream) = weak
-                    .upgrade()
-                    .filter(|it| it.is_out_of_reach() && !it.is_retired())
-                else {
+                let Some(upstream) = weak.upgrade().filter(|it| it.is_avoided() && !it.is_retired()) else {
                     return;
                 };
-                if reach.connect(upstream.app(), &upstream.active).await.is_ok() {
+                let is_connected = reach.connect(upstream.app(), &upstream.active).await.is_ok();
+                upstream.failed.store(!is_connected, Ordering::SeqCst);
+                if is_connected {
                     return upstream.avoided.store(false, Ordering::SeqCst);
                 }
             }

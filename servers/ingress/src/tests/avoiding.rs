@@ -1,7 +1,6 @@
 //! Replicas that drop packets.
 
 use super::*;
-use crate::upstream::Upstream;
 use std::time::Duration;
 
 async fn until(condition: impl Fn() -> bool) {
@@ -16,7 +15,7 @@ async fn until(condition: impl Fn() -> bool) {
 }
 
 #[tokio::test]
-async fn a_replica_is_avoided_before_a_connection_times_out_and_recovers_without_a_request() {
+async fn a_request_leaves_an_unresponsive_replica_which_recovers_without_a_request() {
     // The kernel drops connection attempts while the backlog is full.
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
@@ -25,15 +24,20 @@ async fn a_replica_is_avoided_before_a_connection_times_out_and_recovers_without
     let _waiting = TcpStream::connect(address).await.unwrap();
 
     let bed = Bed::new().await;
-    let upstream = Arc::new(Upstream::new(
-        &Name("web".into()),
-        &routes(1, address.port()).replicas[0],
-    ));
-    tokio::select! {
-        biased;
-        () = until(|| upstream.is_out_of_reach()) => {}
-        _ = upstream.connect(&bed.ingress.shared.reach) => panic!("the attempt ended first"),
+    let healthy = server(|_| async { "healthy".to_owned() }).await;
+    let mut both = routes(1, address.port());
+    both.replicas.extend(routes(2, healthy).replicas);
+    bed.swap(2, Some(both));
+    let table = Arc::clone(&bed.ingress.shared.table.borrow());
+    let unresponsive = &table.upstreams(&Name("web".into()))[0];
+
+    while !unresponsive.is_avoided() {
+        assert_eq!(bed.get("/").await, (StatusCode::OK, "healthy".to_owned()));
     }
+    assert!(
+        !unresponsive.is_out_of_reach(),
+        "the request waited for the timeout"
+    );
     listener.accept().await.unwrap();
-    until(|| !upstream.is_out_of_reach()).await;
+    until(|| !unresponsive.is_avoided()).await;
 }
