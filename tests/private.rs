@@ -111,7 +111,7 @@ fn no_other_account_gets_at_what_a_server_stores() {
     let settings = settings
         .replace("#snapshot_entries = 200000", "snapshot_entries = 100")
         .replace("#snapshot_keep_entries = 250000", "snapshot_keep_entries = 10")
-        .replace("#interval_s = 0", "interval_s = 1")
+        .replace("backups.\n#interval_s = 0", "backups.\ninterval_s = 1")
         .replace(
             "#directory = \"/srv/backups/onward\"",
             &format!("directory = {backups:?}"),

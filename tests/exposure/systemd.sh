@@ -23,6 +23,11 @@ limit_is_in_force
 [ "$(cat /sys/fs/cgroup/system.slice/onward.service/onward-*-red/cpu.max)" = '90000 100000' ]
 [ "$(onward exec web -- id -un </dev/null)" = onward-red ]
 
+# The server may hold a service address, but apps do not get CAP_NET_ADMIN (bit 12) or CAP_NET_RAW (bit 13).
+onward network address set 127.0.0.99 --mode routed --service api
+capabilities=$(onward exec web -- sed -n 's/^CapPrm:\t//p' /proc/self/status </dev/null)
+[ $((0x$capabilities >> 12 & 3)) = 0 ]
+
 onward exec web -- python3 -c "b'x' * (300 << 20)" </dev/null && exit
 onward exec web -- sh -c 'seq 60 | while read -r _; do sleep 5 & done' </dev/null && exit
 until onward status 2>&1 | grep 'quota .memory' && onward status 2>&1 | grep 'quota .processes'; do sleep 1; done

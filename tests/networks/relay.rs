@@ -148,7 +148,17 @@ fn clients_behind_a_relay_keep_their_imported_addresses() {
     };
     import("dhcpd.conf", DHCPD);
     import("dhcpd6.conf", DHCPD6);
-    let machines = || site.ok(1, &words("machine list -o wide"));
+    let machines = || {
+        let list: serde_json::Value =
+            serde_json::from_str(&site.ok(1, &words("machine list -o json"))).expect("JSON");
+        Vec::from_iter(
+            list["items"]
+                .as_array()
+                .expect("machines")
+                .iter()
+                .map(|machine| machine["modified"].as_u64().expect("a revision")),
+        )
+    };
     let before = machines();
     import("dhcpd.conf", DHCPD);
     import("dhcpd6.conf", DHCPD6);

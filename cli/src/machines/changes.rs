@@ -44,12 +44,6 @@ impl Change {
         compare("index", json!(present.index), json!(placement.index));
         let [from, to] = [&present.addresses, &placement.addresses].map(|all| all.first().map(|own| own.ip));
         compare("address", json!(from), json!(to));
-        let texts = |all: &[Interface]| json!(Vec::from_iter(all.iter().map(super::interfaces::text)));
-        compare(
-            "interfaces",
-            texts(&present.interfaces),
-            texts(spec.interfaces.as_ref().unwrap_or(&present.interfaces)),
-        );
         compare("role", json!(present.role), json!(spec.role));
         compare("macs", json!(present.macs), json!(spec.macs));
         let bmc = present.bmc.as_ref();
@@ -73,6 +67,16 @@ impl Change {
                     );
                 }
             };
+        let by_name = |all: &[Interface]| {
+            all.iter()
+                .map(|it| (it.name.clone(), super::interfaces::items(it)))
+                .collect()
+        };
+        compare_each(
+            "interfaces",
+            &by_name(&present.interfaces),
+            &by_name(spec.interfaces.as_ref().unwrap_or(&present.interfaces)),
+        );
         compare_each("labels", &present.labels, &spec.labels);
         compare_each(
             "notes",

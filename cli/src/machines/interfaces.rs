@@ -37,10 +37,15 @@ pub(super) fn merge(interfaces: &mut Vec<Interface>, given: Interface) {
 
 /// `eno1=52:54:00:00:00:01,10.20.0.7`, as [`parse`] reads it.
 pub(super) fn text(interface: &Interface) -> String {
+    format!("{}={}", interface.name, items(interface))
+}
+
+/// The MAC address and the addresses, separated by commas.
+pub(super) fn items(interface: &Interface) -> String {
     let items = interface
         .mac
         .iter()
         .chain(&interface.addresses)
         .map(String::as_str);
-    format!("{}={}", interface.name, Vec::from_iter(items).join(","))
+    Vec::from_iter(items).join(",")
 }
