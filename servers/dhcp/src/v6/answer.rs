@@ -17,7 +17,7 @@ pub(super) struct Offer {
     pub(super) options: BTreeMap<u16, Vec<u8>>,
 }
 
-/// The type and the options of the reply; `Err` says why there is none.
+/// The type and the options of the reply, or the reason to ignore the request.
 pub(super) fn answer(
     request: &Request,
     server_id: &[u8],
