@@ -7,6 +7,7 @@ mod floating;
 mod interfaces;
 mod netbox;
 mod relay;
+mod unlock_dracut;
 mod unlock_qemu;
 
 use crate::support::command::{run, said};

@@ -70,6 +70,7 @@ fn start(namespace: &str, line: &str) -> Process {
 }
 
 /// Connects a router to the servers' bridge, and returns its namespace and one namespace for each VLAN.
+/// Each VLAN is a separate link, because not every kernel has 802.1Q. The servers only see the relay's untagged packets.
 fn connect_vlans(site: &mut Site) -> (String, Vec<String>) {
     let router = site.connect("52:54:00:00:09:fe");
     within(&router, || {

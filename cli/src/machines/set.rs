@@ -5,7 +5,7 @@ use crate::shell::{Failure, Result, Session};
 use clap::{ArgGroup, Args};
 use onward_api_client::spelling;
 use onward_api_client::wire::Command;
-use onward_api_client::wire::interfaces::Interface;
+use onward_api_client::wire::interfaces::{Interface, PLAN};
 use onward_api_client::wire::latest::machines::{Arrange, Declare};
 
 /// Arguments of `machine set`.
@@ -55,7 +55,7 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
     if !arguments.mac.is_empty() {
         machine.macs = arguments.mac.into_iter().filter(|mac| !mac.is_empty()).collect();
     }
-    let keeps_plan = |interface: &Interface| interface.addresses.iter().any(|address| address == "plan");
+    let keeps_plan = |interface: &Interface| interface.addresses.iter().any(|address| address == PLAN);
     if let Some(planned) = present.addresses.first()
         && present.interfaces.is_empty()
         && !arguments.interface.is_empty()

@@ -6,11 +6,13 @@ use super::global::Format;
 use super::table::{Details, Table};
 use nix::sys::termios::{LocalFlags, SetArg, Termios, tcgetattr, tcsetattr};
 use onward_api_client::client::Client;
+use regex::Regex;
 use serde::Serialize;
 use std::fs::File;
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::sync::LazyLock;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::io::Interest;
 use tokio::net::unix::pipe::Sender;
@@ -471,7 +473,33 @@ pub(crate) fn yaml<T: Serialize>(value: &T) -> Result<String> {
     if text.contains(['\u{85}', '\u{2028}', '\u{2029}']) {
         return Ok(escape_for_yaml(&json_line(value)?));
     }
-    Ok(text)
+    Ok(quote_base_60(&text))
+}
+
+/// Quotes values such as the MAC address `52:54:00:12:34:56`, which YAML 1.1 parsers (Ansible's) read as a base 60 number.
+fn quote_base_60(yaml: &str) -> String {
+    static NUMBER: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(^|^[ -]*- |^[^'\x22]*: )([1-9][0-9]*(:[0-5]?[0-9])+)\n").expect("a valid pattern")
+    });
+    static BLOCK: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(^|- |: )\|[0-9]?[+-]?\n").expect("a valid pattern"));
+    let indentation = |line: &str| line.len() - line.trim_start_matches(' ').len();
+    // The lines of a block scalar, such as a template, are indented by at least this much and must not change.
+    let mut block = None;
+    let mut quoted = String::with_capacity(yaml.len());
+    for line in yaml.split_inclusive('\n') {
+        if block.is_some_and(|least| line == "\n" || indentation(line) >= least) {
+            quoted.push_str(line);
+            continue;
+        }
+        let content = line.trim_start_matches([' ', '-']);
+        let column = line.len() - content.len();
+        block = BLOCK
+            .is_match(line)
+            .then(|| column + usize::from(!content.starts_with('|') || column == 0));
+        quoted.push_str(&NUMBER.replace(line, "$1'$2'\n"));
+    }
+    quoted
 }
 
 /// Escapes the characters that JSON allows in a string and YAML does not.
@@ -488,6 +516,22 @@ fn escape_for_yaml(json: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn yaml_quotes_what_older_parsers_read_as_a_number() {
+        let (mac, template) = ("52:54:00:12:34:56", "mac: 52:54:00:12:34:56\n\n- 1:30\n");
+        let value = serde_json::json!([
+            {"a": template, "b": mac, "c": [template, mac, "52:54:00:ab:00:01", "at: 1:30"]},
+            template,
+            mac,
+        ]);
+        let text = yaml(&value).expect("it serializes");
+        assert_eq!(
+            serde_norway::from_str::<serde_json::Value>(&text).expect("YAML"),
+            value
+        );
+        assert_eq!(text.matches(&format!("'{mac}'")).count(), 3, "{text}");
+    }
 
     #[test]
     fn what_apps_write_cannot_steer_a_terminal() {

@@ -178,17 +178,16 @@ impl Upstream {
                 connecting.await
             }
         };
-        self.record(reach, connected.is_ok());
+        self.record(connected.is_ok());
+        if connected.is_err() {
+            self.avoid(reach);
+        }
         connected
     }
 
-    fn record(self: &Arc<Self>, reach: &Reach, is_connected: bool) {
+    fn record(&self, is_connected: bool) {
         self.failed.store(!is_connected, Ordering::SeqCst);
-        if is_connected {
-            self.avoided.store(false, Ordering::SeqCst);
-        } else {
-            self.avoid(reach);
-        }
+        self.avoided.fetch_and(!is_connected, Ordering::SeqCst);
     }
 
     /// Avoids the replica until it accepts a connection. A background task finds that out, so that no request has to.
@@ -204,9 +203,9 @@ impl Upstream {
                     return;
                 };
                 let is_connected = reach.connect(upstream.app(), &upstream.active).await.is_ok();
-                upstream.failed.store(!is_connected, Ordering::SeqCst);
+                upstream.record(is_connected);
                 if is_connected {
-                    return upstream.avoided.store(false, Ordering::SeqCst);
+                    return;
                 }
             }
         });

@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use utoipa::ToSchema;
 
+/// The value in [`Interface::addresses`] that requests an address from the address plan.
+pub const PLAN: &str = "plan";
+
 /// A network interface of a machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

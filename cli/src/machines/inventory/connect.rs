@@ -5,11 +5,9 @@ use super::subnets::Subnet;
 use super::{Defaults, Machine, Report, proposal};
 use ipnet::IpNet;
 use onward_api_client::spelling::mac_address;
-use onward_api_client::wire::interfaces::Interface;
+use onward_api_client::wire::interfaces::{Interface, PLAN};
 use onward_api_client::wire::networks::Spec;
 use std::net::IpAddr;
-
-const PLAN: &str = "plan";
 
 /// The addresses that a file lists for one network card, or for a machine as a whole.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

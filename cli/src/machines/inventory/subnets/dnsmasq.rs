@@ -25,6 +25,9 @@ fn settings<'a>(text: &'a str, key: &'a str) -> impl Iterator<Item = (u64, Vec<&
 }
 
 fn seconds(text: &str) -> Option<u64> {
+    if text == "infinite" {
+        return Some(u64::MAX);
+    }
     let units = [
         ("s", 1),
         ("m", 60),
@@ -117,16 +120,24 @@ pub(in crate::machines::inventory) fn read(text: &str, report: &mut Report) -> V
     if let Some((line, _)) = settings(text, "dhcp-boot").next() {
         report.warn(line, BOOT_SKIPPED);
     }
-    let mut options = Vec::from_iter(settings(text, "dhcp-option").map(|(_, fields)| fields));
+    set_options(text, &mut subnets, &tagged, report);
+    subnets
+}
+
+/// `tagged` has the position of each range's subnet, and the tags that the range sets.
+fn set_options(text: &str, subnets: &mut [Subnet], tagged: &[(usize, Vec<String>)], report: &mut Report) {
+    let mut options = Vec::from_iter(settings(text, "dhcp-option"));
     let is_option = |field: &&str| field.starts_with("option") || field.parse::<u16>().is_ok();
     // Options with tags override those without.
-    options.sort_by_key(|fields| fields.iter().position(is_option));
-    for fields in options {
+    options.sort_by_key(|(_, fields)| fields.iter().position(is_option));
+    let mut unused = Vec::new();
+    for (line, fields) in options {
         let Some(start) = fields.iter().position(is_option) else {
             continue;
         };
         let (tags, name, values) = (&fields[..start], fields[start], &fields[start + 1..]);
-        for (position, own) in &tagged {
+        let mut is_used = subnets.is_empty();
+        for (position, own) in tagged {
             let subnet = &mut subnets[*position];
             let applies = tags.iter().all(|tag| {
                 let tag = tag.trim_start_matches("tag:");
@@ -134,8 +145,15 @@ pub(in crate::machines::inventory) fn read(text: &str, report: &mut Report) -> V
             });
             if applies && name.starts_with("option6:") == subnet.cidr.addr().is_ipv6() {
                 subnet.set_option(option_name(name.rsplit(':').next().unwrap_or(name)), values);
+                is_used = true;
             }
         }
+        if !is_used {
+            unused.push((
+                line,
+                format!("skipped option `{name}`, which does not apply to a whole `dhcp-range`"),
+            ));
+        }
     }
-    subnets
+    report.warn_once(unused.into_iter());
 }

@@ -43,6 +43,14 @@ fn inherit(subnet: &mut Subnet, scope: &Value) {
             (None, Some(15), true) => "domain-name".to_owned(),
             (None, code, _) => code.unwrap_or_default().to_string(),
         };
+        // The codes of a vendor's options have other meanings.
+        let name = match option["space"].as_str() {
+            None | Some("dhcp4" | "dhcp6") => name,
+            Some(space) => format!(
+                "{space}.{}",
+                option["code"].as_u64().map_or(name, |code| code.to_string())
+            ),
+        };
         let data = option["data"]
             .as_str()
             .filter(|_| option["csv-format"] != false)

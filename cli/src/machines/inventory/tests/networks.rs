@@ -26,7 +26,7 @@ fn isc_kea_and_dnsmasq_subnets_become_the_same_network() {
         host a { hardware ethernet 2:0:0:0:0:8; fixed-address 10.20.0.77; }";
     let kea = r#"{"Dhcp4": {"valid-lifetime": 7200, "option-data": [{"code": 6, "data": "10.1.0.53"}],
         "subnet4": [{"subnet": "10.20.0.0/23", "pools": [{"pool": "10.20.1.100 - 10.20.1.200"}],
-        "option-data": [{"name": "routers", "data": "10.20.0.1"}],
+        "option-data": [{"name": "routers", "data": "10.20.0.1"}, {"space": "vendor-encapsulated-options-space", "code": 3}],
         "reservations": [{"hw-address": "02:00:00:00:00:08", "ip-address": "10.20.0.77", "hostname": "a"}]}]}}"#;
     let dnsmasq = "dhcp-range=set:lab,10.20.1.100,10.20.1.200,255.255.254.0,2h\n\
         dhcp-option=tag:lab,option:router,10.20.0.1\ndhcp-option=6,10.1.0.53\ndhcp-option=tag:other,3,10.20.0.2\n\
@@ -109,6 +109,12 @@ fn dnsmasq_options_keep_their_meaning() {
         inventory.warnings[0].contains("`domain-name-servers` (0.0.0.0)"),
         "{:?}",
         inventory.warnings
+    );
+
+    let warnings = imported(&text.replace("!guest", "guest")).warnings.join("\n");
+    assert!(
+        warnings.contains("line 5: skipped option `option:ntp-server`"),
+        "{warnings}"
     );
 
     let mut defaults = Defaults {
