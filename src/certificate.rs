@@ -44,7 +44,7 @@ pub fn run(global: &Global, arguments: Arguments) -> anyhow::Result<()> {
     let keys = Keys::load(&data_dir)?;
     let keys = keys.with_context(|| {
         format!(
-            "no cluster keys found in {}; run this command on a server in a secured cluster",
+            "no cluster keys found in {}; run this command on a server in a secured cluster, or pass --data-dir",
             data_dir.display()
         )
     })?;

@@ -21,6 +21,7 @@ use onward_appliers_machines::{netbox, power};
 use onward_cli::text;
 use onward_servers_dhcp as dhcp;
 use onward_servers_dns as dns;
+use onward_servers_etcd as etcd;
 use onward_servers_tftp as tftp;
 use onward_servers_zeo as zeo;
 use serde::{Deserialize, Serialize};
@@ -160,6 +161,9 @@ pub struct Config {
     pub dns: dns::Config,
     /// The settings of the ZEO server, which serves storages to ZODB clients.
     pub zeo: zeo::Config,
+    /// The settings of the etcd API.
+    #[serde(skip_serializing_if = "etcd::Config::is_default")]
+    pub etcd: etcd::Config,
     /// The settings of the ingress.
     pub ingress: Ingress,
     /// How the site gets certificates.
@@ -281,6 +285,7 @@ impl Default for Config {
             tftp: tftp::Config::default(),
             dns: dns::Config::default(),
             zeo: zeo::Config::default(),
+            etcd: etcd::Config::default(),
             ingress: Ingress::default(),
             acme: certificates::Config::default(),
             sso: SsoConfig::default(),
@@ -446,6 +451,7 @@ impl Config {
         self.deployments().check().map_err(Error::msg)?;
         self.dns.check().map_err(Error::msg)?;
         self.dhcp.check()?;
+        self.etcd.check().map_err(Error::msg)?;
         self.netbox.check().map_err(Error::msg)?;
         self.acme.check().map_err(Error::msg)?;
         self.upgrade.check()?;

@@ -41,7 +41,8 @@ pub struct Flags {
     dir: Option<PathBuf>,
     /// The first node's HTTP port, or 0 to pick free ports
     ///
-    /// The other ports are offsets from this port: +1 for peers, +53 for DNS, and +80 and +43 for the ingress. Each
+    /// The other ports are offsets from this port: +1 for peers, +53 for DNS, +79 for etcd clients,
+    /// and +80 and +43 for the ingress. Each
     /// additional node adds 100. The agents use the ports from +10 to +39.
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
@@ -252,6 +253,9 @@ async fn start(
                 .map(|port| (port.name, (port.setting)(&mut config).to_string()))
                 .collect();
             listens.insert("http", format!("{scheme}://{}", config.http.listen));
+            if node.config.etcd.listen.is_none() {
+                listens.remove("etcd");
+            }
             Some(NodeOutput {
                 id: node.id,
                 pid: child.id()?,

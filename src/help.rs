@@ -29,7 +29,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
         ],
     ),
     ("Machines", &["machine", "network", "boot", "asset"]),
-    ("DNS and services", &["dns", "service"]),
+    ("DNS and services", &["dns", "service", "wait"]),
     ("Data", &["kv", "file", "object"]),
     ("Manifests", &["plan", "apply", "export"]),
     ("History", &["event", "why", "diff", "revert"]),

@@ -28,6 +28,7 @@ pub const PORTS: &[Port] = &[
     port("dhcp", 67, |config| &mut config.dhcp.listen),
     port("tftp", 69, |config| &mut config.tftp.listen),
     port("zeo", 90, |config| &mut config.zeo.listen),
+    port("etcd", 79, |config| config.etcd.listen_mut()),
     port("ingress", 80, |config| &mut config.ingress.listen),
     port("ingress_tls", 43, |config| &mut config.ingress.listen_tls),
     port("peer", 1, |config| &mut config.peer.listen),
@@ -41,7 +42,9 @@ mod tests {
     /// A section with an address and without a row fails here.
     #[test]
     fn every_address_of_the_settings_is_in_the_list() {
-        let settings = toml::Table::try_from(Config::default()).expect("settings are TOML");
+        let mut config = Config::default();
+        config.etcd.listen_mut();
+        let settings = toml::Table::try_from(&config).expect("settings are TOML");
         let listens = |section: &toml::Value| -> Vec<String> {
             let fields = section.as_table().into_iter().flatten();
             let fields = fields.filter(|(name, _)| name.starts_with("listen"));
@@ -50,7 +53,6 @@ mod tests {
                 .collect()
         };
         let named: BTreeSet<String> = settings.values().flat_map(listens).collect();
-        let mut config = Config::default();
         let listed: BTreeSet<String> = PORTS
             .iter()
             .map(|port| (port.setting)(&mut config).to_string())

@@ -45,8 +45,8 @@ fn fill(cluster: &Cluster, megabytes: usize) {
 }
 
 /// A cluster out of a directory that was restored, its first member and those that joined it.
-struct Restored {
-    http: String,
+pub struct Restored {
+    pub http: String,
     peer: String,
     ingress: String,
     _processes: Vec<Process>,
@@ -54,7 +54,7 @@ struct Restored {
 }
 
 /// Restores a backup and starts the new cluster of one.
-fn restore(file: &Path, arguments: &[&str]) -> (Value, Restored) {
+pub fn restore(file: &Path, arguments: &[&str]) -> (Value, Restored) {
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("data");
     let restore = [&["restore", text(file), "--dir", text(&data)], arguments].concat();

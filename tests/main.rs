@@ -20,6 +20,7 @@ mod dhcp_clients;
 mod dhcp_habits;
 mod divergence;
 mod drivers;
+mod etcd;
 mod exposure;
 mod failover;
 mod files;

@@ -7,6 +7,7 @@ use onward_node::{Freshness, Past, PastError, Proposal, ProposeError, Proposer, 
 use onward_statemachine::access::{
     Grants, Hash, Kind, Objects, Refusal, Verb, allows_keys, built_in, is_required, missing, reading,
 };
+use onward_statemachine::services::kv::retention::Logged;
 use onward_statemachine::system::{self, Clock};
 use onward_statemachine::{
     Command, Fault, Millis, Order, Outcome, Revision, ValueVisitor, View, Visit, history,
@@ -426,7 +427,7 @@ impl Session {
             }
             if history::check(view, at, head)?.is_ok() && history::is_present(view, at)? {
                 let value = read(&AuthorizedView {
-                    view,
+                    view: &Logged::of(view)?,
                     grants: &grants,
                 })?;
                 return Ok(Ok(Ok(value)));
@@ -440,7 +441,7 @@ impl Session {
         let past = self.past(at).await?;
         Ok(past.read(|view| {
             read(&AuthorizedView {
-                view,
+                view: &Logged::of(view)?,
                 grants: &grants,
             })
         }))

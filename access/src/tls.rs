@@ -26,6 +26,7 @@ pub struct MemberTls {
 }
 
 /// TLS between the API and its clients.
+#[derive(Clone)]
 pub struct ApiTls {
     pub server: Arc<ServerConfig>,
     clients: Arc<Trust>,

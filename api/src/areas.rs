@@ -7,6 +7,7 @@ use crate::wire;
 use onward_access::AuthorizedView;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::journal::Record;
+use onward_statemachine::services::kv;
 use onward_statemachine::{Event, Revision, files, teams};
 use std::collections::BTreeSet;
 
@@ -15,12 +16,16 @@ macro_rules! areas {
         /// The name of the area that an event belongs to.
         pub(crate) fn area_of(event: &Event) -> &'static str {
             match event {
+                event if retention_event(event).is_some() => "system",
                 $($(Event::$Log(_))|+ => $name,)*
             }
         }
 
         impl ConvertFrom<Event> for wire::Event {
             fn convert_from(event: Event) -> Self {
+                if let Some(event) = retention_event(&event) {
+                    return wire::Event::System(event);
+                }
                 match event {
                     $($(Event::$Log(event) => wire::Event::$Area(event.convert()),)+)*
                 }
@@ -68,6 +73,19 @@ areas! {
     Certificates "certificates" = Certificates;
     Pushes "pushes" = Pushes;
     Networks "networks" = Networks, ServiceAddresses;
+}
+
+/// A change of retention is shown as a system event, because watchers expect a key in every key-value event.
+fn retention_event(event: &Event) -> Option<wire::SystemEvent> {
+    let (prefix, short) = match event {
+        Event::Kv(kv::Event::RetentionShortened { prefix }) => (prefix, true),
+        Event::Kv(kv::Event::RetentionRestored { prefix, .. }) => (prefix, false),
+        _ => return None,
+    };
+    Some(wire::SystemEvent::KvRetentionSet {
+        prefix: prefix.to_string(),
+        short,
+    })
 }
 
 /// Whether the caller may see an event, which takes seeing every object that it affects.

@@ -91,6 +91,12 @@ commands! {
             "service list",
         ])]
         Service(catalog::Command) => catalog::run,
+        /// Wait until services and keys are available
+        ///
+        /// Use this in a systemd unit's ExecStartPre= to start a service after its dependencies. Also waits while the cluster
+        /// is unreachable. Waits indefinitely unless you pass --timeout.
+        #[command(after_help = examples!["wait service/postgres kv/site/ready", "wait service/ldap --timeout 5m"])]
+        Wait(services::wait::Wait) => services::wait::run,
         /// Manage DNS zones and records
         #[command(subcommand, after_help = examples![
             "dns zone import example.org example.org.zone",

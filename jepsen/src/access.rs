@@ -6,6 +6,9 @@ use anyhow::{Context, ensure};
 use onward_access::{Keys, hash_digits, new_secret};
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::{Certificate, ClientBuilder};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, RootCertStore};
 use serde_json::json;
 use std::path::Path;
 use std::sync::OnceLock;
@@ -67,6 +70,19 @@ pub(crate) fn fit(client: ClientBuilder) -> ClientBuilder {
     client
         .tls_certs_only([authority])
         .default_headers(HeaderMap::from_iter([(AUTHORIZATION, token)]))
+}
+
+/// The TLS configuration and the token for the etcd port, if clusters require access.
+pub(crate) fn etcd_credentials() -> Option<(ClientConfig, &'static str)> {
+    let Access { keys, secret } = ACCESS.get()?;
+    let authorities = CertificateDer::pem_slice_iter(keys.api_authority_pem().as_bytes());
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(authorities.flatten());
+    onward_access::use_ring();
+    let tls = ClientConfig::builder()
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    Some((tls, secret.as_str()))
 }
 
 /// Makes the token, has the cluster require it, and waits until all nodes do. They serve already.

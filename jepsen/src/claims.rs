@@ -4,6 +4,7 @@
 //! are known only for workloads that record them in the form of the checker's models.
 
 use crate::checker::log_index::{Claim, Demand, Level, Query, Statement};
+use crate::final_state::Entry;
 use crate::history::{Call, Outcome};
 use crate::workload::Workload;
 use serde_json::{Value, json};
@@ -40,6 +41,20 @@ pub fn of(workload: &dyn Workload, call: &Call) -> Option<Claim> {
         completed_ns: complete.map_or(u64::MAX, |complete| complete.time_ns),
         said,
     })
+}
+
+/// Gives each acknowledged write the command ID that the journal has at its revision, because the server chooses the IDs
+/// of etcd requests. The write's effect and its order are still checked.
+pub fn adopt_command_ids(claims: &mut [Claim], journal: &[Entry]) {
+    for claim in claims {
+        if let Statement::Wrote {
+            command, revision, ..
+        } = &mut claim.said
+            && let Ok(place) = journal.binary_search_by_key(&*revision, |entry| entry.revision)
+        {
+            *command = journal[place].command_id;
+        }
+    }
 }
 
 /// The consistency level of a read.

@@ -69,10 +69,13 @@ fn verdicts(directory: &Directory) -> anyhow::Result<Vec<Verdict>> {
 
 /// Checks the clients' answers against the journals of all nodes.
 fn log_index(workload: &dyn Workload, calls: &[Call], finals: &Finals) -> Verdict {
-    let claims: Vec<_> = calls
+    let mut claims: Vec<_> = calls
         .iter()
         .filter_map(|call| claims::of(workload, call))
         .collect();
+    if workload.uses_etcd() {
+        claims::adopt_command_ids(&mut claims, finals.journal());
+    }
     let journals: Vec<_> = finals
         .nodes
         .iter()

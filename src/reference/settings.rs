@@ -16,13 +16,14 @@ A configuration file can also override a site setting for one server, with `list
 precedence is: command-line flag, configuration file, site setting, default.";
 
 /// Each heading with the sections of the configuration file that it covers.
-const GROUPS: [(&str, &[&str]); 9] = [
+const GROUPS: [(&str, &[&str]); 10] = [
     ("Server and HTTP API", &["", "http", "disk"]),
     ("Single sign-on", &["sso"]),
     ("Apps", &["apps", "git"]),
     ("Ingress and HTTPS", &["ingress", "acme"]),
     ("Machines", &["dhcp", "tftp", "boot", "bmc", "netbox"]),
     ("DNS", &["dns"]),
+    ("etcd API", &["etcd"]),
     ("ZODB", &["zeo"]),
     ("Files and backups", &["files", "backup"]),
     ("Raft and upgrades", &["peer", "upgrade"]),

@@ -24,6 +24,7 @@ pub struct Listeners {
     pub dhcp6: Slot<UdpSocket>,
     pub tftp: Slot<UdpSocket>,
     pub zeo: Slot<TcpListener>,
+    pub etcd: Slot<TcpListener>,
     pub ingress: Slot<TcpListener>,
     pub ingress_tls: Slot<TcpListener>,
     pub inherited: InheritedSockets,
@@ -52,6 +53,8 @@ impl Listeners {
                 .place(port("tftp.listen"), |address| tftp::bind(address).and_then(udp)),
             self.zeo
                 .place(port("zeo.listen"), |address| tcp(manager::bind(address))),
+            self.etcd
+                .place(port("etcd.listen"), |address| tcp(manager::bind(address))),
             self.ingress.place(port(INGRESS), |address| {
                 tcp(self.inherited.listen(INGRESS, address))
             }),

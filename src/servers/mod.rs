@@ -4,6 +4,7 @@
 //! with the handles of those that it needs, so a wrong order, or a handle that the API lacks, does not compile. It puts the
 //! settings of the log in force before anything answers.
 
+mod etcd;
 mod listeners;
 mod parts;
 mod service_ports;
@@ -32,7 +33,7 @@ use onward_appliers_files as files;
 use onward_appliers_machines::agents::MachineAgents;
 use onward_appliers_machines::{netbox, power, reboots, unreachable};
 use onward_appliers_objects::{LostTransactions, Packs};
-use onward_appliers_services::{Checks, Expiry};
+use onward_appliers_services::{Checks, Compaction, Expiry, LeaseExpiry};
 use onward_node::applier::{self, Applier};
 use onward_node::{Backups, FileStore, Listener, Live, Members, NodeContext};
 use onward_servers_agents::{Acceptor, Gateway};
@@ -183,6 +184,7 @@ impl Bound {
             context: context(),
         };
         let dhcp6 = self.listeners.dhcp6.listener.clone();
+        let etcd = self.listeners.etcd.listener.clone();
         let Listeners {
             dns,
             dns_tls,
@@ -229,6 +231,12 @@ impl Bound {
         node.start_boot(dhcp, dhcp6, tftp, files.clone());
         node.drive(Expiry::default());
         node.drive(Checks::default());
+        node.drive(LeaseExpiry);
+        node.follow(
+            |config| Some(config.etcd.retention_s),
+            |retention_s, context| applier::drive(Compaction { retention_s }, context),
+        );
+        let etcd = node.start_etcd(etcd, self.https.clone());
         node.drive(Packs::default());
         node.drive(LostTransactions);
         let drain = Drain::default();
@@ -282,6 +290,7 @@ impl Bound {
             netbox: Some(Arc::new(netbox)),
             names: Some(Arc::new(queries.clone())),
             programs: Some(programs),
+            etcd_metrics: Some(Arc::new(move || etcd.metrics())),
             files: Some(files),
             certificates,
             required: node.required.clone(),
@@ -464,6 +473,19 @@ impl Node {
         );
     }
 
+    fn hosts(&self) -> Hosts {
+        let cluster = self.context.cluster.clone();
+        let urls = move || {
+            let members = cluster.status().members.into_iter();
+            members.map(|member| member.http_url).collect()
+        };
+        Hosts::new(
+            &http::names::names(&self.layers.own),
+            self.required.clone(),
+            Box::new(urls),
+        )
+    }
+
     /// Serves the API on its port and on the Unix socket. A node that cannot have the socket serves the port alone.
     fn start_http(&self, listener: Listener<TcpListener>, router: Router, https: Option<Https>) {
         let data_dir = &self.layers.own.data_dir;
@@ -480,19 +502,10 @@ impl Node {
             .context
             .tasks
             .add("http", Vec::from_iter(*listener.address().get()));
-        let cluster = self.context.cluster.clone();
-        let urls = move || {
-            let members = cluster.status().members.into_iter();
-            members.map(|member| member.http_url).collect()
-        };
         let served = ServerOptions {
             router,
             https,
-            hosts: Hosts::new(
-                &http::names::names(&self.layers.own),
-                self.required.clone(),
-                Box::new(urls),
-            ),
+            hosts: self.hosts(),
             limits: http::Limits::default(),
         };
         self.running

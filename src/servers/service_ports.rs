@@ -34,6 +34,7 @@ impl ServicePorts {
             (Service::Dns, aliases(&listeners.dns.listener, bind_dns)),
             (Service::Dns, aliases(&listeners.dns_tls.listener, bind_tcp)),
             (Service::Api, aliases(api, bind_tcp)),
+            (Service::Api, aliases(&listeners.etcd.listener, bind_tcp)),
         ];
         ServicePorts {
             ports,

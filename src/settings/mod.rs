@@ -136,7 +136,7 @@ impl Layers {
         // DNS and the ingress are part of every site; the other protocols stay on loopback until somebody asks for them.
         let is_always_served = Setting::of_site(setting).is_some_and(|port| port.default.is_some());
         let (address, setting, origin) = match site.get(setting) {
-            _ if self.given.contains(listen) => (Some(own), listen, Origin::Server),
+            _ if self.given.contains(listen) => (own, listen, Origin::Server),
             Some(port) => {
                 let port: u16 = port.parse().map_err(|_| {
                     anyhow!("{setting}: must be between 1 and 65535, or 0 to disable the listener")
@@ -148,19 +148,13 @@ impl Layers {
                 )
             }
             None => {
-                let address = self
-                    .own
-                    .address
-                    .filter(|_| is_always_served)
-                    .unwrap_or(default.ip());
-                (
-                    Some(SocketAddr::new(address, default.port())),
-                    listen,
-                    Origin::Default,
-                )
+                let ip = self.own.address.filter(|_| is_always_served);
+                let address =
+                    default.map(|default| SocketAddr::new(ip.unwrap_or(default.ip()), default.port()));
+                (address, listen, Origin::Default)
             }
         };
-        let is_optional = !is_always_served && origin != Origin::Site && address == Some(default);
+        let is_optional = !is_always_served && origin != Origin::Site && address == default;
         Ok(Port {
             address,
             setting,
@@ -242,7 +236,7 @@ fn value_of(tree: &Value, setting: &Setting) -> Value {
         .unwrap_or_else(|| setting.default_value())
 }
 
-fn address_in(config: &Config, listen: &str) -> anyhow::Result<SocketAddr> {
+fn address_in(config: &Config, listen: &str) -> anyhow::Result<Option<SocketAddr>> {
     let address = get(&tree(config)?, listen).cloned().unwrap_or_default();
     Ok(serde_json::from_value(address)?)
 }

@@ -59,6 +59,7 @@ fn the_catalog_has_every_setting_with_its_kind_and_its_default() {
 
     let mut defaults = serde_json::to_value(Config::default()).expect("plain");
     defaults["sso"] = sso;
+    defaults["etcd"] = serde_json::to_value(Config::default().etcd).expect("plain");
     for setting in catalog().filter(|setting| !PORTS.iter().any(|(_, listen)| *listen == setting.name)) {
         assert_eq!(
             value_of(&defaults, setting),
@@ -125,15 +126,15 @@ fn a_port_of_the_site_is_at_the_address_of_the_server() {
     };
     assert_eq!(
         addresses("address = '10.0.0.1'", &Values::new()),
-        "10.0.0.1:7453 127.0.0.1:7454 127.0.0.1:7467 127.0.0.1:7469 127.0.0.1:7490 10.0.0.1:7480 127.0.0.1:7443"
+        "10.0.0.1:7453 127.0.0.1:7454 127.0.0.1:7467 127.0.0.1:7469 127.0.0.1:7490 10.0.0.1:7480 127.0.0.1:7443 -"
     );
     assert_eq!(
         addresses("[http]\nlisten = '10.0.0.1:7400'", &site),
-        "10.0.0.1:53 127.0.0.1:7454 0.0.0.0:67 127.0.0.1:7469 - 127.0.0.1:7480 127.0.0.1:7443"
+        "10.0.0.1:53 127.0.0.1:7454 0.0.0.0:67 127.0.0.1:7469 - 127.0.0.1:7480 127.0.0.1:7443 -"
     );
     assert_eq!(
         addresses("[dns]\nlisten = '10.0.0.9:5353'", &site),
-        "10.0.0.9:5353 127.0.0.1:7454 127.0.0.1:67 127.0.0.1:7469 - 127.0.0.1:7480 127.0.0.1:7443"
+        "10.0.0.9:5353 127.0.0.1:7454 127.0.0.1:67 127.0.0.1:7469 - 127.0.0.1:7480 127.0.0.1:7443 -"
     );
 }
 

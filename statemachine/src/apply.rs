@@ -8,6 +8,7 @@ use crate::core::{Accepted, Actor, Context, Decision, Fault, Millis, Revision, S
 use crate::deployments::instances;
 use crate::log::idempotency::{self, Checksum};
 use crate::log::{Envelope, Outcome, journal, system};
+use crate::services::kv;
 use crate::{secrets, teams};
 
 /// The largest encoded envelope, in bytes.
@@ -105,6 +106,7 @@ pub fn apply_entry(txn: &mut Txn<'_>, revision: Revision, entry: Entry) -> Resul
             {
                 events.extend(again.events);
             }
+            kv::retention::drop_unlogged(txn, &mut events)?;
             if !events.is_empty() {
                 let Context { actor, now: at, .. } = ctx;
                 let record = journal::Record {

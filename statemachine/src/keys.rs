@@ -85,6 +85,18 @@ pub const SERVICE_INSTANCES: u8 = 0x20;
 pub const SERVICE_DEADLINES: u8 = 0x21;
 /// Key-value pairs.
 pub const KV: u8 = 0x22;
+/// Leases of keys by ID.
+pub const KV_LEASES: u8 = 0x2e;
+/// Keys with a lease by (lease, key).
+pub const KV_LEASE_KEYS: u8 = 0x2f;
+/// The revisions that etcd clients see, one row.
+pub const KV_TIMELINE: u8 = 0x0e;
+/// Recent changes of keys by (revision, key).
+pub const KV_CHANGES: u8 = 0x0f;
+/// Recent deletions of keys by (key, revision).
+pub const KV_DELETIONS: u8 = 0x07;
+/// The key prefixes with a short retention, one row.
+pub const KV_SHORT_RETENTION: u8 = 0x06;
 /// Services by name: the sum of their instances.
 pub const SERVICES: u8 = 0x23;
 /// Health checks of service instances by (service, instance).
@@ -183,6 +195,8 @@ pub const SECRETS: u8 = 0x56;
 pub const SECRETS_OF_SERVERS: u8 = 0x57;
 /// When tokens were last used, by name.
 pub const TOKEN_USES: u8 = 0x58;
+/// The hashes of the passwords of etcd users, by token name.
+pub const TOKEN_PASSWORDS: u8 = 0x05;
 /// The people behind single sign-on sessions, by token name.
 pub const IDENTITIES: u8 = 0x5f;
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 type Probe = fn(&Secure, &str);
 
 /// The name in `onward dev --json`, the transport, and what a stranger gets.
-const SOCKETS: [(&str, &str, Probe); 10] = [
+const SOCKETS: [(&str, &str, Probe); 11] = [
     ("http", "tcp", is_asked_for_a_token),
     ("peer", "tcp", is_asked_for_a_certificate),
     ("dns", "udp", |_, address| gets_own_names_only(address, "+notcp")),
@@ -27,6 +27,7 @@ const SOCKETS: [(&str, &str, Probe); 10] = [
     ("dhcp", "udp", is_offered_an_address_of_the_pool),
     ("tftp", "udp", gets_boot_files_only),
     ("zeo", "tcp", is_disconnected),
+    ("etcd", "tcp", is_asked_for_an_etcd_user),
     ("ingress", "tcp", reaches_apps_only),
     ("ingress_tls", "tcp", reaches_apps_only_by_tls),
 ];
@@ -39,6 +40,18 @@ const TFTP_FORBIDDEN: i32 = 69;
 fn is_asked_for_a_token(site: &Secure, address: &str) {
     let answer = stranger(site).get(format!("https://{address}/v1/kv")).send();
     assert_eq!(answer.expect("an answer").status(), 401);
+}
+
+fn is_asked_for_an_etcd_user(site: &Secure, address: &str) {
+    for (scheme, error) in [("https", "user name is empty"), ("http", "requires TLS")] {
+        let request = stranger(site).post(format!("{scheme}://{address}/v3/kv/range"));
+        let text = request
+            .body(r#"{"key": "YQ=="}"#)
+            .send()
+            .and_then(|response| response.text())
+            .expect("a response");
+        assert!(text.contains(error), "{text}");
+    }
 }
 
 fn reaches_apps_only_by_tls(_: &Secure, address: &str) {
@@ -199,6 +212,11 @@ fn ask_as_other_team(
         "http" => curl(format!("https://{address}/v1/files/{OWNED}")),
         "ingress" => curl(format!("http://{host}:{port}/")),
         "ingress_tls" => curl(format!("https://{host}:{port}/")),
+        "etcd" => {
+            let mut curl = curl(format!("https://{address}/v3/kv/range"));
+            curl.args(["--data", r#"{"key": "AA==", "range_end": "AA=="}"#]);
+            curl
+        }
         "tftp" => curl(format!("tftp://{address}/{OWNED}")),
         "peer" | "zeo" => {
             let mut openssl = Command::new("openssl");
@@ -240,7 +258,7 @@ fn no_socket_serves_the_objects_of_another_team() {
     for (name, transport, _) in SOCKETS {
         let response = ask_as_other_team(&site, (name, transport), token.trim(), &certificate);
         let expected = match name {
-            "http" => "permission denied",
+            "http" | "etcd" => "permission denied",
             "ingress" | "ingress_tls" => "sign-in is required",
             _ => "",
         };

@@ -30,13 +30,14 @@ Each histogram has the usual `_bucket`, `_sum` and `_count` series. Some metrics
 | Metrics with a `node` label | On the leader |";
 
 /// Each heading with the prefixes of its metrics, without `onward_`. The first match wins.
-const GROUPS: [(&str, &[&str]); 12] = [
+const GROUPS: [(&str, &[&str]); 13] = [
     ("Alarms and certificates", &["alarms", "certificate_"]),
     ("Apps", &["app_", "job_"]),
     ("Agents", &["agent"]),
     ("Machines and DHCP", &["machines", "dhcp_"]),
     ("DNS and services", &["dns_", "services"]),
     ("Files and backups", &["files_", "backup", "raft_backups_"]),
+    ("etcd API", &["etcd_"]),
     ("ZODB", &["objects_"]),
     ("HTTP API", &["http_", "refused_sign_ins_"]),
     (
@@ -95,6 +96,10 @@ fn scrape_all() -> BTreeMap<String, [String; 4]> {
     // ZEO's health check opens every storage, as a client would.
     let mut zeo = TcpStream::connect(&node.zeo).expect("a ZEO connection");
     zeo.write_all(b"\0\0\0\x04ruok").expect("the request is sent");
+    let members = cluster
+        .http
+        .post(format!("http://{}/v3/cluster/member/list", node.etcd));
+    members.send().expect("a response");
 
     let mut missing = names_in_source();
     let mut metrics: BTreeMap<String, [String; 4]> = BTreeMap::new();

@@ -44,6 +44,8 @@ pub struct Node {
     pub ingress: String,
     #[serde(default)]
     pub ingress_tls: String,
+    #[serde(default)]
+    pub etcd: String,
 }
 
 impl Node {

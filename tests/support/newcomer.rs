@@ -17,6 +17,7 @@ impl Cluster {
             dhcp: String::new(),
             tftp: String::new(),
             zeo: String::new(),
+            etcd: String::new(),
             ingress: ingress.to_string(),
             ingress_tls: String::new(),
             dir,

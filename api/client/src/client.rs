@@ -14,6 +14,7 @@ pub use crate::methods::backups::Download;
 pub use crate::methods::commands::{Command, CommandInput, CommandOutput, Which as WhichInstance};
 pub use crate::methods::files::{Download as FileDownload, Progress};
 pub use crate::methods::history::{JournalFilter, JournalRange, Topic};
+pub use crate::methods::kv::KeyRange;
 pub use crate::methods::logs::{LogFilter, Logs, WhichLogs};
 pub use crate::methods::pushes::GitAnswer;
 pub use crate::methods::storages::Export;

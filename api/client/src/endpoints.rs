@@ -324,6 +324,17 @@ declare! {
     KV_WATCH = GET "/v1/kv/watch";
     KV_PUT_WATCH = PUT "/v1/kv/watch";
     KV_DELETE_WATCH = DELETE "/v1/kv/watch";
+    KV_LEASE_GRANT = POST "/v1/kv-leases";
+    KV_LEASE_LIST = GET "/v1/kv-leases";
+    KV_LEASE_GET = GET "/v1/kv-leases/{id}";
+    KV_LEASE_RENEW = POST "/v1/kv-leases/{id}/renew";
+    KV_LEASE_REVOKE = DELETE "/v1/kv-leases/{id}";
+    KV_LOCK = PUT "/v1/kv-locks/{*name}";
+    KV_LOCK_GET = GET "/v1/kv-locks/{*name}";
+    KV_RETENTION = GET "/v1/kv-retention";
+    KV_RETENTION_SHORTEN = PUT "/v1/kv-retention";
+    KV_RETENTION_RESTORE = DELETE "/v1/kv-retention";
+    KV_IMPORT = POST "/v1/kv-import";
 
     SETTINGS_GET = GET "/v1/settings";
     SETTINGS_CHANGE = POST "/v1/settings";

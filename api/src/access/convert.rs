@@ -135,6 +135,8 @@ impl ConvertFrom<access::Event> for Event {
                 expires: Some(time(expires)),
             },
             access::Event::TokenRevoked { name } => Event::TokenRevoked { name },
+            access::Event::PasswordSet { name, .. } => Event::PasswordSet { name },
+            access::Event::TokenRolesSet { name, roles } => Event::TokenRolesSet { name, roles },
             access::Event::Invited { expires, .. } => Event::Invited {
                 expires: time(expires),
             },

@@ -83,6 +83,8 @@ impl AffectedObjects for Happening {
             }
             Happening::TokenCreated { name, .. }
             | Happening::TokenRevoked { name }
+            | Happening::PasswordSet { name, .. }
+            | Happening::TokenRolesSet { name, .. }
             | Happening::SignedIn { name, .. } => {
                 found.insert(Subject::Token(Token(name.clone())));
             }
@@ -141,13 +143,15 @@ impl HistoryObject for Token {
             Logged::Access(
                 Happening::TokenCreated { name, .. }
                 | Happening::TokenRevoked { name }
+                | Happening::PasswordSet { name, .. }
+                | Happening::TokenRolesSet { name, .. }
                 | Happening::SignedIn { name, .. },
             ) => *name == self.0,
             _ => false,
         }
     }
     fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
-        Ok(access::token(view, &self.0)?.map(|token| whole(token.created, token.created)))
+        Ok(access::token(view, &self.0)?.map(|token| (token.created, None)))
     }
     fn value(&self, view: &dyn View) -> Result<Option<Value>, Fault> {
         Ok(access::token(view, &self.0)?.map(|row| shown(&wire::Token::convert_from((self.0.clone(), row)))))

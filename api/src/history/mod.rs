@@ -17,6 +17,7 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::{Many, Page, query};
 use crate::server::problem::{DIFF_TOO_LARGE, Problem, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Present};
+use crate::services::kv::history::drop_short;
 use crate::subjects::{Subject, may_read, subject};
 use crate::wire;
 use crate::wire::history::{Became, Change, Diff, Why};
@@ -104,6 +105,8 @@ async fn diff(app: App, Params(query): Params<Between>) -> Answer {
         .read(at, |after_view| {
             subjects.retain(|subject| may_read(after_view, subject));
             Ok(before.read(|before| {
+                drop_short(before, &mut subjects)?;
+                drop_short(after_view, &mut subjects)?;
                 // The earlier object of this name may have belonged to another team.
                 let hidden = after_view.as_of(from, |view| {
                     Vec::from_iter(

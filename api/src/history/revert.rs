@@ -16,6 +16,7 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::Many;
 use crate::server::problem::{self, EXPORT_TOO_LARGE, FIELD_INVALID, NOT_FOUND, PLAN_STALE, Problem};
 use crate::server::request::{Call, Fresh, Json};
+use crate::services::kv::history::transient;
 use crate::services::kv::manifest::declared_pair;
 use crate::subjects::{Subject, may_read, subject};
 use crate::wire::history::{Reversal, Revert};
@@ -109,8 +110,14 @@ async fn prepare(app: &App, revert: &Revert) -> Result<ReadResult<Return>, Probl
         at: Some(to),
     };
     let named = resolve(app, named, at, &subjects).await?;
+    let mut skipped = app
+        .read(Fresh::default(), |view| transient(view, &subjects))
+        .await?
+        .value;
     let earlier = app.read(at, |view| {
         subjects.retain(|subject| may_read(view, subject) && (named.is_empty() || named.contains(subject)));
+        skipped.extend(transient(view, &subjects)?);
+        skipped.retain(|subject| subjects.remove(subject));
         let mut zones = Vec::new();
         for subject in &subjects {
             if let Subject::Zone(zone) = subject {
@@ -153,6 +160,8 @@ async fn prepare(app: &App, revert: &Revert) -> Result<ReadResult<Return>, Probl
             found.commands.extend(commands);
         }
         found.reversal.plan = draft.plan;
+        let stays = |key| format!("{key} is not reverted: it has a lease or a short retention");
+        found.reversal.stays.extend(skipped.iter().map(stays));
         for zone in &zones {
             found.restore_zone(view, zone, seed.as_ref())?;
         }

@@ -17,7 +17,7 @@ use futures::stream;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use onward_statemachine::journal::{self, Compacted, Page, Record};
 use onward_statemachine::mutant::{self, Mutant};
-use onward_statemachine::{Event, Revision};
+use onward_statemachine::{Event, Fault, Revision, View};
 use serde::Serialize;
 use std::convert::Infallible;
 use std::fmt::Write;
@@ -37,8 +37,25 @@ pub(crate) trait Lens: Send + 'static {
     const NAME: &'static str;
     type Message: Serialize;
     fn wants(&self, event: &Event) -> bool;
+    /// The next records that may have a wanted event.
+    fn read(
+        &self,
+        view: &dyn View,
+        after: Revision,
+        wanted: &dyn Fn(&Record) -> bool,
+    ) -> Result<Result<Page, Compacted>, Fault> {
+        read_chunk(view, after, wanted)
+    }
     /// The message of a revision that holds at least one wanted event.
     fn message(&self, revision: Revision, record: Record) -> Self::Message;
+}
+
+pub(crate) fn read_chunk(
+    view: &dyn View,
+    after: Revision,
+    wanted: &dyn Fn(&Record) -> bool,
+) -> Result<Result<Page, Compacted>, Fault> {
+    journal::read(view, after, CHUNK_RECORDS, CHUNK_SCAN, wanted)
 }
 
 /// A stream under way.
@@ -66,7 +83,7 @@ pub(crate) fn follow<L: Lens>(
     let first = app
         .dependencies
         .reader
-        .read(|view| journal::read(view, position, 1, 1, |_| true));
+        .read(|view| lens.read(view, position, &|_| true));
     first.map_err(compacted)?;
     let following = Following {
         app: app.clone(),
@@ -177,7 +194,7 @@ impl<L: Lens> Following<L> {
         let page = app.session.look(|view| {
             let shown = |event: &Event| lens.wants(event) && shows(view, event);
             let wanted = |record: &Record| record.events.iter().any(shown);
-            let mut page = journal::read(view, *position, CHUNK_RECORDS, CHUNK_SCAN, wanted)?;
+            let mut page = lens.read(view, *position, &wanted)?;
             if let Ok(page) = &mut page {
                 visible(view, &mut page.records);
             }
@@ -205,7 +222,7 @@ impl<L: Lens> Following<L> {
         let sent_max = if self.caught_up && mutant::on(Mutant::LostWatch) {
             1
         } else {
-            CHUNK_RECORDS
+            usize::MAX
         };
         for (revision, record) in records.into_iter().take(sent_max) {
             let message = lens.message(revision, record);

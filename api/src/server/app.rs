@@ -66,6 +66,8 @@ pub struct Dependencies {
     pub names: Option<Arc<dyn Names>>,
     /// Serves programs of ZODB on this node.
     pub programs: Option<Arc<dyn Programs>>,
+    /// The metrics of the etcd API on this node.
+    pub etcd_metrics: Option<Arc<dyn Fn() -> Vec<onward_node::Metric> + Send + Sync>>,
     /// Runs commands in the apps of this node, where it runs any.
     pub commands: Option<Arc<dyn Commands>>,
     /// Reaches the agents, on a server that has keys.
@@ -130,6 +132,7 @@ impl Dependencies {
             netbox: None,
             names: None,
             programs: None,
+            etcd_metrics: None,
             commands: None,
             agents: None,
             apps: None,

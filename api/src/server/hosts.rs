@@ -60,6 +60,7 @@ impl Hosts {
         let asked = authority(request.uri(), headers);
         if let Some(asked) = &asked
             && !is_encrypted
+            && !is_grpc(request)
             && self.needs_name(request.uri().path(), headers)
             && !self.knows(host_and_port(asked).0)
         {
@@ -109,6 +110,13 @@ impl Hosts {
             .filter_map(|url| url.parse::<Uri>().ok());
         urls.any(|url| url.host().is_some_and(|name| spelt(name) == host))
     }
+}
+
+/// Browsers never use HTTP/2 without TLS, and gRPC clients may send an authority that is not a host name.
+fn is_grpc<B>(request: &Request<B>) -> bool {
+    let content_type = request.headers().get(header::CONTENT_TYPE);
+    request.version() == http::Version::HTTP_2
+        && content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }
 
 /// The site that a request is for: HTTP/2 has it in place of the header `Host`, and so has a request to a proxy

@@ -250,6 +250,11 @@ impl Peer {
         self
     }
 
+    /// The name in the peer's certificate, if the cluster's CA issued it.
+    pub fn certified_name(&self) -> Option<&str> {
+        self.certificate.as_ref()?.as_deref().ok()
+    }
+
     /// Records that a request of this connection authenticated.
     pub fn signs_in(&self) {
         self.has_signed_in.store(true, Relaxed);
@@ -474,6 +479,16 @@ impl<Q: Query> FromRequestParts<App> for Params<Q> {
 
 /// The query parameters of a route, all of them known.
 pub(crate) struct Params<Q>(pub Q);
+
+/// As [`Params`], for a route whose earlier releases ignored all parameters.
+pub(crate) struct OptionalParams<Q>(pub Q);
+
+impl<Q: Query> FromRequestParts<App> for OptionalParams<Q> {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, _app: &App) -> Result<Self, Problem> {
+        Q::take(&mut Pairs::parse(parts.uri.query().unwrap_or_default())?).map(OptionalParams)
+    }
+}
 
 /// The parts of the path that the route names, in order.
 pub(crate) struct Path<T>(pub T);

@@ -9,7 +9,25 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 162] = [
+const RESERVED: [(&str, &str); 177] = [
+    ("Kv.PutLeased", "a client, on a route of its own"),
+    (
+        "Kv.Transact",
+        "a client, on a route of its own or through the etcd API",
+    ),
+    ("Kv.GrantLease", "a client, on a route of its own"),
+    ("Kv.RenewLeases", "a client, on a route of its own"),
+    ("Kv.RevokeLease", "a client, on a route of its own"),
+    ("Kv.ExpireLeases", "the leader"),
+    ("Kv.RecordVersions", "a server with an etcd client"),
+    ("Kv.Compact", "the leader; an etcd client"),
+    ("Kv.Prune", "the leader"),
+    ("Kv.Advance", "an import; a restore"),
+    ("Kv.ShortenRetention", "an operator, on a route of its own"),
+    ("Kv.RestoreRetention", "an operator, on a route of its own"),
+    ("Access.SetPassword", "an etcd client"),
+    ("Access.GrantRole", "an etcd client"),
+    ("Access.RevokeRole", "an etcd client"),
     ("Networks.Delete", "an operator, on a route of its own"),
     ("Registry.Lock", "an operator, on a route of its own"),
     ("Registry.Unlock", "an operator, on a route of its own"),

@@ -107,11 +107,14 @@ async fn large_bodies_are_refused_whether_announced_or_not() {
 #[tokio::test]
 async fn values_over_their_limit_are_refused_by_the_log() {
     let site = Site::new();
-    let max = onward_statemachine::services::kv::VALUE_BYTES_MAX;
+    let max = 1 << 20;
     site.send("PUT", "/v1/kv/a", &[BYTES], vec![0; max]).await.ok();
     let big = site.send("PUT", "/v1/kv/a", &[BYTES], vec![0; max + 1]).await;
     let problem = big.problem(413, "kv_value_length", &["key `a`", "1048577"]);
     assert_eq!(problem["revision"], 2);
+    site.raise_feature_level().await;
+    let max = onward_statemachine::services::kv::VALUE_BYTES_MAX;
+    site.send("PUT", "/v1/kv/a", &[BYTES], vec![0; max]).await.ok();
     let long = format!("/v1/kv/{}", "k".repeat(2049));
     site.send("PUT", &long, &[BYTES], "x")
         .await

@@ -78,6 +78,10 @@ async fn every_read_takes_a_revision() {
             "/v1/journal",
             "/v1/journal/counts",
             "/v1/journal/retention",
+            "/v1/kv-leases",
+            "/v1/kv-leases/{id}",
+            "/v1/kv-locks/{name}",
+            "/v1/kv-retention",
             "/v1/timeline",
             "/v1/whoami",
             "/v1/why"

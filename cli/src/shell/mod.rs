@@ -29,5 +29,5 @@ pub(crate) use moment::moment;
 pub(crate) use output::Shared;
 pub(crate) use output::{Output, Streams, yaml};
 pub(crate) use pairs::{LabelChange, changes_of, joined, label_change, pair, unique};
-pub(crate) use session::{Session, count, unreadable};
+pub(crate) use session::{Session, actor, count, unreadable};
 pub(crate) use table::{Cell, Details, Table, Tone, printable};

@@ -120,7 +120,7 @@ impl<'a> Session<'a> {
 }
 
 /// The user and the host, for the event log: `cli:alice@rack-1`.
-fn actor() -> String {
+pub(crate) fn actor() -> String {
     let user = ["USER", "LOGNAME"]
         .iter()
         .find_map(|name| std::env::var(name).ok());

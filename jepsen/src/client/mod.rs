@@ -5,6 +5,7 @@
 //! [move on](Client::move_on).
 
 mod dns;
+mod etcd;
 mod stream;
 
 pub use stream::{Message, Stream};
@@ -31,6 +32,7 @@ pub struct Target {
     /// Where its DNS server is.
     pub dns: SocketAddr,
     pub ingress: SocketAddr,
+    pub etcd: SocketAddr,
 }
 
 impl From<&Node> for Target {
@@ -40,6 +42,7 @@ impl From<&Node> for Target {
             http: node.http.clone(),
             dns: node.dns,
             ingress: node.ingress,
+            etcd: node.etcd,
         }
     }
 }
@@ -65,6 +68,8 @@ pub fn http() -> reqwest::ClientBuilder {
 #[derive(Debug)]
 pub struct Client {
     http: reqwest::Client,
+    /// The last connection to an etcd port, with the position of its node.
+    etcd: Option<(usize, etcd::Connection)>,
     nodes: Arc<[Target]>,
     at: usize,
     actor: String,
@@ -100,6 +105,7 @@ impl Client {
             .build()?;
         Ok(Client {
             http,
+            etcd: None,
             at: place % nodes.len(),
             nodes,
             actor: actor.into(),

@@ -66,6 +66,7 @@ fn client(address: SocketAddr) -> Client {
         http: format!("http://{address}"),
         dns: address,
         ingress: address,
+        etcd: address,
     };
     Client::new(Arc::from([target]), 0, "test").expect("a client")
 }

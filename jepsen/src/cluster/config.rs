@@ -43,6 +43,7 @@ pub(super) fn text(
         front,
         dns,
         ingress,
+        etcd,
     } = network.addresses(node);
     let mut text = String::new();
     let mut line = |line: std::fmt::Arguments<'_>| {
@@ -69,6 +70,10 @@ pub(super) fn text(
     }
     line(format_args!("[dns]\nlisten = \"{dns}\""));
     line(format_args!("[ingress]\nlisten = \"{ingress}\""));
+    if fittings.etcd {
+        // Only clients compact. Otherwise a clock fault could compact the versions that they still read.
+        line(format_args!("[etcd]\nlisten = \"{etcd}\"\nretention_s = 0"));
+    }
     if fittings.agents > 0 {
         line(format_args!("{APPS_ON_AGENTS}"));
     }

@@ -67,6 +67,8 @@ pub struct Fittings {
     pub disks: Option<u64>,
     /// The number of agents. They run all apps, and their numbers follow those of the servers.
     pub agents: u64,
+    /// Servers open the etcd port. It is optional because older binaries reject the setting.
+    pub etcd: bool,
 }
 
 /// A place in the cluster.
@@ -79,6 +81,8 @@ pub struct Node {
     /// Where its DNS server is.
     pub dns: SocketAddr,
     pub ingress: SocketAddr,
+    /// Open only with [`Fittings::etcd`].
+    pub etcd: SocketAddr,
     /// Its configuration, its log, and its data.
     pub dir: PathBuf,
 }
@@ -184,6 +188,7 @@ impl Cluster {
             http: format!("{}://{}", access::scheme(), addresses.http),
             dns: addresses.dns,
             ingress: addresses.ingress,
+            etcd: addresses.etcd,
             dir,
         });
         self.slots.push(Mutex::new(Slot {

@@ -271,6 +271,7 @@ pub fn fittings(kinds: &[Kind], seed: u64) -> Fittings {
         snapshots: kinds.contains(&Kind::Snapshot) || kinds.contains(&Kind::Full),
         disks: kinds.iter().any(|kind| Kind::DISK.contains(kind)).then_some(seed),
         agents: 0,
+        etcd: false,
     }
 }
 

@@ -73,6 +73,7 @@ pub struct Addresses {
     pub front: SocketAddr,
     pub dns: SocketAddr,
     pub ingress: SocketAddr,
+    pub etcd: SocketAddr,
 }
 
 /// The network of one cluster. It is gone once this is dropped, and also when the harness is killed.
@@ -140,6 +141,7 @@ impl Network {
                     front,
                     dns: at(7453),
                     ingress: at(7480),
+                    etcd: at(7479),
                 };
                 (place, addresses)
             }
@@ -152,6 +154,7 @@ impl Network {
                     front: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
                     dns: free()?,
                     ingress: free()?,
+                    etcd: free()?,
                 };
                 (Namespace::here(&name)?, addresses)
             }

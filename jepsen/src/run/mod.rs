@@ -120,6 +120,7 @@ async fn drive(
         isolation: options.isolation,
         fittings: Fittings {
             agents: workload.agents(),
+            etcd: workload.uses_etcd(),
             ..nemesis::fittings(kinds, options.seed)
         },
     })

@@ -29,9 +29,9 @@ const STEPS_MAX: usize = 4;
 
 /// The steps of a transaction, in order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Arguments {
-    round: u64,
-    steps: Vec<Step>,
+pub(super) struct Arguments {
+    pub(super) round: u64,
+    pub(super) steps: Vec<Step>,
 }
 
 /// One step: `["append", KEY, VALUE]` or `["r", KEY, LIST]`, as Elle writes them; what is read is null when asked.
@@ -62,12 +62,12 @@ impl From<Step> for (String, u64, Value) {
 
 /// A list as it is stored.
 #[derive(Debug, Clone, Default)]
-struct List {
-    values: Vec<u64>,
-    modified: u64,
+pub(super) struct List {
+    pub(super) values: Vec<u64>,
+    pub(super) modified: u64,
     /// Whether the transaction depends on it, or changes it.
-    touched: bool,
-    changed: bool,
+    pub(super) touched: bool,
+    pub(super) changed: bool,
 }
 
 impl Workload for Append {
@@ -177,7 +177,7 @@ impl Script for Transactions {
     fn learn(&mut self, _demand: &Demand, _answer: &Answer) {}
 }
 
-fn prefix(round: u64) -> String {
+pub(super) fn prefix(round: u64) -> String {
     format!("append/{round}/")
 }
 
@@ -201,7 +201,7 @@ fn lists(page: &Value) -> BTreeMap<u64, List> {
 }
 
 /// Does the steps on `lists`; the steps with what they read.
-fn run(steps: Vec<Step>, lists: &mut BTreeMap<u64, List>) -> Vec<Step> {
+pub(super) fn run(steps: Vec<Step>, lists: &mut BTreeMap<u64, List>) -> Vec<Step> {
     let done = steps.into_iter().map(|step| match step {
         Step::Append(key, value) => {
             let list = lists.entry(key).or_default();

@@ -24,7 +24,7 @@ use uuid::Uuid;
 pub(super) struct Lock;
 
 /// How many locks there are.
-const LOCKS: u64 = 4;
+pub(super) const LOCKS: u64 = 4;
 /// How long a holder may be silent: the shortest that there is.
 pub(super) const TTL_MS: u64 = 1000;
 /// How long after that the lock is free.
@@ -237,7 +237,7 @@ fn held(instance: &Value) -> Value {
 }
 
 /// Tokens rise, in the order of real time.
-fn tokens(calls: &[Call]) -> anyhow::Result<Verdict> {
+pub(super) fn tokens(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut grants = Vec::new();
     for call in calls.iter().filter(|call| call.invoke.f == "acquire") {
         let asked: Arguments = call.demand()?;
@@ -260,7 +260,7 @@ fn tokens(calls: &[Call]) -> anyhow::Result<Verdict> {
 /// Real time that a lock lasts after its last renewal.
 const LASTS_NS: u64 = (TTL_MS + DEREGISTER_AFTER_MS) * 1_000_000;
 /// How far log time, which is whole milliseconds, may be from the harness's.
-const SLACK_NS: u64 = 50_000_000;
+pub(super) const SLACK_NS: u64 = 50_000_000;
 
 /// Checks that a lock which passed to another client without a release did not expire early. Where clocks were tampered
 /// with, real time says nothing: then [`log_time`] has to do.
@@ -356,7 +356,7 @@ fn log_time(evidence: &Evidence<'_>) -> Verdict {
 }
 
 /// Guarded writes come in the order of their tokens: no write of a former holder comes after one of the next.
-fn guarded_writes(calls: &[Call]) -> anyhow::Result<Verdict> {
+pub(super) fn guarded_writes(calls: &[Call]) -> anyhow::Result<Verdict> {
     let mut judgement = Judgement::new();
     let mut writes: Vec<(u64, u64, u64, u64)> = Vec::new();
     for call in calls.iter().filter(|call| call.invoke.f == "write") {

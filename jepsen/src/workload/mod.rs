@@ -9,6 +9,7 @@ mod audit;
 mod backup;
 mod bank;
 mod deploy;
+mod etcd;
 mod idempotency;
 mod judging;
 mod lock;
@@ -133,6 +134,11 @@ pub trait Workload: Send + Sync {
         0
     }
 
+    /// Whether its clients use the etcd API.
+    fn uses_etcd(&self) -> bool {
+        false
+    }
+
     /// The paths of the lists that are read locally from every node at the end, besides its journal and its pairs.
     fn final_reads(&self) -> &'static [&'static str] {
         &[]
@@ -184,6 +190,14 @@ pub const NAMES: &[(&str, &str)] = &[
         "deploy",
         "apps deployed, rolled back and restarted onto real processes",
     ),
+    ("etcd-append", "`append` through the etcd API"),
+    (
+        "etcd-lease",
+        "etcd leases that are renewed, revoked and abandoned",
+    ),
+    ("etcd-lock", "etcd's Lock service, with fencing tokens"),
+    ("etcd-register", "`register` through the etcd API"),
+    ("etcd-watch", "`watch` through the etcd API"),
     ("idempotency", "one demand sent several times, done once"),
     ("lock", "locks with a TTL and fencing tokens"),
     (
@@ -211,6 +225,11 @@ pub fn named(name: &str, dir: &Path) -> anyhow::Result<Box<dyn Workload>> {
         "backup" => Box::new(backup::Backup::new(dir)),
         "bank" => Box::new(bank::Bank),
         "deploy" => Box::new(deploy::Deploy::new(dir)),
+        "etcd-append" => Box::new(etcd::APPEND),
+        "etcd-lease" => Box::new(etcd::Leases),
+        "etcd-lock" => Box::new(etcd::Locks),
+        "etcd-register" => Box::new(etcd::REGISTER),
+        "etcd-watch" => Box::new(etcd::WATCH),
         "idempotency" => Box::new(idempotency::Idempotency),
         "lock" => Box::new(lock::Lock),
         "machines" => Box::new(machines::Machines),

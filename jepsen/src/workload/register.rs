@@ -29,27 +29,27 @@ pub(super) struct Register;
 
 /// The arguments of a demand; which fields are there depends on its kind.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Arguments {
-    key: String,
+pub(super) struct Arguments {
+    pub(super) key: String,
     /// For a write or a compare-and-set: the value to put.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    put: Option<u64>,
+    pub(super) put: Option<u64>,
     /// For a compare-and-set: the current value and its revision, as far as the client knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    expect: Option<VersionedValue>,
+    pub(super) expect: Option<VersionedValue>,
     /// For a read: the least revision that it must see.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     at_least: Option<u64>,
     /// For a read of the past: the revision to read at.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    at: Option<u64>,
+    pub(super) at: Option<u64>,
 }
 
 /// A value, and the revision of the write that it comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-struct VersionedValue {
-    value: Option<u64>,
-    modified: u64,
+pub(super) struct VersionedValue {
+    pub(super) value: Option<u64>,
+    pub(super) modified: u64,
 }
 
 impl Workload for Register {

@@ -26,23 +26,23 @@ pub(super) struct Watch;
 /// How many keys are written.
 const KEYS: u64 = 5;
 /// How many messages one watch takes at the most.
-const MESSAGES_MAX: usize = 150;
+pub(super) const MESSAGES_MAX: usize = 150;
 /// How long a watch waits for a message, and goes on at the most.
-const SILENCE: Duration = Duration::from_millis(500);
-const WATCH_MAX: Duration = Duration::from_secs(2);
+pub(super) const SILENCE: Duration = Duration::from_millis(500);
+pub(super) const WATCH_MAX: Duration = Duration::from_secs(2);
 
 /// The arguments of a write, a watch of one of two streams, or a compaction.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-struct Arguments {
+pub(super) struct Arguments {
     /// For a write: the key and its new value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    put: Option<(u64, u64)>,
+    pub(super) put: Option<(u64, u64)>,
     /// For a watch: the position to resume after.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    after: Option<u64>,
+    pub(super) after: Option<u64>,
     /// For a compaction: the revision to compact up to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    compact: Option<u64>,
+    pub(super) compact: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -67,7 +67,7 @@ impl Setting {
 }
 
 /// The site's setting for each port, and the setting by which a server names address and port itself.
-pub const PORTS: [(&str, &str); 7] = [
+pub const PORTS: [(&str, &str); 8] = [
     ("dns.port", "dns.listen"),
     ("dns.port_tls", "dns.listen_tls"),
     ("dhcp.port", "dhcp.listen"),
@@ -75,6 +75,7 @@ pub const PORTS: [(&str, &str); 7] = [
     ("zeo.port", "zeo.listen"),
     ("ingress.port", "ingress.listen"),
     ("ingress.port_tls", "ingress.listen_tls"),
+    ("etcd.port", "etcd.listen"),
 ];
 
 /// The name under which a server's file has a setting of the site.

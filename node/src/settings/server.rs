@@ -81,6 +81,8 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     /// Serve the [disk keys](../guides/disk-encryption.md) of every machine to clients on loopback. `onward dev` sets
     /// this. Do not set it in production, where apps and proxies run on loopback.
     "boot.tang_on_loopback": Boolean = "false";
+    /// Listen address and port for etcd clients on this server. Overrides `etcd.port`.
+    "etcd.listen": Text, or "derived from `etcd.port`";
     /// Listen address and port for ZEO clients on this server. Overrides `zeo.port`.
     "zeo.listen": Text, or "derived from `zeo.port`";
     /// PEM file with the ZEO server certificate. If set, clients must use TLS. The file is reloaded when it changes.

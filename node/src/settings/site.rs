@@ -106,6 +106,11 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// raises an alarm and waits for `onward machine sync`.
     "netbox.disruptions_max": Number = "3";
 
+    /// Port of the [etcd API](../guides/etcd.md); etcd itself uses 2379. 0 disables the listener.
+    "etcd.port": Number, or "disabled";
+    /// How long etcd clients can read and watch earlier versions of keys, in seconds. With 0, only clients compact.
+    "etcd.retention_s": Number = "3600";
+
     /// Port on which ZEO clients connect to [ZODB storages](../guides/zodb.md). 0 disables the listener. A server uses
     /// TLS on this port only if its configuration file sets `zeo.certificate`.
     "zeo.port": Number, or "7490 on loopback";

@@ -9,6 +9,7 @@ use onward_statemachine::backup::{Header, Summary};
 use onward_statemachine::deployments::instances::{self, Ending};
 use onward_statemachine::deployments::{agents, apps, releases};
 use onward_statemachine::services::catalog;
+use onward_statemachine::services::kv::{self, versions};
 use onward_statemachine::{
     Actor, Changes, Command, CommandId, Envelope, Fault, Millis, NodeId, Outcome, Reply, Revision, Txn,
     apply, system,
@@ -75,6 +76,7 @@ impl<'a> Settling<'a> {
         let services_renewed = self.renew_services()?;
         let instances_ended = self.end_instances()?;
         self.lose_agents()?;
+        self.advance_etcd_revision()?;
         let apps_stopped = match self.options.stop_apps {
             true => self.stop_apps()?,
             false => 0,
@@ -204,6 +206,19 @@ impl<'a> Settling<'a> {
             .filter(|(_, agent)| agent.is_ready());
         let lose = |(node, _)| Command::Agents(agents::Command::SetLost { node, is_lost: true });
         self.land_all(&Vec::from_iter(ready.map(lose)))
+    }
+
+    /// etcd clients may have seen later revisions than the backup has, even from an earlier restore of the same backup. No
+    /// cluster makes a revision per microsecond, so the time is later than all of them.
+    fn advance_etcd_revision(&mut self) -> Result<(), RestoreError> {
+        if self.disk.read(system::gate)?.feature_level >= kv::FEATURE_LEVEL {
+            let last = self.disk.read(versions::timeline)?.revision();
+            let revision = (last + versions::REVISION_MARGIN)
+                .max(self.now.0 * 1000)
+                .min(versions::REVISION_MAX);
+            self.land(Command::Kv(kv::Command::Advance { revision }))?;
+        }
+        Ok(())
     }
 
     fn stop_apps(&mut self) -> Result<usize, RestoreError> {

@@ -2,7 +2,7 @@ use super::grants::{Grants, Needs, Objects};
 use super::query::{grants_of, grants_of_actor, invitation, is_required, is_unnoted, role, token, token_of};
 use super::rules::{BUILT_IN, Kind, Rule, Verb, built_in, built_in_at, of_members};
 use super::types::*;
-use super::{Event, sso};
+use super::{Event, sso, users};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, Millis, NameError, Properties, Range, Revision, Stop,
     View, check_label,
@@ -60,6 +60,12 @@ pub enum Command {
     },
     /// End the caller's own single sign-on session.
     SignOut,
+    /// Set the password of a token.
+    SetPassword { name: String, password: Password },
+    /// Give a token another role.
+    GrantRole { name: String, role: String },
+    /// Take a role from a token.
+    RevokeRole { name: String, role: String },
 }
 
 impl Properties for Command {
@@ -72,8 +78,13 @@ impl Properties for Command {
             Command::Require
             | Command::UseInvitation { .. }
             | Command::NoteUses { .. }
+            | Command::SetPassword { .. }
+            | Command::GrantRole { .. }
             | Command::SignIn { .. } => DiskEffect::Keeps,
-            Command::DeleteRole { .. } | Command::RevokeToken { .. } | Command::SignOut => DiskEffect::Frees,
+            Command::DeleteRole { .. }
+            | Command::RevokeToken { .. }
+            | Command::RevokeRole { .. }
+            | Command::SignOut => DiskEffect::Frees,
         }
     }
 
@@ -85,6 +96,9 @@ impl Properties for Command {
                 .fold(FEATURE_LEVEL, u32::max),
             Command::NoteUses { .. } => USES_FEATURE_LEVEL,
             Command::SignIn { .. } | Command::SignOut => SSO_FEATURE_LEVEL,
+            Command::SetPassword { .. } | Command::GrantRole { .. } | Command::RevokeRole { .. } => {
+                USERS_FEATURE_LEVEL
+            }
             _ => FEATURE_LEVEL,
         }
     }
@@ -94,11 +108,15 @@ impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
         match self {
             Command::Require | Command::SignIn { .. } => need(Verb::Write, Kind::Token, Objects::Prefix(b"")),
-            Command::SignOut => {}
+            // `decide` checks the password's owner, who may change it.
+            Command::SignOut | Command::SetPassword { .. } => {}
             Command::SetRole { name, .. } | Command::DeleteRole { name, .. } => {
                 need(Verb::Write, Kind::Role, Objects::named(name));
             }
-            Command::CreateToken { name, .. } | Command::RevokeToken { name } => {
+            Command::CreateToken { name, .. }
+            | Command::RevokeToken { name }
+            | Command::GrantRole { name, .. }
+            | Command::RevokeRole { name, .. } => {
                 need(Verb::Write, Kind::Token, Objects::named(name));
             }
             Command::Invite { .. } | Command::UseInvitation { .. } => {
@@ -308,6 +326,9 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             valid_ms,
         } => sso::sign_in(view, ctx, name, hash, identity, *valid_ms),
         Command::SignOut => sso::sign_out(view, ctx),
+        Command::SetPassword { name, password } => users::set_password(view, ctx, name, password),
+        Command::GrantRole { name, role } => users::grant_role(view, ctx, name, role),
+        Command::RevokeRole { name, role } => users::revoke_role(view, name, role),
         Command::UseInvitation { hash, by } => match invitation(view, hash)? {
             Some(Invitation { expires, used_by }) if expires > ctx.now => match used_by {
                 None => Ok(Accepted::event(Event::InvitationUsed { hash: *hash, by: *by })),
@@ -374,14 +395,8 @@ fn set_role(
     }))
 }
 
-fn check_new_token(
-    view: &dyn View,
-    ctx: &Context,
-    name: &str,
-    roles: &[String],
-    expires: Option<Millis>,
-) -> Result<(), Stop<Refusal>> {
-    check_name("name", name)?;
+/// Refuses roles that do not exist, or that grant more than the calling token has.
+pub(super) fn check_roles(view: &dyn View, ctx: &Context, roles: &[String]) -> Result<(), Stop<Refusal>> {
     check_count("roles of a token", roles.len(), TOKEN_ROLES_MAX)?;
     let level = system::gate(view)?.feature_level;
     for name in roles {
@@ -400,6 +415,18 @@ fn check_new_token(
         };
         check_given(view, ctx, &rules)?;
     }
+    Ok(())
+}
+
+fn check_new_token(
+    view: &dyn View,
+    ctx: &Context,
+    name: &str,
+    roles: &[String],
+    expires: Option<Millis>,
+) -> Result<(), Stop<Refusal>> {
+    check_name("name", name)?;
+    check_roles(view, ctx, roles)?;
     if expires.is_some_and(|expires| expires <= ctx.now) {
         return refuse(Refusal::ExpiresInPast);
     }

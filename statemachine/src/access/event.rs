@@ -55,6 +55,14 @@ pub enum Event {
         roles: Vec<String>,
         expires: Millis,
     },
+    PasswordSet {
+        name: String,
+        password: Password,
+    },
+    TokenRolesSet {
+        name: String,
+        roles: Vec<String>,
+    },
 }
 
 fn put_token(
@@ -113,6 +121,17 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             if IDENTITIES.get(txn, name)?.is_some() {
                 IDENTITIES.delete(txn, name);
             }
+            if PASSWORDS.contains(txn, name)? {
+                PASSWORDS.delete(txn, name);
+            }
+        }
+        Event::PasswordSet { name, password } => PASSWORDS.put(txn, name, password),
+        Event::TokenRolesSet { name, roles } => {
+            let token = Token {
+                roles: roles.clone(),
+                ..TOKENS.expect(txn, name)?
+            };
+            TOKENS.put(txn, name, &token);
         }
         Event::Invited { hash, expires } => {
             let invitation = Invitation {

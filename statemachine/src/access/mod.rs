@@ -7,7 +7,7 @@
 //!
 //! What members propose themselves, such as reports of appliers, is not checked: no client can give such an actor.
 //!
-//! Owns the tables `access`, `roles`, `tokens`, `token hashes`, `token uses`, `identities` and `invitations`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
+//! Owns the tables `access`, `roles`, `tokens`, `token hashes`, `token uses`, `token passwords`,  `identities` and `invitations`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
 //! [`RULES_MAX`], [`INVITATIONS_MAX`].
 
 mod authorize;
@@ -21,6 +21,7 @@ mod rules;
 mod scope;
 mod sso;
 mod types;
+mod users;
 
 pub(crate) use authorize::authorize;
 pub use authorize::{allows_keys, missing, reading};
@@ -40,3 +41,4 @@ pub use rules::{BUILT_IN, Kind, Rule, RuleError, Verb, built_in, of_members};
 pub use sso::{identity, roles_of_identity, sessions_of};
 pub(crate) use types::TABLES;
 pub use types::*;
+pub use users::password;

@@ -11,6 +11,8 @@ pub const FEATURE_LEVEL: u32 = 4;
 pub const USES_FEATURE_LEVEL: u32 = 6;
 /// The feature level from which people can sign in through an identity provider.
 pub const SSO_FEATURE_LEVEL: u32 = 11;
+/// The feature level from which tokens can have passwords and change their roles.
+pub const USERS_FEATURE_LEVEL: u32 = 11;
 /// The most single sign-on sessions of one person.
 pub const SESSIONS_MAX: usize = 20;
 /// The longest name of a session. It must fit into an actor.
@@ -65,6 +67,14 @@ pub struct Token {
     pub created: Revision,
 }
 
+/// The PBKDF2 hash of the password with which an etcd client signs in as a token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Password {
+    pub salt: [u8; 16],
+    pub iterations: u32,
+    pub hash: Hash,
+}
+
 /// A person, as an identity provider confirmed them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
@@ -96,6 +106,8 @@ pub(super) const TOKEN_USES: Table<String, Millis> = Table::new(keys::TOKEN_USES
 /// The people behind single sign-on sessions, by token name.
 pub(super) const IDENTITIES: Table<String, Identity> = Table::new(keys::IDENTITIES, "identities");
 
+pub(super) const PASSWORDS: Table<String, Password> = Table::new(keys::TOKEN_PASSWORDS, "token passwords");
+
 /// This area's tables.
 pub(crate) const TABLES: Tables = &[
     &SETTINGS,
@@ -105,4 +117,5 @@ pub(crate) const TABLES: Tables = &[
     &INVITATIONS,
     &TOKEN_USES,
     &IDENTITIES,
+    &PASSWORDS,
 ];

@@ -7,6 +7,7 @@ pub(crate) mod app_spec;
 pub(crate) mod copies;
 mod env_value;
 pub(crate) mod instance;
+mod kv_pair;
 mod recipe;
 mod registration;
 pub(crate) mod replies;

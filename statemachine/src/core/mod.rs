@@ -25,7 +25,7 @@ pub use ids::{
     Actor, CommandId, Generation, Millis, NameError, NodeId, Revision, check_label, check_label_key,
     check_label_value, check_length,
 };
-pub(crate) use key::{Key, after_prefix, encode_bytes, take_array};
+pub(crate) use key::{Key, after_prefix, encode_bytes, encode_bytes_prefix, take_array};
 pub use page::{Page, every};
 pub use span::Span;
 pub use store::{Changes, Fault, MemoryStore, Order, ValueVisitor, View, Visit};

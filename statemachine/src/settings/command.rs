@@ -42,13 +42,14 @@ impl Properties for Command {
 }
 
 /// The permission that each section takes beside that to write settings, since it opens or redirects such objects.
-const SECTIONS: [(&str, Verb, Kind); 13] = [
+const SECTIONS: [(&str, Verb, Kind); 14] = [
     ("apps", Verb::Write, Kind::App),
     ("backup", Verb::Read, Kind::Backup),
     ("bmc", Verb::Write, Kind::Machine),
     ("boot", Verb::Write, Kind::BootTemplate),
     ("dhcp", Verb::Write, Kind::Machine),
     ("dns", Verb::Write, Kind::Zone),
+    ("etcd", Verb::Write, Kind::Kv),
     ("files", Verb::Write, Kind::File),
     ("git", Verb::Write, Kind::App),
     ("ingress", Verb::Write, Kind::App),

@@ -7,6 +7,7 @@
 mod notation;
 
 use onward_statemachine::replica_hash::StateHash;
+use onward_statemachine::services::kv::retention::Logged;
 use onward_statemachine::{
     Actor, Command, CommandId, Envelope, MemoryStore, Millis, Outcome, Refusal, Revision, Txn, apply,
     backup_checksum, check, codec, history, journal, keys, system, testing::generate,
@@ -145,6 +146,15 @@ fn domain_rows(store: &MemoryStore) -> Rows {
     rows.map(|(key, value)| (key.to_vec(), value.to_vec())).collect()
 }
 
+/// The domain rows that the event log describes.
+fn logged_rows(store: &MemoryStore) -> Rows {
+    let logged = Logged::of(store).expect("the store is sound");
+    domain_rows(store)
+        .into_iter()
+        .filter(|(key, _)| logged.has(key))
+        .collect()
+}
+
 fn revision(place: usize) -> Revision {
     Revision(place as u64 + 1)
 }
@@ -272,10 +282,10 @@ fn folded(store: &MemoryStore, entries: usize) -> MemoryStore {
 /// The rows of the domains after each entry, as they were when it was applied.
 fn as_they_were(log: &[Envelope]) -> Vec<Rows> {
     let mut store = MemoryStore::default();
-    let mut rows = vec![domain_rows(&store)];
+    let mut rows = vec![logged_rows(&store)];
     for (place, envelope) in log.iter().enumerate() {
         apply_one(&mut store, place, envelope);
-        rows.push(domain_rows(&store));
+        rows.push(logged_rows(&store));
     }
     rows
 }
@@ -315,7 +325,7 @@ fn the_past_is_as_it_was(
     for (at, rows) in kept.clone().step_by(stride).chain(kept.last()) {
         let past = history::in_memory(&store, Revision(at as u64)).expect("what was applied can be folded");
         prop_assert_eq!(
-            &domain_rows(&past),
+            &logged_rows(&past),
             rows,
             "as of {}, with the base at {}",
             at,
@@ -379,8 +389,8 @@ fn any_log_leads_every_replica_to_the_same_state() {
         );
         let folded = folded(&store, log.len());
         prop_assert_eq!(
-            domain_rows(&folded),
-            domain_rows(&store),
+            logged_rows(&folded),
+            logged_rows(&store),
             "the fold of the events is not the state"
         );
         let (base, at_once) = (base.0.index(log.len() + 1), base.1);

@@ -19,16 +19,21 @@ use std::{env, fs};
 use variants::Names;
 
 /// The cases that no script can show, each with its reason.
-const NOT_SHOWN: [&str; 6] = [
+const NOT_SHOWN: [&str; 10] = [
     // The API answers it, before anything is proposed.
     "Access.OnlyLocally",
     // It takes a thousand digests; `files::command` shows it.
     "Files.TooMany",
     // It takes 20,000 tasks; the simulation of the scheduler shows it.
     "Jobs.QueueFull",
+    // These events never reach the journal; the scripts show their rows.
+    "Kv.Unlogged",
     // It takes a million leases.
     "Leases.Full",
     // They take more data than a script should have.
+    "Kv.LeaseFull",
+    "Kv.PrefixTooLarge",
+    "Kv.ReadTooLarge",
     "Objects.RecordLength",
     "Objects.TransactionLength",
 ];

@@ -14,6 +14,7 @@
 
 use crate::notation;
 use crate::variants::Names;
+use onward_statemachine::services::kv::retention::Logged;
 use onward_statemachine::{
     Actor, CommandId, Envelope, MemoryStore, Millis, Outcome, Revision, Txn, apply, check, codec, dump,
     journal, keys,
@@ -200,8 +201,7 @@ impl Stage {
             let changes = txn.into_changes();
             folded.write(changes);
         }
-        let rows = self.rows();
-        if self::rows(&folded) != rows {
+        if logged_rows(&folded) != logged_rows(&self.store) {
             let line = "VIOLATION of all: the fold of the events is not the state".to_owned();
             self.show(&line);
             self.run.violations.push(line);
@@ -259,6 +259,15 @@ fn duration_ms(text: &str) -> Result<u64, String> {
         .parse()
         .map_err(|_| format!("`{text}` is not a time as 5s or 15m"))?;
     Ok(count * unit)
+}
+
+/// The rows that the event log describes.
+fn logged_rows(store: &MemoryStore) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    let logged = Logged::of(store).expect("the store is sound");
+    rows(store)
+        .into_iter()
+        .filter(|(key, _)| logged.has(key))
+        .collect()
 }
 
 /// The rows that commands and events write, without the clock, the journal with its measure, and the replies kept for

@@ -1,4 +1,4 @@
-# 381 objects at revision 584
+# 382 objects at revision 593
 ---
 kind: settings
 apps:
@@ -5178,6 +5178,10 @@ key: boot/kernel
 value: 6.12.57
 ---
 kind: kv
+key: calm/a
+value: '1'
+---
+kind: kv
 key: many/0
 value: '136'
 ---
@@ -5343,7 +5347,7 @@ kind: app
 name: hello
 spec:
   source:
-    repository: /tmp/onward-format.wy6Htt/hello-site/.git
+    repository: /tmp/onward-format.1u7OPm/hello-site/.git
     ref: main
   build: python3 build.py
   run: exec python3 serve.py
@@ -5404,7 +5408,7 @@ kind: app
 name: keeper
 spec:
   source:
-    repository: /tmp/onward-format.wy6Htt/hello-site/.git
+    repository: /tmp/onward-format.1u7OPm/hello-site/.git
     ref: main
   before: echo prepared
   jobs:
@@ -5435,7 +5439,7 @@ kind: app
 name: never
 spec:
   source:
-    repository: /tmp/onward-format.wy6Htt/hello-site/.git
+    repository: /tmp/onward-format.1u7OPm/hello-site/.git
     ref: main
   run: exec sleep 600
   protocol: http

@@ -1,9 +1,10 @@
 //! Key-value pairs, for clients.
 
-use crate::endpoints::{KV_DELETE, KV_DELETE_PREFIX, KV_GET, KV_LIST, KV_PUT, KV_TXN, KV_WATCH};
+use crate::endpoints::*;
 use crate::transport::path::rest;
 use crate::transport::{Answer, Client, Done, Error, List, Paging, Stream};
 use crate::wire::kv::{Change, Deleted, Pair, Txn, TxnResult};
+use crate::wire::kv_leases::{Grant, Granted, Import, Lease, Lock, LockRequest, Retention};
 
 /// The path of a key.
 fn key(key: &[u8]) -> Result<String, Error> {
@@ -20,6 +21,20 @@ fn key(key: &[u8]) -> Result<String, Error> {
         })?,
     };
     Ok(KV_GET.path_with_rest(&encoded))
+}
+
+fn lock(name: &str) -> Result<String, Error> {
+    let encoded = rest(name.as_bytes()).filter(|_| !name.is_empty());
+    let encoded = encoded.ok_or_else(|| Error::Usage(format!("invalid lock name `{name}`")))?;
+    Ok(KV_LOCK.path_with_rest(&encoded))
+}
+
+/// The keys that start with `prefix`, from `from` up to, but excluding, `to`.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct KeyRange<'a> {
+    pub prefix: &'a str,
+    pub from: Option<&'a str>,
+    pub to: Option<&'a str>,
 }
 
 /// Key-value pairs.
@@ -50,6 +65,112 @@ impl Client {
     /// Lists the pairs whose keys begin with `prefix`.
     pub async fn kv_list(&self, prefix: &str, page: Paging) -> List<Pair> {
         self.read(KV_LIST.call().query("prefix", prefix).page(page)).await
+    }
+
+    /// Lists the pairs in a range.
+    pub async fn kv_list_range(&self, keys: KeyRange<'_>, page: Paging) -> List<Pair> {
+        let call = KV_LIST
+            .call()
+            .query("prefix", keys.prefix)
+            .maybe("from", keys.from)
+            .maybe("to", keys.to);
+        self.read(call.page(page)).await
+    }
+
+    /// Lists the pairs that manifests can declare: those without a lease or a short retention.
+    pub(crate) async fn kv_list_permanent(&self, prefix: &str, page: Paging) -> List<Pair> {
+        match self
+            .read(
+                KV_LIST
+                    .call()
+                    .query("prefix", prefix)
+                    .query("permanent", "true")
+                    .page(page.clone()),
+            )
+            .await
+        {
+            // All keys of an earlier release are permanent.
+            Err(Error::Refused(problem)) if problem.code == "query_invalid" => {
+                self.kv_list(prefix, page).await
+            }
+            listed => listed,
+        }
+    }
+
+    /// Deletes the keys in a range.
+    pub async fn kv_delete_range(&self, keys: KeyRange<'_>) -> Answer<Deleted> {
+        let call = KV_DELETE_PREFIX.call().query("prefix", keys.prefix);
+        self.call(call.maybe("from", keys.from).maybe("to", keys.to))
+            .await
+    }
+
+    /// Puts a key that is deleted when the lease ends.
+    pub async fn kv_put_leased(
+        &self,
+        at: impl AsRef<[u8]>,
+        value: Vec<u8>,
+        lease: &str,
+        expect: Option<u64>,
+    ) -> Done {
+        let call = KV_PUT.at(key(at.as_ref())?).query("lease", lease);
+        self.call(call.bytes(value).if_match(expect)).await
+    }
+
+    /// Creates a lease.
+    pub async fn kv_lease_grant(&self, ttl_s: u64) -> Answer<Granted> {
+        self.call(KV_LEASE_GRANT.call().json(&Grant { ttl_s })).await
+    }
+
+    /// Lists the leases.
+    pub async fn kv_lease_list(&self, page: Paging) -> List<Lease> {
+        self.read_present(KV_LEASE_LIST.call().page(page)).await
+    }
+
+    /// Reads a lease with its keys.
+    pub async fn kv_lease_get(&self, id: &str) -> Answer<Lease> {
+        self.read_present(KV_LEASE_GET.with(&[&id])?).await
+    }
+
+    /// Restarts the TTL of a lease.
+    pub async fn kv_lease_renew(&self, id: &str) -> Answer<Granted> {
+        self.call(KV_LEASE_RENEW.with(&[&id])?).await
+    }
+
+    /// Ends a lease and deletes its keys.
+    pub async fn kv_lease_revoke(&self, id: &str) -> Done {
+        self.call(KV_LEASE_REVOKE.with(&[&id])?).await
+    }
+
+    /// Joins the queue of a lock without waiting. The caller has the lock once the holder has the caller's lease.
+    pub async fn kv_lock(&self, name: &str, request: &LockRequest) -> Answer<Lock> {
+        self.call(KV_LOCK.at(lock(name)?).json(request)).await
+    }
+
+    /// Reads the holder of a lock.
+    pub async fn kv_lock_get(&self, name: &str) -> Answer<Lock> {
+        self.read_present(KV_LOCK_GET.at(lock(name)?)).await
+    }
+
+    /// Lists the prefixes with a short retention.
+    pub async fn kv_retention(&self) -> Answer<Retention> {
+        self.read_present(KV_RETENTION.call()).await
+    }
+
+    /// Keeps the changes of the keys with this prefix out of the event log.
+    pub async fn kv_retention_shorten(&self, prefix: &str) -> Done {
+        self.call(KV_RETENTION_SHORTEN.call().query("prefix", prefix))
+            .await
+    }
+
+    /// Records the changes of the keys with this prefix in the event log again.
+    pub async fn kv_retention_restore(&self, prefix: &str) -> Done {
+        self.call(KV_RETENTION_RESTORE.call().query("prefix", prefix))
+            .await
+    }
+
+    /// Writes keys from etcd.
+    pub async fn kv_import(&self, part: &Import) -> Done {
+        self.call(KV_IMPORT.call().json(part)).await
     }
 
     /// Runs a transaction: compares keys, then applies one of two branches, in one revision.

@@ -54,7 +54,10 @@ impl Client {
         let mut cursor = None;
         loop {
             let limit = Some(PAGE_ENTRIES);
-            let page = self.kv_list(prefix, Paging { limit, cursor }).await?.value;
+            let page = self
+                .kv_list_permanent(prefix, Paging { limit, cursor })
+                .await?
+                .value;
             for entry in page.items {
                 let pair = Declaration::Kv(Pair {
                     key: entry.key,

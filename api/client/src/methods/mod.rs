@@ -18,7 +18,7 @@ pub(crate) mod history;
 mod instances;
 mod ipam;
 mod jobs;
-mod kv;
+pub(crate) mod kv;
 mod leases;
 pub(crate) mod logs;
 mod machines;

@@ -185,6 +185,15 @@ pub enum Event {
     TokenRevoked {
         name: String,
     },
+    /// The password with which etcd clients sign in as this token was set.
+    PasswordSet {
+        name: String,
+    },
+    /// A token's roles were changed.
+    TokenRolesSet {
+        name: String,
+        roles: Vec<String>,
+    },
     /// A server was invited to join the cluster.
     Invited {
         expires: Time,

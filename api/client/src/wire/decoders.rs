@@ -3,9 +3,9 @@
 use super::{
     Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, app_data,
     app_figures, assets, backup, boots, catalog, certificates, cluster, disk_keys, files, history, inventory,
-    ipam, jobs, kv, latest, leases, manifest, members, netboot, netbox, networks, nodes, objects, power,
-    progress, pushes, reboots, rollouts, search, secrets, settings, sso, storages, summary, system, teams,
-    timeline, zones,
+    ipam, jobs, kv, kv_leases, latest, leases, manifest, members, netboot, netbox, networks, nodes, objects,
+    power, progress, pushes, reboots, rollouts, search, secrets, settings, sso, storages, summary, system,
+    teams, timeline, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -48,6 +48,7 @@ stamped_decoders! {
     Page<jobs::Run>,
     Page<jobs::Task>,
     Page<kv::Pair>,
+    Page<kv_leases::Lease>,
     Page<latest::apps::App>,
     Page<latest::machines::Machine>,
     Page<leases::Lease>,
@@ -109,6 +110,10 @@ stamped_decoders! {
     kv::Deleted,
     kv::Pair,
     kv::TxnResult,
+    kv_leases::Granted,
+    kv_leases::Lease,
+    kv_leases::Lock,
+    kv_leases::Retention,
     latest::apps::App,
     latest::machines::Machine,
     latest::machines::Placements,
@@ -201,6 +206,9 @@ decoders! {
     kv::Change,
     kv::Txn,
     kv::Value,
+    kv_leases::Grant,
+    kv_leases::Import,
+    kv_leases::LockRequest,
     latest::apps::Spec,
     latest::machines::Labels,
     latest::machines::Reason,

@@ -14,7 +14,7 @@ pub struct Pair {
     /// The base64-encoded key. Used instead of `key` for binary keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_base64: Option<String>,
-    /// The value, as UTF-8 text. Maximum: 1 MiB.
+    /// The value, as UTF-8 text. Maximum: 1.5 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// The base64-encoded value. Used instead of `value` for binary data.
@@ -45,7 +45,7 @@ impl Pair {
 #[serde(deny_unknown_fields)]
 #[schema(as = KvValue)]
 pub struct Value {
-    /// The value, as UTF-8 text. Maximum: 1 MiB.
+    /// The value, as UTF-8 text. Maximum: 1.5 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// The base64-encoded value. Used instead of `value` for binary data.
@@ -77,7 +77,7 @@ pub struct Put {
     /// The base64-encoded key. Used instead of `key` for binary keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_base64: Option<String>,
-    /// The value, as UTF-8 text. Maximum: 1 MiB.
+    /// The value, as UTF-8 text. Maximum: 1.5 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// The base64-encoded value. Used instead of `value` for binary data.
@@ -170,7 +170,7 @@ pub struct Compare {
     /// The number of writes since the key was created, starting at 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// The value, as UTF-8 text. Maximum: 1 MiB.
+    /// The value, as UTF-8 text. Maximum: 1.5 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// The base64-encoded value. Used instead of `value` for binary data.
@@ -247,7 +247,7 @@ pub enum OpResult {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = KvGot)]
 pub struct Got {
-    /// The value, as UTF-8 text. Maximum: 1 MiB.
+    /// The value, as UTF-8 text. Maximum: 1.5 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// The base64-encoded value. Used instead of `value` for binary data.
@@ -274,7 +274,7 @@ pub enum Event {
         /// The base64-encoded key. Used instead of `key` for binary keys.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         key_base64: Option<String>,
-        /// The value, as UTF-8 text. Maximum: 1 MiB.
+        /// The value, as UTF-8 text. Maximum: 1.5 MiB.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         value: Option<String>,
         /// The base64-encoded value. Used instead of `value` for binary data.

@@ -246,7 +246,7 @@ pub struct Pair {
     /// The base64-encoded key. Used instead of `key` for binary keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_base64: Option<String>,
-    /// The value, as UTF-8 text. Maximum: 1 MiB.
+    /// The value, as UTF-8 text. Maximum: 1.5 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// The base64-encoded value. Used instead of `value` for binary data.

@@ -30,6 +30,7 @@ pub mod ipam;
 pub mod jobs;
 mod known;
 pub mod kv;
+pub mod kv_leases;
 pub mod latest;
 pub mod leases;
 pub mod machines;

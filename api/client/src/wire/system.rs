@@ -56,6 +56,13 @@ pub enum SystemEvent {
         /// The first revision that is kept.
         below: u64,
     },
+    /// The retention of a key prefix was changed.
+    KvRetentionSet {
+        /// The prefix.
+        prefix: String,
+        /// Whether the changes of its keys are now left out of the event log.
+        short: bool,
+    },
     /// A node ID was allocated.
     NodeIdAllocated {
         /// The allocated node ID.

@@ -196,6 +196,7 @@ async fn metrics(app: App) -> Answer {
             .iter()
             .flat_map(|programs| programs.metrics()),
     );
+    all.extend(app.dependencies.etcd_metrics.iter().flat_map(|metrics| metrics()));
     all.extend(condition::metrics(&app));
     all.extend(crate::deployments::jobs::tasks::metrics(&app));
     all.extend(crate::deployments::figures::metrics(&app));

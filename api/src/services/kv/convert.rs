@@ -184,7 +184,7 @@ impl ConvertFrom<kv::OpResult> for OpResult {
 impl ConvertFrom<kv::Event> for Event {
     fn convert_from(event: kv::Event) -> Self {
         match event {
-            kv::Event::Put { key, value } => {
+            kv::Event::Put { key, value } | kv::Event::PutLeased { key, value, .. } => {
                 let (key, key_base64) = split_bytes(key.0);
                 let (value, value_base64) = split_bytes(value);
                 Event::Put {
@@ -198,6 +198,11 @@ impl ConvertFrom<kv::Event> for Event {
                 let (key, key_base64) = split_bytes(key.0);
                 Event::Deleted { key, key_base64 }
             }
+            kv::Event::RetentionShortened { .. }
+            | kv::Event::RetentionRestored { .. }
+            | kv::Event::Unlogged(_) => {
+                unreachable!("retention events are shown as system events, and the others are not logged")
+            }
         }
     }
 }
@@ -210,5 +215,12 @@ pub(crate) fn reply(reply: kv::Reply) -> Value {
             succeeded,
             results: results.into_iter().map(OpResult::convert_from).collect(),
         }),
+        kv::Reply::Transacted(response) => match response.results.as_slice() {
+            [(_, kv::transaction::OperationResult::Delete { count, .. })] => {
+                shown(&Deleted { deleted: *count })
+            }
+            _ => Value::Null,
+        },
+        kv::Reply::LeaseGranted(_) | kv::Reply::LeasesRenewed(_) => Value::Null,
     }
 }

@@ -5,6 +5,7 @@ use crate::server::access;
 use crate::wire::kv::Put;
 use crate::wire::manifest::Pair;
 use crate::wire::{Invalid, join_bytes};
+use onward_statemachine::services::kv::retention::Logged;
 use onward_statemachine::services::kv::{self, Key};
 use onward_statemachine::{Command, Fault, Revision, View};
 
@@ -49,10 +50,11 @@ impl Kind for Pair {
         changes.into_iter().map(put).collect()
     }
     fn all(view: &dyn View, prefix: &[u8]) -> Result<Result<Vec<Self>, TooMuch>, Fault> {
+        let view = &Logged::of(view)?;
         let (mut found, mut bytes, mut after) = (Vec::new(), 0, None);
         loop {
             let listing = kv::range(view, prefix, after.as_ref(), PAGE_ROWS, EXPORT_BYTES_MAX)?;
-            for (key, row) in listing.items {
+            for (key, row) in listing.items.into_iter().filter(|(_, row)| row.lease.is_none()) {
                 bytes += key.0.len() + row.value.len();
                 if bytes > EXPORT_BYTES_MAX {
                     return Ok(Err(TooMuch));

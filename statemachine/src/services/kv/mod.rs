@@ -1,19 +1,29 @@
-//! Key-value pairs: ordered keys, compare-and-set on the modified revision, multi-key transactions.
+//! The key-value store: ordered keys, transactions, leases, locks and recent versions.
 //!
-//! Owns the `kv` table. A watch is a read of the journal ([`crate::log::journal::read`]) that lets the events of this area
-//! through; the table itself keeps only the present.
+//! The `kv` table has only the present. Once a site uses etcd's API, [`versions`] also records each change until it is
+//! compacted. Leases, recent versions and keys with a short [`retention`] are not in the event log, so past states lack them.
 //!
-//! Limits: [`KEY_BYTES_MAX`], [`VALUE_BYTES_MAX`], [`TXN_OPS_MAX`].
+//! Limits: [`KEY_BYTES_MAX`], [`VALUE_BYTES_MAX`], [`TXN_OPS_MAX`], [`DELETE_KEYS_MAX`].
 
+mod basic_txn;
+mod check;
 mod command;
 mod event;
+pub mod leases;
+pub mod locks;
 mod query;
+pub mod ranges;
+mod refusal;
+pub mod retention;
+pub mod transaction;
 mod types;
+pub mod versions;
 
-pub use command::{Command, Refusal, decide};
-pub use event::Event;
+pub(crate) use check::check;
+pub use command::{Command, decide};
 pub(crate) use event::evolve;
-pub(crate) use query::check;
-pub use query::{get, range};
+pub use event::{Event, Unlogged};
+pub use query::{get, page, range};
+pub use refusal::{Refusal, TxnPart};
 pub(crate) use types::TABLES;
 pub use types::*;

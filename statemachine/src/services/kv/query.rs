@@ -1,6 +1,6 @@
+use super::ranges::{self, KeyRange};
 use super::types::*;
-use crate::core::{Fault, Order, Page, Range, View, Violation};
-use crate::log::system;
+use crate::core::{Fault, Page, Range, Revision, View};
 use std::ops::ControlFlow;
 
 /// The pair at `key`.
@@ -17,22 +17,31 @@ pub fn range(
     limit: usize,
     bytes_max: usize,
 ) -> Result<Page<(Key, Pair), Key>, Fault> {
-    let mut selected = Range::prefix(prefix);
-    if let Some(after) = after {
-        selected = selected.after(&after.0);
-    }
+    let keys = KeyRange::prefix(prefix).within(after.cloned().map(Key::next), None);
+    page(view, &keys, None, limit, bytes_max)
+}
+
+/// As [`range`], for any range of keys. `at` must be within the recent versions.
+pub fn page(
+    view: &dyn View,
+    keys: &KeyRange,
+    at: Option<Revision>,
+    limit: usize,
+    bytes_max: usize,
+) -> Result<Page<(Key, Pair), Key>, Fault> {
     let mut page = Page {
         items: Vec::new(),
         next: None,
     };
     let mut bytes = 0;
-    PAIRS.scan(view, &selected, Order::Ascending, |key, pair| {
-        bytes += key.len() + pair.value.len();
+    ranges::visit(view, keys, at, |cursor| {
+        let (key, pair) = cursor.read(view)?;
+        bytes += key.0.len() + pair.value.len();
         if page.items.len() == limit || (bytes > bytes_max && !page.items.is_empty()) {
             page.next = page.items.last().map(|(key, _): &(Key, Pair)| key.clone());
             return Ok(ControlFlow::Break(()));
         }
-        page.items.push((Key(key), pair));
+        page.items.push((key, pair));
         Ok(ControlFlow::Continue(()))
     })?;
     Ok(page)
@@ -41,25 +50,4 @@ pub fn range(
 pub(super) fn keys_with_prefix(view: &dyn View, prefix: &[u8], limit: usize) -> Result<Vec<Key>, Fault> {
     let rows = PAIRS.list(view, &Range::prefix(prefix), limit)?;
     Ok(rows.into_iter().map(|(key, _)| Key(key)).collect())
-}
-
-/// Keys and values are within their limits, and no pair is from the future.
-pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
-    let now = system::clock(view)?.revision;
-    PAIRS.scan(view, &Range::all(), Order::Ascending, |key, pair| {
-        let sizes = (1..=KEY_BYTES_MAX).contains(&key.len()) && pair.value.len() <= VALUE_BYTES_MAX;
-        if !sizes || pair.version == 0 || pair.created > pair.modified || pair.modified > now {
-            let (created, modified, version) = (pair.created, pair.modified, pair.version);
-            let bytes = pair.value.len();
-            violations.push(Violation::new(
-                "kv",
-                format!(
-                    "the stored entry for key `{}` is invalid (size {bytes} bytes, created at revision \
-                     {created}, modified at revision {modified}, version {version})",
-                    Key(key)
-                ),
-            ));
-        }
-        Ok(ControlFlow::Continue(()))
-    })
 }

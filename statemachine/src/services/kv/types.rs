@@ -1,17 +1,25 @@
+use super::{leases, retention, transaction, versions};
 use crate::core::{Revision, Table, Tables};
 use crate::keys;
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 use std::fmt;
 
 /// The longest key, in bytes.
 pub const KEY_BYTES_MAX: usize = 2048;
 /// The largest value, in bytes.
-pub const VALUE_BYTES_MAX: usize = 1 << 20;
+pub const VALUE_BYTES_MAX: usize = 3 << 19;
+/// The largest value below [`FEATURE_LEVEL`], in bytes.
+pub(super) const BASIC_VALUE_BYTES_MAX: usize = 1 << 20;
+/// The most keys that one command deletes.
+pub const DELETE_KEYS_MAX: usize = 10_000;
+/// The feature level that adds leases, recent versions and larger values.
+pub const FEATURE_LEVEL: u32 = 11;
 /// The most comparisons, and the most operations of a branch, in one transaction.
 pub const TXN_OPS_MAX: usize = 512;
 
 /// A key: 1 to [`KEY_BYTES_MAX`] bytes of any kind.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key(#[serde(with = "crate::core::bytes_field")] pub Vec<u8>);
 
 impl fmt::Debug for Key {
@@ -36,11 +44,20 @@ impl fmt::Display for Key {
     }
 }
 
-/// A stored pair.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The ID of a lease. It is written in hexadecimal, as `etcdctl` does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct LeaseId(pub u64);
+
+impl fmt::Display for LeaseId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
+/// A stored pair. Its encoding is in `compat::kv_pair`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Pair {
     /// The bytes.
-    #[serde(with = "crate::core::bytes_field")]
     pub value: Vec<u8>,
     /// When the key came into being (again after each deletion).
     pub created: Revision,
@@ -48,6 +65,8 @@ pub struct Pair {
     pub modified: Revision,
     /// How often it was put since it came into being, from 1.
     pub version: u64,
+    /// The lease that the key is deleted with.
+    pub lease: Option<LeaseId>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,6 +121,18 @@ pub enum Relation {
     Less,
 }
 
+impl Relation {
+    /// Whether the relation holds, given how the stored side compares with the operand.
+    pub(super) fn holds(self, ordering: Ordering) -> bool {
+        match self {
+            Relation::Equal => ordering.is_eq(),
+            Relation::NotEqual => ordering.is_ne(),
+            Relation::Greater => ordering.is_gt(),
+            Relation::Less => ordering.is_lt(),
+        }
+    }
+}
+
 /// One operation of a transaction. Operations run in order and see the ones before them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Op {
@@ -131,6 +162,10 @@ pub enum Reply {
         /// One for each operation of the branch that ran.
         results: Vec<OpResult>,
     },
+    Transacted(transaction::Response),
+    LeaseGranted(LeaseId),
+    /// The TTL of each lease in seconds, or 0 if the lease does not exist.
+    LeasesRenewed(Vec<u64>),
 }
 
 /// The result of one operation of a transaction.
@@ -147,7 +182,15 @@ pub enum OpResult {
 pub(super) const PAIRS: Table<Vec<u8>, Pair> = Table::new(keys::KV, "kv");
 
 /// This area's tables.
-pub(crate) const TABLES: Tables = &[&PAIRS];
+pub(crate) const TABLES: Tables = &[
+    &PAIRS,
+    &leases::LEASES,
+    &leases::LEASE_KEYS,
+    &versions::TIMELINE,
+    &versions::CHANGES,
+    &versions::DELETIONS,
+    &retention::SHORT,
+];
 
 #[cfg(test)]
 mod tests {

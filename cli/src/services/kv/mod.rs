@@ -1,8 +1,16 @@
 //! `onward kv`: key-value pairs.
 
+mod etcd;
+mod import;
+mod job;
+mod lease;
+mod lock;
+mod retention;
+
 use crate::documents;
-use crate::shell::{Cell, Result, Session, Table, commands, count, examples, printable, unreadable};
+use crate::shell::{Cell, Failure, Result, Session, Table, commands, count, examples, printable, unreadable};
 use clap::Args;
+use onward_api_client::client::KeyRange;
 use onward_api_client::wire::kv::{self as wire, Change, Event, OpResult, Pair};
 use std::path::PathBuf;
 
@@ -17,17 +25,19 @@ commands! {
             "kv put site/name tokyo-1",
             "kv put site/motd - < motd.txt",
             "kv put lock mine --expect 0   only if the key does not exist",
+            "kv put workers/a idle --lease 694d8a5b1c00002a",
         ])]
         Put(Put) => put,
-        /// Delete a key, or all keys with a prefix
+        /// Delete a key, or all keys with a prefix or in a range
         #[command(visible_alias = "rm", after_help = examples![
             "kv delete site/name",
             "kv delete site/name --expect 42",
             "kv delete site/ --prefix --yes",
+            "kv delete logs/2025 --to logs/2026",
         ])]
         Delete(Delete) => delete,
         /// List keys
-        #[command(visible_alias = "ls", after_help = examples!["kv list", "kv list site/ -o json"])]
+        #[command(visible_alias = "ls", after_help = examples!["kv list", "kv list site/ -o json", "kv list --from a --to m"])]
         List(List) => list,
         /// Run a conditional transaction (if/then/else)
         #[command(after_help = examples!["kv txn -f swap.yaml", "kv txn -f - < swap.json"])]
@@ -35,6 +45,30 @@ commands! {
         /// Watch keys and print changes as they happen
         #[command(after_help = examples!["kv watch site/", "kv watch site/ --after 100 -o json"])]
         Watch(Watch) => watch,
+        /// Manage leases, whose keys are deleted unless a client keeps renewing them
+        #[command(subcommand, visible_alias = "leases", after_help = examples!["kv lease grant 30s", "kv lease list"])]
+        Lease(lease::Command) => lease::run,
+        /// Run a command while holding a lock
+        ///
+        /// Waits for the lock, runs the command, and releases the lock. Without a command, holds the lock until interrupted.
+        /// If the lock is lost or this process dies, the command is terminated.
+        /// `etcdctl lock` uses the same locks. The command gets a fencing
+        /// token in ONWARD_LOCK_TOKEN. Use --timeout to limit the wait.
+        #[command(after_help = examples!["kv lock locks/backup -- ./backup.sh", "kv lock locks/backup --no-wait -- ./backup.sh"])]
+        Lock(lock::Lock) => lock::run,
+        /// Keep frequently written keys out of the event log
+        #[command(subcommand, after_help = examples!["kv retention short /registry/", "kv retention list"])]
+        Retention(retention::Command) => retention::run,
+        /// Import the keys of a running etcd or of an etcd snapshot
+        ///
+        /// Stop etcd's clients first. Keys keep their leases, and the revisions that etcd clients see continue above etcd's.
+        /// An interrupted import continues when you run it again.
+        #[command(after_help = examples![
+            "kv import snapshot.db --dry-run",
+            "kv import http://10.0.0.5:2379 --prefix /service/",
+            "kv import https://10.0.0.5:2379 --etcd-ca ca.crt --etcd-cert client.crt --etcd-key client.key",
+        ])]
+        Import(import::Import) => import::run,
     }
 }
 
@@ -59,6 +93,9 @@ pub struct Put {
     /// Fail unless the key was last modified at this revision; 0 means it must not exist
     #[arg(long, value_name = "REVISION")]
     expect: Option<u64>,
+    /// Delete the key when this lease ends
+    #[arg(long, value_name = "ID")]
+    lease: Option<String>,
 }
 
 /// Arguments of `kv delete`.
@@ -69,6 +106,9 @@ pub struct Delete {
     /// Delete all keys that start with KEY
     #[arg(long, conflicts_with = "expect")]
     prefix: bool,
+    /// Delete the keys from KEY up to, but excluding, this key
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["expect", "prefix"])]
+    to: Option<String>,
     /// Fail unless the key was last modified at this revision
     #[arg(long, value_name = "REVISION")]
     expect: Option<u64>,
@@ -83,6 +123,12 @@ pub struct List {
     /// Include only keys that start with this prefix
     #[arg(default_value = "")]
     prefix: String,
+    /// Include only this key and the keys after it, in byte order
+    #[arg(long, value_name = "KEY")]
+    from: Option<String>,
+    /// Include only the keys before this key, in byte order
+    #[arg(long, value_name = "KEY")]
+    to: Option<String>,
     /// Maximum number of items to list
     #[arg(long, value_name = "COUNT")]
     limit: Option<usize>,
@@ -111,6 +157,8 @@ async fn get(session: &mut Session<'_>, Get { key, prefix }: Get) -> Result {
     if prefix {
         let every = List {
             prefix: key,
+            from: None,
+            to: None,
             limit: None,
         };
         return list(session, every).await;
@@ -128,10 +176,20 @@ async fn put(session: &mut Session<'_>, arguments: Put) -> Result {
         "-" => session.output.read_input()?,
         value => value.as_bytes().to_vec(),
     };
-    let done = session
-        .client
-        .kv_put(&arguments.key, value, arguments.expect)
-        .await?;
+    let done = match &arguments.lease {
+        None => {
+            session
+                .client
+                .kv_put(&arguments.key, value, arguments.expect)
+                .await?
+        }
+        Some(lease) => {
+            session
+                .client
+                .kv_put_leased(&arguments.key, value, lease, arguments.expect)
+                .await?
+        }
+    };
     let key = printable(&arguments.key);
     session
         .output
@@ -142,10 +200,29 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
     let Delete {
         key,
         prefix,
+        to,
         expect,
         yes,
     } = arguments;
-    let done = if prefix {
+    let done = if let Some(to) = &to {
+        check_order(&key, to)?;
+        session.output.confirm(
+            &format!(
+                "delete all keys from `{}` up to `{}`",
+                printable(&key),
+                printable(to)
+            ),
+            yes,
+        )?;
+        session
+            .client
+            .kv_delete_range(KeyRange {
+                prefix: "",
+                from: Some(&key),
+                to: Some(to),
+            })
+            .await?
+    } else if prefix {
         session.output.confirm(
             &format!("delete all keys that begin with `{}`", printable(&key)),
             yes,
@@ -154,7 +231,7 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
     } else {
         session.client.kv_delete(&key, expect).await?
     };
-    if done.value.deleted == 0 && !prefix {
+    if done.value.deleted == 0 && !prefix && to.is_none() {
         session.output.done(&done, |_| {
             format!("key `{}` does not exist; nothing was deleted", printable(&key))
         })
@@ -170,13 +247,30 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
 }
 
 async fn list(session: &mut Session<'_>, arguments: List) -> Result {
-    let prefix = arguments.prefix;
+    if let Some((from, to)) = arguments.from.as_ref().zip(arguments.to.as_ref()) {
+        check_order(from, to)?;
+    }
+    let keys = KeyRange {
+        prefix: &arguments.prefix,
+        from: arguments.from.as_deref(),
+        to: arguments.to.as_deref(),
+    };
     let pairs = session
         .list(arguments.limit, async |client, page| {
-            client.kv_list(&prefix, page).await
+            client.kv_list_range(keys, page).await
         })
         .await?;
     session.output.show(&pairs, |pairs| table(&pairs.items))
+}
+
+fn check_order(from: &str, to: &str) -> Result {
+    if from >= to {
+        return Err(Failure::usage(format!(
+            "the range is empty: --to must come after `{}` in byte order",
+            printable(from)
+        )));
+    }
+    Ok(())
 }
 
 fn table(pairs: &[Pair]) -> Table {
