@@ -461,8 +461,11 @@ impl Session {
     /// Where the caller may not, or there is no outcome.
     pub async fn propose(&self, proposal: Proposal, deadline_ms: u64) -> Result<Outcome, NotProposed> {
         // Key-value writes are the most frequent commands, and their permissions depend only on the rules.
-        let admitted_with = self.asker.admitted_with.get();
-        if !admitted_with.is_some_and(|grants| allows_keys(grants, &proposal.command)) {
+        let grants = match self.asker.caller {
+            Caller::Anybody => Some(&*OPEN),
+            _ => self.asker.admitted_with.get().map(|grants| &**grants),
+        };
+        if !grants.is_some_and(|grants| allows_keys(grants, &proposal.command)) {
             self.permit(&proposal.command)?;
         }
         Ok(self.node.proposer.propose(proposal, deadline_ms).await?)

@@ -42,8 +42,7 @@ const NIGHTLY: [&[&str]; 11] = [
     &["empty-disk", "invite"],
 ];
 
-/// The faults of the `agents` workload. Each composition runs with two seeds, so that each of the 12 nightly shards has
-/// one run.
+/// The faults of the `agents` workload. Each composition runs with two seeds, so that most nightly shards have one run.
 const NIGHTLY_AGENTS: [&[&str]; 6] = [
     &["kill", "agent-partition"],
     &["partition", "agent-pause"],

@@ -79,6 +79,12 @@ fn a_short_retention_affects_only_its_prefix() {
     assert!(!ok("event list -o json").contains(r#""new""#));
     assert!(!ok(&format!("diff --from {}", logged - 1)).contains("busy/a"));
 
+    let why = cluster.cli(&words("why kv/busy/a"));
+    assert!(
+        String::from_utf8_lossy(&why.stderr).contains("short retention"),
+        "{why:?}"
+    );
+
     ok("settings set etcd.retention_s=5");
     eventually("the old version is compacted", || {
         !cluster

@@ -141,6 +141,19 @@ pub(crate) async fn why(session: &mut Session<'_>, arguments: Why) -> Result {
             "this history may be incomplete, because events up to revision {oldest} were compacted"
         ));
     }
+    // A server of an earlier release has no short retention, and no route for it.
+    if let Some(key) = story.object.strip_prefix("kv/")
+        && let Ok(retention) = session.client.kv_retention().await
+        && let Some(prefix) = retention
+            .value
+            .short
+            .iter()
+            .find(|prefix| key.starts_with(*prefix))
+    {
+        session.output.message(&format!(
+            "this history is incomplete, because keys under `{prefix}` have a short retention"
+        ));
+    }
     if story.next_before.is_some() {
         let shown = count(story.items.len() as u64, "revision");
         session

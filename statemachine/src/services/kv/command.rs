@@ -123,6 +123,10 @@ impl Properties for Command {
             Command::Transact(transaction) => transaction.then.as_slice(),
             _ => &[],
         };
+        let renewed = match self {
+            Command::RenewLeases { ids } => ids.as_slice(),
+            _ => &[],
+        };
         let of_operations = operations.iter().filter_map(transaction::Operation::key);
         let of_ops = ops.iter().filter_map(|op| match op {
             Op::Get(key) | Op::Put { key, .. } => Some(key),
@@ -132,6 +136,7 @@ impl Properties for Command {
             .chain(of_ops)
             .chain(of_operations)
             .map(|key| PAIRS.key(&key.0))
+            .chain(renewed.iter().map(|id| leases::LEASES.key(&id.0)))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Transactions with etcd's semantics: they nest, and they read, compare and delete ranges. All revisions are etcd revisions.
 //!
-//! As in etcd, all comparisons see the state before the transaction, even those of nested transactions. Operations see the
+//! As in etcd, all comparisons see the state before the transaction, even in nested transactions. Operations see the
 //! effects of earlier ones.
 
 use super::command::check_put;
