@@ -287,6 +287,7 @@ impl Client {
             match generate::command(&bytes) {
                 // The machinery's own commands are proposed by the machinery.
                 None | Some(Command::System(_)) => {}
+                Some(command) if !can_be_judged(&command) => {}
                 Some(command) => return command,
             }
         }
@@ -458,4 +459,17 @@ pub(super) fn command_id(world: &World, rng: &mut ChaCha8Rng) -> CommandId {
     rng.fill_bytes(&mut random);
     let id = uuid::Builder::from_unix_timestamp_millis(world.now_ms(), &random);
     CommandId(id.into_uuid())
+}
+
+/// The judges need every effect in the journal, which omits leases, versions and keys with a short retention. A range could also
+/// delete the keys that they follow. The `etcd-*` workloads test these commands on real servers instead.
+fn can_be_judged(command: &Command) -> bool {
+    match command {
+        Command::Batch(commands) => commands.iter().all(can_be_judged),
+        Command::Kv(command) => matches!(
+            command,
+            kv::Command::Put { .. } | kv::Command::Delete { .. } | kv::Command::Txn { .. }
+        ),
+        _ => true,
+    }
 }
