@@ -7,7 +7,7 @@
 //!
 //! What members propose themselves, such as reports of appliers, is not checked: no client can give such an actor.
 //!
-//! Owns the tables `access`, `roles`, `tokens`, `token hashes`, `token uses`, `token passwords`,  `identities` and `invitations`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
+//! Owns the tables `access`, `roles`, `tokens`, `token hashes`, `token uses`, `token passwords`, `identities` and `invitations`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
 //! [`RULES_MAX`], [`INVITATIONS_MAX`].
 
 mod authorize;

@@ -19,7 +19,7 @@ fn user(view: &dyn View, name: &str) -> Result<Token, Stop<Refusal>> {
     }
 }
 
-/// Whoever sets another token's password can use that token, and therefore needs all of its permissions.
+/// Setting another token's password gives access to that token, so the caller needs all of its permissions.
 pub(super) fn set_password(
     view: &dyn View,
     ctx: &Context,

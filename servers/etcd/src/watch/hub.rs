@@ -1,6 +1,6 @@
 //! Reads each new change once, and delivers it to the inboxes of the streams that watch its key.
 //!
-//! A watcher joins once it has caught up with the hub by itself. If a client is too slow for its inbox, the hub evicts its
+//! A watcher reads stored changes first, and then joins the hub. If a client is too slow for its inbox, the hub evicts its
 //! watchers, and they catch up again. Events and the hub's position are taken together, so progress never overtakes an event.
 
 use crate::kv::key_value;
