@@ -41,9 +41,8 @@ pub struct Flags {
     dir: Option<PathBuf>,
     /// The first node's HTTP port, or 0 to pick free ports
     ///
-    /// The other ports are offsets from this port: +1 for peers, +53 for DNS, +79 for etcd clients,
-    /// and +80 and +43 for the ingress. Each
-    /// additional node adds 100. The agents use the ports from +10 to +39.
+    /// The other ports are offsets from this port: +1 for peers, +53 for DNS, +79 for etcd clients, and +80 and +43
+    /// for the ingress. Each additional node adds 100. The agents use the ports from +10 to +39.
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
     /// Print only a single line of JSON, when all nodes are ready
@@ -280,17 +279,18 @@ fn announce(announcement: &Announcement<'_>, json: bool) -> anyhow::Result<()> {
         return Ok(());
     }
     println!(
-        "{:<6}{:<9}{:<26}{:<18}{:<18}DIR",
-        "NODE", "PID", "HTTP", "DNS", "INGRESS"
+        "{:<6}{:<9}{:<26}{:<18}{:<18}{:<18}DIR",
+        "NODE", "PID", "HTTP", "DNS", "INGRESS", "ETCD"
     );
     for node in &announcement.nodes {
         println!(
-            "{:<6}{:<9}{:<26}{:<18}{:<18}{}",
+            "{:<6}{:<9}{:<26}{:<18}{:<18}{:<18}{}",
             node.id,
             node.pid,
             node.listens["http"],
             node.listens["dns"],
             node.listens["ingress"],
+            node.listens.get("etcd").map_or("-", String::as_str),
             node.dir.display()
         );
     }

@@ -103,6 +103,8 @@ pub struct Requests {
     stop: Arc<AtomicBool>,
     served: Arc<AtomicU64>,
     clients: Vec<JoinHandle<Vec<String>>>,
+    /// The URL of the app's rollouts, which explain why it was unavailable.
+    rollouts: String,
 }
 
 impl Requests {
@@ -131,6 +133,7 @@ impl Requests {
             stop,
             served,
             clients,
+            rollouts: format!("{}/v1/apps/web/rollouts", cluster.nodes[0].http),
         }
     }
 
@@ -151,9 +154,10 @@ impl Requests {
         );
         assert!(
             failed.is_empty(),
-            "{} requests failed, the first with {}",
+            "{} requests failed, the first with {}; rollouts: {:?}",
             failed.len(),
-            failed[0]
+            failed[0],
+            http_client().get(&self.rollouts).send().and_then(|response| response.text())
         );
     }
 }

@@ -1,8 +1,9 @@
 //! Imports from etcd, and the revisions after an import or a restore.
 
 use super::{Etcd, Etcdctl};
-use crate::support::Cluster;
-use crate::support::command::words;
+use crate::support::command::{run, words};
+use crate::support::{Cluster, ONWARD};
+use std::process::Command;
 
 #[test]
 fn a_snapshot_and_a_running_etcd_are_imported_with_leases_and_higher_revisions() {
@@ -70,6 +71,34 @@ fn a_snapshot_and_a_running_etcd_are_imported_with_leases_and_higher_revisions()
             .refusal(&words("kv import Cargo.toml"))
             .contains("not an etcd v3 snapshot")
     );
+}
+
+#[test]
+fn an_etcd_with_tls_and_users_is_imported() {
+    let cluster = Cluster::start(1);
+    let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
+    let certificate = cluster.file("etcd.crt", &issued.cert.pem());
+    let key = cluster.file("etcd.key", &issued.signing_key.serialize_pem());
+    let trust = format!("--cacert {certificate}");
+    let etcd = Etcd::start_with("https", &format!("--cert-file {certificate} --key-file {key}"), &trust);
+    let source = Etcdctl::at(&etcd.url).with(&trust);
+    for line in ["put a 1", "user add root:secret", "user grant-role root root", "auth enable"] {
+        source.ok(line);
+    }
+    let with_user = format!("--etcd-ca {certificate} --etcd-user root");
+    for (options, password, message) in [
+        ("", "", "--etcd-ca"),
+        (&format!("--etcd-ca {certificate}"), "", "pass --etcd-user"),
+        (&with_user, "wrong\n", "authentication failed"),
+        (&with_user, "secret\n", "(users: root)"),
+    ] {
+        let mut import = Command::new(ONWARD);
+        import.args(["--server", &cluster.servers(), "kv", "import", &etcd.url]).args(words(options));
+        let output = run(&mut import, password);
+        assert!(String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
+        assert_eq!(output.status.success(), password == "secret\n");
+    }
+    assert_eq!(cluster.ok(&words("kv get a")), "1");
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod access;
 mod cli;
 mod differential;
 mod etcdctl;
+mod grpc;
 mod import;
 mod kubernetes;
 mod patroni;
@@ -124,11 +125,18 @@ struct Etcd {
 
 impl Etcd {
     fn start() -> Self {
+        Etcd::start_with("http", "", "")
+    }
+
+    /// `client_options` are the ones that `etcdctl` needs to reach it.
+    fn start_with(scheme: &str, server_options: &str, client_options: &str) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let [url, peer] = free_ports().map(|address| format!("http://{address}"));
+        let [client, peer] = free_ports();
+        let url = format!("{scheme}://{client}");
         let options = format!(
-            "--listen-client-urls {url} --advertise-client-urls {url} --listen-peer-urls {peer} \
-             --initial-advertise-peer-urls {peer} --initial-cluster default={peer} --unsafe-no-fsync --data-dir"
+            "--listen-client-urls {url} --advertise-client-urls {url} --listen-peer-urls http://{peer} \
+             --initial-advertise-peer-urls http://{peer} --initial-cluster default=http://{peer} \
+             --unsafe-no-fsync {server_options} --data-dir"
         );
         let child = program("etcd")
             .args(words(&options))
@@ -140,11 +148,8 @@ impl Etcd {
             _process: Process::of(child.expect("it starts")),
             _dir: dir,
         };
-        eventually("etcd serves", || {
-            run(&mut Etcdctl::at(&etcd.url).command("get none"), "")
-                .status
-                .success()
-        });
+        let etcdctl = Etcdctl::at(&etcd.url).with(client_options);
+        eventually("etcd serves", || run(&mut etcdctl.command("get none"), "").status.success());
         etcd
     }
 }

@@ -19,6 +19,7 @@ pub use ports::free_ports;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -98,6 +99,13 @@ pub struct Cluster {
     pub http: reqwest::blocking::Client,
     /// Extra environment variables of its nodes.
     environment: Vec<(String, String)>,
+    ports: Option<TcpListener>,
+}
+
+/// Takes over the claim of a stopped `onward dev` on its ports, so that another test cannot get them during a restart.
+fn claim_ports(first_url: &str) -> Option<TcpListener> {
+    let port: u16 = first_url.rsplit(':').next()?.parse().ok()?;
+    TcpListener::bind(("127.0.0.1", port - 1)).ok()
 }
 
 impl Cluster {
@@ -153,6 +161,7 @@ impl Cluster {
             agents: announcement.agents,
             http,
             environment,
+            ports: None,
         }
     }
 
@@ -164,6 +173,7 @@ impl Cluster {
     /// As [`Cluster::restart`], with other configurations.
     pub fn restart_with(mut self, edit: impl Fn(&str) -> String) -> Cluster {
         self.stop();
+        let ports = self.ports.take().or_else(|| claim_ports(&self.nodes[0].http));
         for node in &self.nodes {
             let path = node.dir.join("onward.toml");
             let text = std::fs::read_to_string(&path).expect("a configuration");
@@ -171,7 +181,9 @@ impl Cluster {
         }
         let dir = std::mem::replace(&mut self.dir, tempfile::tempdir().expect("a temporary directory"));
         let environment = std::mem::take(&mut self.environment);
-        Cluster::launch(dir, &[], environment)
+        let mut cluster = Cluster::launch(dir, &[], environment);
+        cluster.ports = ports;
+        cluster
     }
 
     /// Stops all nodes that still run.

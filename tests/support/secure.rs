@@ -14,6 +14,7 @@ pub struct Secure {
     dev: Child,
     pub dir: tempfile::TempDir,
     pub announced: Value,
+    ports: Option<std::net::TcpListener>,
 }
 
 impl Drop for Secure {
@@ -50,13 +51,16 @@ impl Secure {
         let dir = open_folder();
         let count = count.to_string();
         let (dev, announced) = start(dir.path(), &["--secure", "--nodes", &count, "--base-port", "0"]);
-        Secure { dev, dir, announced }
+        Secure { dev, dir, announced, ports: None }
     }
 
     /// Stops all nodes, and starts them with other settings.
     pub fn restart_with(&mut self, edit: impl Fn(&str) -> String) {
         signal(self.dev.id(), Signal::SIGTERM);
         self.dev.wait().expect("it ends");
+        if self.ports.is_none() {
+            self.ports = super::claim_ports(self.text("/nodes/0/http"));
+        }
         for node in self.announced["nodes"].as_array().expect("nodes") {
             let file = Path::new(node["dir"].as_str().expect("a path")).join("onward.toml");
             let text = fs::read_to_string(&file).expect("readable");

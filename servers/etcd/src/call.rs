@@ -44,9 +44,9 @@ impl Call {
         }
     }
 
-    /// Fails unless the client has this permission now.
+    /// Fails unless the client has this permission now. A stream may be older than the cluster's access control.
     pub(crate) fn require(&self, verb: Verb, kind: Kind, objects: Objects<'_>) -> Result<()> {
-        if self.token().is_none()
+        if !self.server.required.get()
             || self
                 .session
                 .look(|view| Ok(view.grants().allow(verb, kind, objects)))?

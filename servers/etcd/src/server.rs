@@ -54,7 +54,7 @@ pub struct Server {
     pub(crate) hub: Hub,
     pub(crate) renewals: Renewals,
     /// Password hashing is slow on purpose, and must leave a core for everything else.
-    pub(crate) hashing: Semaphore,
+    pub(crate) hashing: Arc<Semaphore>,
     pub(crate) is_leaderless: watch::Sender<bool>,
     /// Whether the store is known to record versions.
     pub(crate) is_recording: AtomicBool,
@@ -85,7 +85,7 @@ impl Server {
             addresses: Addresses::serve(address, members),
             hub: Hub::new(context.reader.clone()),
             renewals: Renewals::default(),
-            hashing: Semaphore::new(1),
+            hashing: Arc::new(Semaphore::new(1)),
             is_leaderless: watch::Sender::new(false),
             is_recording: AtomicBool::new(false),
             acknowledged: AtomicU64::new(0),

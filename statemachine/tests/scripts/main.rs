@@ -30,7 +30,7 @@ const NOT_SHOWN: [&str; 10] = [
     "Kv.Unlogged",
     // It takes a million leases.
     "Leases.Full",
-    // They take more data than a script should have.
+    // They take more data than a script should have; the areas have unit tests for them.
     "Kv.LeaseFull",
     "Kv.PrefixTooLarge",
     "Kv.ReadTooLarge",

@@ -18,6 +18,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 const HEADING: &str = "Connection to etcd";
+const WRONG_PORT_HINT: &str =
+    "check that this is etcd's client port, and whether it needs https:// or --etcd-cert";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// A page of the largest values stays below gRPC's limit of 2 GiB.
@@ -135,12 +137,13 @@ impl Etcd {
             response.map_err(|_| Failure::Unreachable(format!("etcd at {} is not responding", self.url)))?;
         response.map_err(|status| {
             let message = format!("cannot read from etcd at {}: {}", self.url, status.message());
-            match status.code() {
-                Code::InvalidArgument if message.ends_with("user name is empty") => Failure::Refused(message + "; pass --etcd-user"),
-                Code::PermissionDenied => Failure::Refused(message + "; use etcd's root user, or a --prefix that this user may read"),
-_ if status.message().starts_with("etcdserver:") => Failure::Refused(message),
-                _ => Failure::Unreachable(message + "; check that this is etcd's client port, and whether it needs https:// or --etcd-cert"),
-            }
+            let hint = match status.code() {
+                Code::InvalidArgument if message.ends_with("user name is empty") => "; pass --etcd-user",
+                Code::PermissionDenied => "; use etcd's root user, or a --prefix that this user may read",
+                _ if status.message().starts_with("etcdserver:") => "",
+                _ => return Failure::Unreachable(format!("{message}; {WRONG_PORT_HINT}")),
+            };
+            Failure::Refused(message + hint)
         })
     }
 

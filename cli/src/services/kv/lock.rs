@@ -124,15 +124,15 @@ async fn hold(
         .map_err(|error| Failure::usage(format!("cannot run `{}`: {error}", printable(program))))?;
     loop {
         tokio::select! {
-        code = job.wait() => return match code? {
-        0 => Ok(()),
-        code => Err(Failure::Exited(code)),
-        },
-        signal = signals.next() => job.signal(signal),
-        failure = &mut lost => {
-        job.stop().await;
-        return Err(failure.and(" and stopped the command"));
-        }
+            code = job.wait() => return match code? {
+                0 => Ok(()),
+                code => Err(Failure::Exited(code)),
+            },
+            signal = signals.next() => job.signal(signal),
+            failure = &mut lost => {
+                job.stop().await;
+                return Err(failure.and(" and stopped the command"));
+            }
         }
     }
 }

@@ -17,6 +17,7 @@ use onward_access::{hash, is_password};
 use onward_node::Freshness;
 use onward_statemachine::access;
 use onward_statemachine::{Fault, Millis, View};
+use std::sync::Arc;
 use std::time::Duration;
 
 const SESSION_PREFIX: &str = "onward_etcd.";
@@ -63,7 +64,12 @@ pub(crate) fn identify(server: &Server, headers: &HeaderMap, certificate: Option
 
 /// Runs a function that hashes a password.
 async fn hashing<T: Send + 'static>(server: &Server, work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
-    let _turn = server.hashing.acquire().await;
+    let turn = Arc::clone(&server.hashing).acquire_owned().await;
+    // The work continues if the client cancels its request, so the permit must last as long.
+    let work = move || {
+        let _turn = turn;
+        work()
+    };
     tokio::task::spawn_blocking(work)
         .await
         .map_err(|error| Error::new(Code::Internal, error))

@@ -15,6 +15,8 @@ mod query;
 pub mod ranges;
 mod refusal;
 pub mod retention;
+#[cfg(test)]
+mod tests;
 pub mod transaction;
 mod types;
 pub mod versions;
