@@ -36,7 +36,15 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     (
         "Cluster",
         &[
-            "serve", "join", "agent", "cluster", "node", "settings", "verify", "restore",
+            "serve",
+            "join",
+            "agent",
+            "cluster",
+            "node",
+            "kubernetes",
+            "settings",
+            "verify",
+            "restore",
         ],
     ),
     (

@@ -157,7 +157,10 @@ impl Requests {
             "{} requests failed, the first with {}; rollouts: {:?}",
             failed.len(),
             failed[0],
-            http_client().get(&self.rollouts).send().and_then(|response| response.text())
+            http_client()
+                .get(&self.rollouts)
+                .send()
+                .and_then(|response| response.text())
         );
     }
 }

@@ -1,9 +1,11 @@
 //! The conformance suite for drivers. Every driver runs the same checks, except where its capabilities differ.
 
 use crate::support::engine::Engine;
+use crate::support::kubernetes::run_script;
 use futures::StreamExt;
-use onward_node::{CommandEvent, Input, Start};
+use onward_node::{BoxFuture, CallError, CommandEvent, Input, KubernetesLogin, Start};
 use onward_runner_drivers::container::{self, Contained, ContainerDriver};
+use onward_runner_drivers::kubernetes::{self, KubernetesDriver, PodImage, PodImages};
 use onward_runner_drivers::process::ProcessDriver;
 use onward_runner_drivers::site::{Site, SiteDriver};
 use onward_runner_drivers::{
@@ -13,8 +15,11 @@ use onward_runner_drivers::{
 use onward_runner_host::data::Store;
 use onward_runner_host::limits::AppLimits;
 use onward_runner_host::user::User;
+use onward_statemachine::deployments::agents::kubernetes::KubernetesCluster;
+use onward_statemachine::deployments::apps::Name;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io, slice};
@@ -48,6 +53,48 @@ fn containers_conform() {
     assert_eq!(engine.docker(&["ps", "--all", "--quiet"]), "");
 }
 
+/// Starts a cluster, and then runs again in its namespaces.
+#[test]
+#[ignore = "takes minutes: `make nightly`"]
+fn pods_conform() {
+    let Ok(server) = std::env::var("TEST_KUBERNETES") else {
+        let tests = std::env::current_exe().expect("a path");
+        let tests = tests.to_str().expect("UTF-8");
+        let output = run_script(&[
+            "tests/kubernetes/with-cluster.sh",
+            tests,
+            "--ignored",
+            "--exact",
+            "drivers::pods_conform",
+        ]);
+        return assert!(output.contains("1 passed"));
+    };
+    onward_access::use_ring();
+    let mut fixture = Fixture::new(ProgramKind::Image, None);
+    fixture.kubernetes = Some(KubernetesLogin {
+        server,
+        ca: Some(fs::read_to_string("ca.crt").expect("readable")),
+        token: Some("test".to_owned()),
+        certificate: None,
+    });
+    conform(&fixture);
+}
+
+/// The image that the test cluster has already.
+struct PreloadedImage;
+
+impl PodImages for PreloadedImage {
+    fn find<'a>(&'a self, _: &'a Name, _: &'a str) -> BoxFuture<'a, Result<PodImage, CallError>> {
+        Box::pin(async {
+            Ok(PodImage {
+                reference: "localhost/test:1".to_owned(),
+                config: b"{}".to_vec(),
+                password: String::new(),
+            })
+        })
+    }
+}
+
 #[test]
 fn sites_conform() {
     conform(&Fixture::new(ProgramKind::Site, None));
@@ -59,11 +106,18 @@ fn conform(fixture: &Fixture) {
         unknown_instances_are_absent(node, &order.id).await;
         let handle = starts_once(node, &order).await;
         logs_resume_at_a_position(node, &order.id).await;
-        counts_connections(node, &handle).await;
+        let is_local = node.driver.capabilities().is_local;
+        if is_local {
+            counts_connections(node, &handle).await;
+        } else {
+            notices_connections(node, &handle).await;
+        }
         exec_matches_the_capability(node, &order.id).await;
         // A site has no command that could crash or use resources.
         if fixture.kind != ProgramKind::Site {
-            measures_and_pauses(node, &handle).await;
+            if is_local {
+                measures_and_pauses(node, &handle).await;
+            }
             reports_a_crash(node, fixture.order(2, "echo $COLOR; exit 3")).await;
         }
         handle
@@ -144,6 +198,13 @@ async fn counts_connections(node: &Node, handle: &Handle) {
     until("it has a connection", async || count().await == 1).await;
     drop(client);
     until("it has no connection", async || count().await == 0).await;
+}
+
+async fn notices_connections(node: &Node, handle: &Handle) {
+    let client = connect(handle).await.expect("connects");
+    until("it is in use", async || node.driver.is_in_use(handle).await).await;
+    drop(client);
+    until("it is idle", async || !node.driver.is_in_use(handle).await).await;
 }
 
 async fn exec_matches_the_capability(node: &Node, id: &InstanceId) {
@@ -237,6 +298,7 @@ async fn stops_for_good(node: &Node, order: &Order, handle: &Handle) {
 struct Fixture {
     kind: ProgramKind,
     docker_host: Option<String>,
+    kubernetes: Option<KubernetesLogin>,
     dir: tempfile::TempDir,
     scope: String,
 }
@@ -256,6 +318,7 @@ impl Fixture {
         Fixture {
             kind,
             docker_host,
+            kubernetes: None,
             dir,
             scope: format!("{}/1/", uuid::Uuid::new_v4()),
         }
@@ -290,6 +353,7 @@ impl Fixture {
                 heeds_image: true,
                 fills_data: false,
                 limits: LIMITS,
+                pod: Default::default(),
             }),
         };
         Order {
@@ -313,6 +377,9 @@ impl Fixture {
 
     fn node(&self) -> Node {
         let instances = self.dir.path().join("instances");
+        if let Some(login) = &self.kubernetes {
+            return kubernetes_node(login, instances);
+        }
         let data = Store::new(self.dir.path().join("data"));
         let address = Ipv4Addr::LOCALHOST.into();
         let engine = match &self.docker_host {
@@ -344,6 +411,30 @@ impl Fixture {
             driver: drivers.remove(index.expect("a driver")),
             others: drivers,
         }
+    }
+}
+
+fn kubernetes_node(login: &KubernetesLogin, instances: PathBuf) -> Node {
+    let driver: Arc<dyn Driver> = Arc::new(KubernetesDriver::new(kubernetes::Config {
+        client: kubernetes::Client::new(login, "default").expect("a valid login"),
+        cluster: KubernetesCluster {
+            scope: "conformance".to_owned(),
+            namespace: "default".to_owned(),
+            registry: "localhost".to_owned(),
+            uses_node_ports: false,
+            allowed_networks: Default::default(),
+            storage_class: None,
+            volume_gib: 1,
+        },
+        images: Arc::new(PreloadedImage),
+        nodes: Default::default(),
+        directory: instances.clone(),
+        stop: Default::default(),
+    }));
+    Node {
+        registry: Registry::new(instances, vec![Arc::clone(&driver)]),
+        driver,
+        others: Vec::new(),
     }
 }
 

@@ -37,6 +37,7 @@ pub fn router(dependencies: Dependencies) -> Router {
 fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
     settings::check::check(app, commands)?;
     deployments::apps::server_names::check(app, commands)?;
+    deployments::kubernetes::check(app, commands)?;
     machines::server_addresses::check(app, commands)?;
     services::addresses::check(app, commands)?;
     deployments::addresses::check_names(app, commands)
@@ -115,6 +116,8 @@ pub(crate) fn routes() -> Routes {
         deployments::logs::routes,
         deployments::nodes::routes,
         deployments::agents::routes,
+        deployments::kubernetes::routes,
+        deployments::registry::routes,
         batch::routes,
         history::routes,
         journal::routes,

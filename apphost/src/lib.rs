@@ -8,9 +8,11 @@
 
 pub mod config;
 mod local_apps;
+mod remote;
 mod request_logs;
 
 pub use config::{Config, FOLDER};
+pub use remote::RemoteRunners;
 
 use config::DriverKind;
 use local_apps::LocalApps;
@@ -72,6 +74,7 @@ pub struct AppHost {
     pub registry_logins: Live<Option<Logins>>,
     /// The data directories of apps.
     pub store: Store,
+    pub remote: RemoteRunners,
     cluster: Uuid,
     directory: PathBuf,
     local: Arc<LocalApps>,
@@ -143,12 +146,22 @@ impl AppHost {
                     Cgroups::new(cluster),
                 ),
                 store: store.clone(),
-                files: dependencies.files,
-                members: dependencies.peers,
+                files: Arc::clone(&dependencies.files),
+                members: Arc::clone(&dependencies.peers),
                 offline: dependencies.offline,
+                kubernetes: None,
             },
         ));
         Ok(AppHost {
+            remote: RemoteRunners {
+                exchange: runner.exchange(),
+                cluster,
+                directory: directory.join("kubernetes"),
+                settings: settings.clone(),
+                ingress: Arc::new(HostIngress(ingress.clone())),
+                files: dependencies.files,
+                members: dependencies.peers,
+            },
             local: Arc::new(LocalApps {
                 runner: Arc::clone(&runner),
                 ingress: ingress.clone(),

@@ -203,6 +203,13 @@ commands! {
         /// List, label and drain the nodes that run apps; add and remove agents
         #[command(subcommand, visible_alias = "nodes", after_help = examples!["node list", "node invite --builder", "node drain 3"])]
         Node(node::Command) => node::run,
+        /// Add Kubernetes clusters as nodes that run apps
+        #[command(subcommand, visible_alias = "k8s", after_help = examples![
+            "kubernetes manifest --namespace apps",
+            "kubernetes add lab --kubeconfig admin.conf --namespace apps",
+            "kubernetes list",
+        ])]
+        Kubernetes(deployments::kubernetes::Command) => deployments::kubernetes::run,
         /// Create, list and revoke access tokens
         #[command(subcommand, visible_alias = "tokens", after_help = examples!["token create ann --role admin", "token list"])]
         Token(token::Command) => token::run,

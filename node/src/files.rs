@@ -55,6 +55,11 @@ pub trait Files: Send + Sync + 'static {
     /// Takes a copy of a file, and answers with its digest and size once a majority of the members has it on disk. The log
     /// has to refer to it within an hour.
     fn add<'a>(&'a self, path: &'a Path) -> BoxFuture<'a, Result<(Digest, u64), FilesError>>;
+
+    /// The most that all content may take, in bytes.
+    fn quota(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// The metadata announced before an upload.
@@ -77,9 +82,6 @@ pub trait FileStore: Files {
 
     /// The bytes of content from an offset on; from another member while it is not here.
     fn read(&self, digest: Digest, from: u64) -> BoxFuture<'_, Result<Box<dyn FilePieces>, FilesError>>;
-
-    /// The most that all content may take, in bytes.
-    fn quota(&self) -> Option<u64>;
 
     fn metrics(&self) -> Vec<Metric>;
 }

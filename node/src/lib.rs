@@ -11,6 +11,7 @@ mod controllers;
 mod error;
 mod files;
 mod inventory;
+mod kubernetes;
 mod listen;
 mod live;
 mod logs;
@@ -40,6 +41,9 @@ pub use controllers::{Controllers, Hardware, Sensor};
 pub use error::CallError;
 pub use files::{FilePieces, FileStore, Files, FilesError, Upload, UploadHeader};
 pub use inventory::{InventorySource, SyncChange, SyncPlan};
+pub use kubernetes::{
+    ImagePublisher, KubernetesClusters, KubernetesLogin, KubernetesRule, ServiceAccount, VerifiedLogin,
+};
 pub use listen::{Address, Listener};
 pub use live::Live;
 pub use logs::{LogPosition, Logs, Output, Piece, Start};

@@ -1,12 +1,12 @@
 //! The results of builds: found on this node, fetched from another node, or built.
 
-use crate::Settings;
 use crate::disk_space::DiskSpace;
 use crate::environment::Environment;
 use crate::failure::Failure;
 use crate::scratch::Scratch;
 use crate::sources::{Code, Sources};
 use crate::team_limits;
+use crate::{ImageRegistry, Settings};
 use onward_node::Live;
 use onward_runner_builds::{BuildError, Builds, Dockerfile, Exchange, ImageOrder, Images, Origin, Runtimes};
 use onward_runner_detect::Language;
@@ -41,7 +41,7 @@ const CA_VARIABLES: [&str; 7] = [
 #[derive(Clone)]
 pub(crate) enum Artifact {
     Tree(PathBuf),
-    /// The id of an image.
+    /// The ID of an image in the container runtime, or its digest in the registry.
     Image(String),
 }
 
@@ -64,6 +64,8 @@ pub(crate) struct Artifacts {
     pub(crate) builds: Arc<Builds>,
     pub(crate) images: Images,
     pub(crate) exchange: Exchange,
+    /// Takes the place of `images` on a Kubernetes cluster.
+    pub(crate) registry: Option<Arc<dyn ImageRegistry>>,
     pub(crate) environment: Arc<Environment>,
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) scratch: Scratch,
@@ -83,6 +85,18 @@ impl Artifacts {
 
     /// Builds these inputs, unless the result is here.
     pub(crate) async fn make(&self, code: Code<'_>, inputs: &Inputs) -> Result<Artifact, Failure> {
+        if let Some(registry) = &self.registry {
+            if inputs.recipe.produces_tree() {
+                return Err(Failure::permanent(
+                    "Kubernetes runs only containers, but this app is not built as an image; add a Dockerfile, or give a \
+                     server or a builder a container runtime and deploy again",
+                ));
+            }
+            let digest = registry
+                .publish(code.app, &Builds::name(inputs), code.built_on)
+                .await;
+            return Ok(Artifact::Image(digest.map_err(Failure::transient)?.to_string()));
+        }
         if inputs.recipe.produces_tree() {
             return Ok(Artifact::Tree(self.make_tree(code, inputs).await?));
         }

@@ -29,6 +29,8 @@ pub struct Assignment {
     pub capacity: Option<Capacity>,
     /// Whether the node must copy all builds from other nodes.
     pub never_builds: bool,
+    /// Whether the node is a Kubernetes cluster.
+    pub is_kubernetes: bool,
     /// The apps that have work on this node.
     pub apps: Arc<BTreeMap<Name, Arc<AssignedApp>>>,
     /// The little that a node has to know about every app of the site.

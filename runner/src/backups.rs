@@ -155,6 +155,7 @@ impl Backups {
         instance: Option<Ordinal>,
         requested: Revision,
     ) -> Result<Report, String> {
+        self.data.check_is_local()?;
         if let Some(reason) = self.data.missing(app) {
             return Err(reason);
         }
@@ -233,6 +234,7 @@ impl Backups {
             _ => return Ok(()),
         };
         let loaded = async {
+            self.data.check_is_local()?;
             if !self.data.store.is_restored(app, since) {
                 self.unpack(app, assigned.is_contained, backup, since).await?;
             }

@@ -37,6 +37,10 @@ pub(crate) struct Environment {
 impl Environment {
     /// The user of an app's builds and files.
     pub(crate) async fn user(&self, app: &Name) -> Result<User, Failure> {
+        // No code of the app runs on this machine.
+        if self.link.assignment().is_kubernetes {
+            return Ok(User::own());
+        }
         let default = self.users.ready().await?;
         let assignment = self.link.assignment();
         // An app that was just deleted must not get the user of another team.

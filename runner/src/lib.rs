@@ -24,6 +24,7 @@ mod failure;
 mod health;
 mod in_flight;
 mod jobs;
+mod kubernetes;
 mod lease;
 mod link;
 mod logs;
@@ -51,6 +52,7 @@ pub use assignment::{
 pub use backup_quota::BackupQuota;
 pub use batcher::Batcher;
 pub use in_flight::InFlight;
+pub use kubernetes::{ImageRegistry, Kubernetes};
 pub use lease::{COMMAND as GUARD, guard};
 pub use link::{Call, InstanceRecord, Link, LocalIngress, Retention};
 pub use logs::request_log;

@@ -111,9 +111,14 @@ impl Monitor {
         let mut exposure = Exposure::default();
         loop {
             let assignment = self.link.assignment();
-            let mut alarms = limits
-                .pass(&assignment, &self.environment.teams.cgroups, &self.drivers)
-                .await;
+            let mut alarms = Vec::new();
+            if self.drivers.are_local() {
+                alarms.extend(
+                    limits
+                        .pass(&assignment, &self.environment.teams.cgroups, &self.drivers)
+                        .await,
+                );
+            }
             // Without access control, the ingress protects nothing.
             if self.environment.users.requires_access() {
                 alarms.extend(exposure.pass(&assignment, &self.drivers).await);

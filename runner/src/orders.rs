@@ -60,6 +60,12 @@ impl Orders {
         env.insert("ONWARD_PROCESS".to_owned(), process.0.clone());
         let mut program = program.of_process(spec.process(process));
         let assignment = self.link.assignment();
+        if let (Program::Image(contained), Some(app)) = (&mut program, assignment.apps.get(&id.app)) {
+            let spec = app.running_as(id.release);
+            contained.pod.is_web = process.is_web();
+            contained.pod.is_single = spec.process(process).is_single();
+            contained.pod.reserve = spec.reserve_of(process);
+        }
         if let Some(gpus) = assignment
             .apps
             .get(&id.app)

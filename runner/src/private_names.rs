@@ -42,6 +42,10 @@ impl PrivateNames {
 
     /// The private ports of the apps that a team knows: its own, and those that are shared with it.
     fn ports(&self, assignment: &Assignment, team: &str) -> Vec<(Name, u16)> {
+        // Pods cannot reach private ports.
+        if assignment.is_kubernetes {
+            return Vec::new();
+        }
         let known = assignment.catalog.iter().filter(|(app, entry)| {
             (entry.team == team || entry.shared_with.contains(team)) && name_of(app) != self.zone
         });
@@ -103,10 +107,11 @@ impl PrivateNames {
 
     /// The same user, who sees the app's private names if the system allows that.
     pub(crate) async fn show_to(&self, assignment: &Assignment, app: &Name, user: User) -> User {
-        if assignment
-            .catalog
-            .values()
-            .all(|entry| entry.private_port.is_none())
+        if assignment.is_kubernetes
+            || assignment
+                .catalog
+                .values()
+                .all(|entry| entry.private_port.is_none())
         {
             return user;
         }

@@ -4,11 +4,12 @@ use crate::artifacts::{Artifact, Artifacts};
 use crate::failure::Failure;
 use crate::private_names::PrivateNames;
 use crate::sources::Code;
-use crate::{AssignedRelease, Link, Settings};
+use crate::{AssignedRelease, DataLocation, Link, Settings};
 use onward_node::Live;
 use onward_runner_builds::{BuildError, Builds};
 use onward_runner_drivers::Program;
 use onward_runner_drivers::container::Contained;
+use onward_runner_drivers::kubernetes::PodOptions;
 use onward_runner_drivers::site::folder_in;
 use onward_runner_host::data::Store;
 use onward_statemachine::deployments;
@@ -75,6 +76,15 @@ impl Programs {
         let run = spec.run.clone();
         let address = self.local_address(app, spec.protocol);
         let assignment = self.link.assignment();
+        if assignment.is_kubernetes {
+            let uses_addons = assignment.catalog.get(app).is_some_and(|entry| entry.uses_addons);
+            if let Some(reason) = spec
+                .unsupported_on_kubernetes()
+                .or(uses_addons.then_some("cannot reach add-ons"))
+            {
+                return Err(Failure::permanent(format!("Kubernetes {reason}")));
+            }
+        }
         if let Artifact::Tree(tree) = &made
             && spec.site.is_none()
         {
@@ -117,6 +127,12 @@ impl Programs {
                 fills_data: spec.lineage.findings.fills_data,
                 limits: self.settings.get().limits,
                 gpus: Vec::new(),
+                pod: Box::new(PodOptions {
+                    team: assignment.team_name(app).to_owned(),
+                    has_data: matches!(assignment.data(app), DataLocation::Here(_)),
+                    stop_grace_ms: spec.stop_grace_ms,
+                    ..PodOptions::default()
+                }),
             }),
         })
     }

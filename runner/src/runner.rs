@@ -20,7 +20,7 @@ use crate::scratch::Scratch;
 use crate::sources::Sources;
 use crate::steps::{Checker, Explainer, Releaser, STARTING_MAX, Starter, Steps};
 use crate::stop::Stopper;
-use crate::{AssignedRelease, Batcher, InstanceReport, Link, LocalIngress, Report};
+use crate::{AssignedRelease, Batcher, InstanceReport, Kubernetes, Link, LocalIngress, Report};
 use onward_node::{AppCommand, CallError, Files, Live, Logs, Members, RunningCommand, Tasks};
 use onward_runner_builds::{Builds, Exchange, Images, Runtimes};
 use onward_runner_drivers::Registry;
@@ -100,6 +100,8 @@ pub struct Dependencies {
     pub members: Arc<dyn Members>,
     /// `None` on a server, which replaces crashed instances only through the log.
     pub offline: Option<Offline>,
+    /// `None` unless the node is a Kubernetes cluster.
+    pub kubernetes: Option<Kubernetes>,
 }
 
 /// Runs the assignment of one node.
@@ -130,6 +132,7 @@ impl Runner {
             files,
             members,
             offline,
+            kubernetes,
         } = dependencies;
         let scope = format!("{}/{node}", config.cluster);
         let builds = Arc::new(Builds::new(directory.join("builds"), scope.clone()));
@@ -167,7 +170,11 @@ impl Runner {
             environment: environment.clone(),
             disk_space: disk_space.clone(),
             scratch: scratch.clone(),
-            exchange: Exchange::new(members, builds.clone(), images.clone()),
+            exchange: match &kubernetes {
+                Some(kubernetes) => kubernetes.exchange.clone(),
+                None => Exchange::new(members, node, builds.clone(), images.clone()),
+            },
+            registry: kubernetes.as_ref().map(|kubernetes| kubernetes.registry.clone()),
             caches: directory.join(CACHES),
             runtimes: Runtimes::new(directory.join(RUNTIMES)),
             settings: settings.clone(),
@@ -189,6 +196,7 @@ impl Runner {
             link: link.clone(),
             store: store.clone(),
             node,
+            kubernetes: kubernetes.map(|kubernetes| kubernetes.cluster),
         });
         let backups = Arc::new(Backups {
             link: link.clone(),
@@ -344,6 +352,10 @@ impl Runner {
     /// See [`Builds::adopt_logs`].
     pub fn adopt_build_logs(&self, builds: &[(Name, Inputs)]) {
         self.artifacts.builds.adopt_logs(builds);
+    }
+
+    pub fn exchange(&self) -> Exchange {
+        self.artifacts.exchange.clone()
     }
 
     pub fn logs(&self) -> Arc<dyn Logs> {

@@ -3,6 +3,7 @@
 use crate::steps::subject;
 use crate::{Batcher, InstanceReport, Link, LocalIngress, Report};
 use onward_node::CallError;
+use onward_runner_drivers::kubernetes::POD_DELETED;
 use onward_runner_drivers::{Handle, InstanceId, Registry, Status, WITH_CLUSTER};
 use onward_runner_host::diagnosis::amend;
 use onward_runner_host::logs::without_output;
@@ -53,11 +54,11 @@ impl Stopper {
             self.drivers.resume(handle).await;
         }
         if instance.active_from.is_some() && instance.process_name.is_web() {
-            self.until_idle(id, instance, handle.as_slice(), drain_ms).await?;
+            self.until_idle(id, instance, handle.as_ref(), drain_ms).await?;
         }
         // The output of an instance that has exited is already in the report of its failure.
         let (crashed, reason) = match self.drivers.status(id).await {
-            Status::Exited { reason } => (true, without_output(&reason).to_owned()),
+            Status::Exited { reason } => (reason != POD_DELETED, without_output(&reason).to_owned()),
             Status::Running(_) | Status::Absent => (
                 false,
                 instance
@@ -78,7 +79,7 @@ impl Stopper {
         &self,
         id: &InstanceId,
         instance: &Instance,
-        handles: &[Handle],
+        handle: Option<&Handle>,
         drain_ms: u64,
     ) -> Result<(), CallError> {
         let from = instance.draining_from.unwrap_or_default();
@@ -88,9 +89,9 @@ impl Stopper {
                 return Ok(());
             }
             if waited_ms >= SETTLE_MS && self.ingress.has_drained(id, instance.modified) {
-                let connections = self.drivers.connections(handles).await;
-                if connections.values().all(|it| it.established == 0) {
-                    return Ok(());
+                match handle {
+                    Some(handle) if self.drivers.is_in_use(handle).await => {}
+                    _ => return Ok(()),
                 }
             }
             if waited_ms >= LINGER_MS {
@@ -125,7 +126,7 @@ impl Stopper {
         };
         // Queue workers exit successfully to release their memory, and expect to be started again.
         let is_finished_worker = !instance.process_name.is_web() && without_output(reason) == exit(0);
-        let crashed = reason != WITH_CLUSTER && !is_finished_worker;
+        let crashed = reason != WITH_CLUSTER && reason != POD_DELETED && !is_finished_worker;
         let reason = if crashed {
             amend(reason, &subject(&instance.process_name, id), "")
         } else {

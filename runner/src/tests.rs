@@ -273,6 +273,7 @@ impl Fixture {
             files: host.clone(),
             members: Arc::new(Alone),
             offline: None,
+            kubernetes: None,
         };
         let config = Config {
             cluster,

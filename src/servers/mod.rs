@@ -145,11 +145,7 @@ impl Bound {
         let gateway = gateway.transpose()?;
         let network = match &gateway {
             Some(gateway) => gateway.network(),
-            None => deployments::Network {
-                peers: node.members.clone(),
-                tunnels: node.members.clone(),
-                agents: None,
-            },
+            None => deployments::Network::of_members(node.members.clone()),
         };
         let agents = network.agents.clone();
         let apps = Arc::new(Deployments::new(
@@ -282,6 +278,8 @@ impl Bound {
             logs: Some(apps.logs()),
             commands: Some(apps.commands()),
             apps: Some(apps.host.apps()),
+            images: Some(apps.images()),
+            kubernetes: Some(apps.kubernetes()),
             agents,
             repositories: Some(repositories),
             https: Some(https),

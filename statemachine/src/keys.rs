@@ -272,3 +272,6 @@ pub const FILES_TOTAL: u8 = 0x63;
 
 /// The base (see [`crate::log::history`]): this byte before the keys of an earlier state.
 pub const BASE: u8 = 0x7f;
+
+/// The Kubernetes clusters that run apps, by node.
+pub const KUBERNETES_CLUSTERS: u8 = 0x80;

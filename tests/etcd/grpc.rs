@@ -16,7 +16,9 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 async fn connect(cluster: &Cluster, node: u64) -> Client {
-    Client::connect(&cluster.node(node).etcd, None).await.expect("a connection")
+    Client::connect(&cluster.node(node).etcd, None)
+        .await
+        .expect("a connection")
 }
 
 async fn next<T>(responses: &mut Streaming<T>) -> T {
@@ -37,7 +39,11 @@ async fn put(client: &Client, key: &str, bytes: usize) -> i64 {
 async fn watch(client: &Client, prefix: &str) -> (UnboundedSender<WatchRequest>, Streaming<WatchResponse>) {
     let (key, range_end) = prefix_range(prefix.as_bytes());
     let create = WatchRequest {
-        create_request: Some(WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() }),
+        create_request: Some(WatchCreateRequest {
+            key,
+            range_end,
+            ..WatchCreateRequest::default()
+        }),
         ..WatchRequest::default()
     };
     let (sender, requests) = unbounded();
@@ -48,7 +54,10 @@ async fn watch(client: &Client, prefix: &str) -> (UnboundedSender<WatchRequest>,
 }
 
 fn revisions(response: &WatchResponse) -> impl Iterator<Item = i64> {
-    response.events.iter().map(|event| event.kv.as_ref().expect("a key").mod_revision)
+    response
+        .events
+        .iter()
+        .map(|event| event.kv.as_ref().expect("a key").mod_revision)
 }
 
 #[test]
@@ -62,12 +71,18 @@ fn progress_notifications_never_overtake_events() {
             put(&writer, "other", 1).await;
             put(&writer, "watched/key", 1).await
         };
-        let writes = stream::iter(0..WRITES).map(write).buffer_unordered(16).collect::<Vec<_>>();
+        let writes = stream::iter(0..WRITES)
+            .map(write)
+            .buffer_unordered(16)
+            .collect::<Vec<_>>();
         let reads = async {
             let mut events = Vec::new();
             let mut progress = 0;
             while events.len() < WRITES || progress < events[WRITES - 1] {
-                let request = WatchRequest { progress_request: Some(Empty {}), ..WatchRequest::default() };
+                let request = WatchRequest {
+                    progress_request: Some(Empty {}),
+                    ..WatchRequest::default()
+                };
                 requests.unbounded_send(request).expect("an open stream");
                 let response = next(&mut responses).await;
                 for revision in revisions(&response) {
@@ -91,7 +106,8 @@ fn a_slow_watcher_catches_up_without_missing_an_event() {
     let cluster = Cluster::start(1);
     let watchers = || cluster.metric(cluster.node(1), "onward_etcd_watchers");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let (reader, writer) = runtime.block_on(async { (connect(&cluster, 1).await, connect(&cluster, 1).await) });
+    let (reader, writer) =
+        runtime.block_on(async { (connect(&cluster, 1).await, connect(&cluster, 1).await) });
     let (_requests, mut responses) = runtime.block_on(watch(&reader, "large"));
     crate::support::eventually("the watcher receives new events", || watchers() > 0.0);
     let mut written = Vec::new();
@@ -115,31 +131,62 @@ fn the_election_service_passes_leadership_on() {
     let cluster = Cluster::start(1);
     block_on(async {
         let client = connect(&cluster, 1).await;
-        let election = || LeaderRequest { name: "primary".into() };
+        let election = || LeaderRequest {
+            name: "primary".into(),
+        };
         let campaign = async |lease, value: &str| {
-            client.call(LEASE_GRANT, LeaseGrantRequest { id: lease, ttl: 600 }).await.expect("a lease");
-            let request = CampaignRequest { name: election().name, lease, value: value.into() };
+            client
+                .call(LEASE_GRANT, LeaseGrantRequest { id: lease, ttl: 600 })
+                .await
+                .expect("a lease");
+            let request = CampaignRequest {
+                name: election().name,
+                lease,
+                value: value.into(),
+            };
             client.call(CAMPAIGN, request).await.expect("a campaign").leader
         };
-        let proclaim = |leader| client.call(PROCLAIM, ProclaimRequest { leader, value: "proclaimed".into() });
+        let proclaim = |leader| {
+            client.call(
+                PROCLAIM,
+                ProclaimRequest {
+                    leader,
+                    value: "proclaimed".into(),
+                },
+            )
+        };
         let error = client.call(LEADER, election()).await.expect_err("no leader");
         assert_eq!(error.message(), "election: no leader");
 
         let first = campaign(1, "first").await;
-        let mut leaders = client.stream(OBSERVE, stream::iter([election()])).await.expect("a stream");
+        let mut leaders = client
+            .stream(OBSERVE, stream::iter([election()]))
+            .await
+            .expect("a stream");
         let mut observed = async || next(&mut leaders).await.kv.expect("a leader").value;
         assert_eq!(observed().await, b"first");
         let resign = async {
             proclaim(first.clone()).await.expect("the leader proclaims");
             assert_eq!(observed().await, b"proclaimed");
-            client.call(RESIGN, ResignRequest { leader: first.clone() }).await.expect("it resigns");
+            client
+                .call(
+                    RESIGN,
+                    ResignRequest {
+                        leader: first.clone(),
+                    },
+                )
+                .await
+                .expect("it resigns");
         };
         tokio::join!(campaign(2, "second"), resign);
         assert_eq!(observed().await, b"second");
         let error = proclaim(first).await.expect_err("a former leader");
         assert_eq!(error.message(), "election: not leader");
 
-        let (_, revoked) = tokio::join!(campaign(3, "third"), client.call(LEASE_REVOKE, LeaseRequest { id: 2 }));
+        let (_, revoked) = tokio::join!(
+            campaign(3, "third"),
+            client.call(LEASE_REVOKE, LeaseRequest { id: 2 })
+        );
         revoked.expect("a revocation");
         assert_eq!(observed().await, b"third");
     });

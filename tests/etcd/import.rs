@@ -80,9 +80,18 @@ fn an_etcd_with_tls_and_users_is_imported() {
     let certificate = cluster.file("etcd.crt", &issued.cert.pem());
     let key = cluster.file("etcd.key", &issued.signing_key.serialize_pem());
     let trust = format!("--cacert {certificate}");
-    let etcd = Etcd::start_with("https", &format!("--cert-file {certificate} --key-file {key}"), &trust);
+    let etcd = Etcd::start_with(
+        "https",
+        &format!("--cert-file {certificate} --key-file {key}"),
+        &trust,
+    );
     let source = Etcdctl::at(&etcd.url).with(&trust);
-    for line in ["put a 1", "user add root:secret", "user grant-role root root", "auth enable"] {
+    for line in [
+        "put a 1",
+        "user add root:secret",
+        "user grant-role root root",
+        "auth enable",
+    ] {
         source.ok(line);
     }
     let with_user = format!("--etcd-ca {certificate} --etcd-user root");
@@ -93,9 +102,14 @@ fn an_etcd_with_tls_and_users_is_imported() {
         (&with_user, "secret\n", "(users: root)"),
     ] {
         let mut import = Command::new(ONWARD);
-        import.args(["--server", &cluster.servers(), "kv", "import", &etcd.url]).args(words(options));
+        import
+            .args(["--server", &cluster.servers(), "kv", "import", &etcd.url])
+            .args(words(options));
         let output = run(&mut import, password);
-        assert!(String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
+        assert!(
+            String::from_utf8_lossy(&output.stderr).contains(message),
+            "{output:?}"
+        );
         assert_eq!(output.status.success(), password == "secret\n");
     }
     assert_eq!(cluster.ok(&words("kv get a")), "1");

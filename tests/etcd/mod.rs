@@ -149,7 +149,9 @@ impl Etcd {
             _dir: dir,
         };
         let etcdctl = Etcdctl::at(&etcd.url).with(client_options);
-        eventually("etcd serves", || run(&mut etcdctl.command("get none"), "").status.success());
+        eventually("etcd serves", || {
+            run(&mut etcdctl.command("get none"), "").status.success()
+        });
         etcd
     }
 }

@@ -2,9 +2,11 @@
 
 use super::command::{run, said};
 use super::{Process, eventually};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use serde_json::json;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 /// An image that serves the files in its folder.
 pub const DOCKERFILE: &str = "FROM scratch\nCOPY busybox /bin/busybox\nCOPY busybox /bin/sh\nCOPY busybox /bin/httpd\nCOPY index.html /www/index.html\n\
@@ -146,6 +148,20 @@ impl Engine {
         );
         docker(&["push", "--quiet", image], "");
         self.docker(&["rmi", image]);
+    }
+
+    /// Pulls an image with a password, from a registry on loopback whose certificate is not verified.
+    pub fn pull(&self, image: &str, password: &str) -> Output {
+        let config = tempfile::tempdir().expect("a temporary directory");
+        let file = config.path().join("config.json");
+        let registry = image.split('/').next().expect("a host");
+        let auth = BASE64_STANDARD.encode(format!("onward:{password}"));
+        fs::write(&file, json!({"auths": {registry: {"auth": auth}}}).to_string()).expect("writable");
+        let mut pull = self.command(&["pull"]);
+        if self.is_podman {
+            pull.args(["--tls-verify=false", "--authfile"]).arg(&file);
+        }
+        run(pull.arg(image).env("DOCKER_CONFIG", config.path()), "")
     }
 
     /// Kills the engine, and what it has started beside itself, and starts it again.

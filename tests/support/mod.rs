@@ -6,6 +6,7 @@ pub mod clock;
 pub mod command;
 pub mod engine;
 pub mod ipmi;
+pub mod kubernetes;
 pub mod load;
 pub mod machine;
 pub mod newcomer;

@@ -51,7 +51,12 @@ impl Secure {
         let dir = open_folder();
         let count = count.to_string();
         let (dev, announced) = start(dir.path(), &["--secure", "--nodes", &count, "--base-port", "0"]);
-        Secure { dev, dir, announced, ports: None }
+        Secure {
+            dev,
+            dir,
+            announced,
+            ports: None,
+        }
     }
 
     /// Stops all nodes, and starts them with other settings.

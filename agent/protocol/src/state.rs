@@ -56,6 +56,7 @@ pub fn private_routes(app: &AppRoutes) -> AppRoutes {
     AppRoutes {
         replicas: app.replicas.iter().take(PUSHED_REPLICAS_MAX).cloned().collect(),
         is_partial: app.replicas.len() > PUSHED_REPLICAS_MAX,
+        direct: app.direct.clone(),
         availability: app.availability,
         scale: app.scale,
         exposure: Exposure {
@@ -207,6 +208,7 @@ impl Update {
                 catalog: changed(&old.assignment.catalog, self.catalog),
                 own_data: head.own_data,
                 is_restricted: true,
+                is_kubernetes: false,
             }),
             roles: head.roles,
             routes: changed(&old.routes, self.routes),

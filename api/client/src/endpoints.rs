@@ -144,6 +144,7 @@ declare! {
     NODE_INVITE = POST "/v1/nodes/invitations";
     NODE_SET_ROLES = POST "/v1/nodes/{node}/roles";
     NODE_REMOVE = DELETE "/v1/nodes/{node}";
+    KUBERNETES_SET = PUT "/v1/kubernetes/{name}";
 
     HOOK_GET = GET "/v1/apps/{app}/hook";
     HOOK_POST = POST "/v1/apps/{app}/hook";
@@ -154,6 +155,10 @@ declare! {
 
     RELEASE_LIST = GET "/v1/apps/{app}/releases";
     RELEASE_GET = GET "/v1/apps/{app}/releases/{number}";
+    RELEASE_PUBLISH = POST "/v1/apps/{app}/releases/{number}/image";
+    REGISTRY_VERSION = GET "/v2/";
+    REGISTRY_MANIFEST = GET "/v2/{app}/manifests/{digest}";
+    REGISTRY_BLOB = GET "/v2/{app}/blobs/{digest}";
 
     ZONE_SIGN = PUT "/v1/zones/{zone}/signing";
     ZONE_UNSIGN = DELETE "/v1/zones/{zone}/signing";

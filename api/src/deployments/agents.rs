@@ -6,14 +6,14 @@ use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::problem::{NO_KEYS, codes};
-use crate::server::request::{Call, Json, Path};
+use crate::server::request::{Call, Fresh, Json, Path};
 use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::latest::apps::Event;
 use crate::wire::nodes::{Agent, Invite, Invited, Roles};
 use onward_node::Agents;
-use onward_statemachine::deployments::agents::{self, Command, Invitation};
+use onward_statemachine::deployments::agents::{self, Command, Invitation, kubernetes};
 use onward_statemachine::deployments::nodes;
-use onward_statemachine::{Command as AnyCommand, Fault, NodeId, View};
+use onward_statemachine::{Command as AnyCommand, Fault, NodeId, Reply, View, secrets};
 use std::collections::{BTreeMap, BTreeSet};
 
 codes!(agents::Refusal {
@@ -29,6 +29,12 @@ codes!(agents::Refusal {
     TooMany => 409 "agent_too_many",
     /// The agent's machine is not registered, or is being retired.
     Machine => 409 "agent_machine",
+    /// The node is a Kubernetes cluster rather than an agent.
+    Kubernetes => 409 "agent_kubernetes",
+    /// An agent has the name of the new Kubernetes cluster.
+    NameTaken => 409 "agent_name_taken",
+    /// The namespace of a Kubernetes cluster cannot be changed.
+    Namespace => 409 "kubernetes_namespace",
 });
 
 endpoints! {
@@ -42,7 +48,7 @@ endpoints! {
     NODE_SET_ROLES => set_roles,
         All(Write, Cluster), writes, body<Roles>, done;
 
-    /// Remove an agent and revoke its key
+    /// Remove an agent and revoke its key, or remove a Kubernetes cluster and its credentials
     NODE_REMOVE => remove,
         All(Write, Cluster), writes, done;
 }
@@ -89,7 +95,18 @@ async fn set_roles(
 }
 
 async fn remove(app: App, Path(node): Path<u64>, call: Call) -> Answer {
-    app.propose(call, agents::removal(NodeId(node))).await?.answer()
+    let node = NodeId(node);
+    let mut command = agents::removal(node);
+    let cluster = app.read(Fresh::default(), |view| {
+        Ok(kubernetes::get(view, node)?.and(agents::get(view, node)?))
+    });
+    if let (AnyCommand::Batch(commands), Some(cluster)) = (&mut command, cluster.await?.value) {
+        let name = kubernetes::secret(&cluster.name);
+        commands.push(AnyCommand::Secrets(secrets::Command::Discard { name }));
+    }
+    app.propose_made(call, command, |reply| matches!(reply, Reply::Batch(_)))
+        .await?
+        .answer()
 }
 
 /// The way to a node, if it is an agent.
@@ -116,7 +133,15 @@ pub(crate) fn census(view: &dyn View) -> Result<(BTreeMap<String, u64>, Vec<Stri
         for name in ["joined", "ready", "lost"] {
             *counts.entry(name.to_owned()).or_default() += u64::from(name == state(&agent));
         }
-        if agent.lost_since.is_some() && !drained.contains_key(&node) {
+        if agent.lost_since.is_none() || drained.contains_key(&node) {
+            continue;
+        }
+        if kubernetes::get(view, node)?.is_some() {
+            alarms.push(format!(
+                "Kubernetes cluster `{0}` has not been used since the restore; run `onward kubernetes add {0}` again",
+                agent.name
+            ));
+        } else {
             alarms.push(format!(
                 "agent {node} ({}) is unreachable; check the machine, or remove the agent with `onward node remove {node}`",
                 agent.name
@@ -174,6 +199,11 @@ impl ConvertFrom<agents::Event> for Event {
             ),
             agents::Event::Inherited { node, name, .. } => (node, "inherited", Some(name)),
             agents::Event::Removed { node } => (node, "removed", None),
+            agents::Event::KubernetesSet { node, cluster } => (
+                node,
+                "kubernetes_set",
+                Some(format!("namespace {}", cluster.namespace)),
+            ),
         };
         Event::Agent {
             node: node.0,

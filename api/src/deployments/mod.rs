@@ -11,9 +11,11 @@ pub(crate) mod data;
 pub(crate) mod figures;
 pub(crate) mod instances;
 pub(crate) mod jobs;
+pub(crate) mod kubernetes;
 pub(crate) mod logs;
 pub(crate) mod nodes;
 pub(crate) mod pushes;
+pub(crate) mod registry;
 pub(crate) mod releases;
 
 use crate::server::answer::{Answer, page};

@@ -101,6 +101,9 @@ fn read(view: &AuthorizedView<'_>) -> Result<Nodes, Fault> {
     for (id, agent) in agents::list(view)? {
         at(&mut found, id).agent = Some(agent.convert());
     }
+    for (id, cluster) in agents::kubernetes::list(view)? {
+        at(&mut found, id).kubernetes = Some(cluster.convert());
+    }
     for (name, app) in apps::list(view, None, usize::MAX)?.items {
         let memory = u64::from(app.spec.container.memory_mib.unwrap_or(0));
         let live = instances::serving(view, &name)?.unwrap_or_default().live;

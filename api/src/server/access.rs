@@ -11,8 +11,10 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::{HeaderValue, Method, StatusCode, header};
 use onward_access::{Caller, Name, Need, Session, hash};
+use onward_servers_registry::passwords;
 pub(crate) use onward_statemachine::access::{Kind, Verb};
 use onward_statemachine::access::{Refusal, token_of};
+use onward_statemachine::deployments::agents::kubernetes;
 use onward_statemachine::objects::Oid;
 use percent_encoding::percent_decode_str;
 use std::borrow::Cow;
@@ -24,9 +26,10 @@ use std::time::{Duration, Instant};
 /// How long a refused sign-in takes, so that guessing is slow.
 const REFUSED_SIGN_IN_TIME: Duration = Duration::from_millis(200);
 
-/// The routes that git asks, which sends a token as the password of `Basic`. No other route takes that: a browser would send it
-/// by itself.
+/// The routes for git and for container runtimes, which send a token as the password of `Basic`. No other route accepts that,
+/// because a browser would send it automatically.
 const GIT: &str = "/git/";
+const REGISTRY: &str = "/v2/";
 
 /// The WebSocket subprotocol that a browser offers beside `bearer.TOKEN`, since it can set no header.
 pub(crate) const SUBPROTOCOL: &str = "onward";
@@ -162,6 +165,20 @@ impl Gate {
         Gate { app, template, allow }
     }
 
+    fn accepts_basic(&self) -> bool {
+        self.template.starts_with(GIT) || self.template.starts_with(REGISTRY)
+    }
+
+    /// Whether a Kubernetes cluster pulls an image with the password for its app.
+    fn is_pull_password(&self, password: &str, path: &str) -> bool {
+        let Dependencies { keys, reader, .. } = &self.app.dependencies;
+        let app = path.strip_prefix(REGISTRY).and_then(|rest| rest.split_once('/'));
+        let node = app
+            .zip(keys.as_ref())
+            .and_then(|((app, _), keys)| passwords::verify(&keys.vault(), password, app));
+        node.is_some_and(|node| reader.read(|view| kubernetes::get(view, node)).is_some())
+    }
+
     /// Admits a request that needs no authentication; `false` if it needs one.
     pub(crate) fn opens(&self, request: &mut Request) -> bool {
         if self.allow == Allow::Anybody {
@@ -175,8 +192,9 @@ impl Gate {
     /// Authenticates and authorizes the caller; from then on the request is made in their name.
     pub(crate) async fn admit(&self, request: &mut Request) -> Result<(), Problem> {
         let need = self.allow.need(self.template, request.uri().path());
-        let caller = match proof(request, self.template.starts_with(GIT))? {
+        let caller = match proof(request, self.accepts_basic())? {
             Proof::Local => Caller::Trusted,
+            Proof::Secret(secret) if self.is_pull_password(&secret, request.uri().path()) => Caller::Trusted,
             Proof::Secret(secret) => {
                 let peer = request.extensions().get::<Peer>().cloned();
                 Caller::Token(self.signed_in(&secret, peer.as_ref()).await?)
@@ -204,7 +222,7 @@ impl Gate {
             return (StatusCode::FORBIDDEN, format!("{}\n", problem.0.detail)).into_response();
         }
         let mut response = problem.into_response();
-        if self.template.starts_with(GIT) && response.status() == StatusCode::UNAUTHORIZED {
+        if self.accepts_basic() && response.status() == StatusCode::UNAUTHORIZED {
             let basic = HeaderValue::from_static("Basic realm=\"Onward: a token is the password\"");
             response.headers_mut().insert(header::WWW_AUTHENTICATE, basic);
         }

@@ -70,6 +70,9 @@ pub struct Dependencies {
     pub etcd_metrics: Option<Arc<dyn Fn() -> Vec<onward_node::Metric> + Send + Sync>>,
     /// Runs commands in the apps of this node, where it runs any.
     pub commands: Option<Arc<dyn Commands>>,
+    /// Copies images into the registry.
+    pub images: Option<Arc<dyn onward_node::ImagePublisher>>,
+    pub kubernetes: Option<Arc<dyn onward_node::KubernetesClusters>>,
     /// Reaches the agents, on a server that has keys.
     pub agents: Option<Arc<dyn Agents>>,
     /// The traffic and the ports of apps on this node.
@@ -134,6 +137,8 @@ impl Dependencies {
             programs: None,
             etcd_metrics: None,
             commands: None,
+            images: None,
+            kubernetes: None,
             agents: None,
             apps: None,
             repositories: None,

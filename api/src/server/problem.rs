@@ -224,6 +224,12 @@ edge_codes! {
     BACKUP_FAILED = 500 "backup_failed";
     /// The server that has the requested data is not responding.
     NODE_SILENT = 502 "node_silent";
+    /// The Kubernetes cluster cannot be reached, or rejects the credentials.
+    KUBERNETES_LOGIN = 409 "kubernetes_login";
+    /// The app or the request needs something that Kubernetes clusters do not provide.
+    KUBERNETES_UNSUPPORTED = 400 "kubernetes_unsupported";
+    /// The release has no image, or the image cannot be copied into the registry.
+    IMAGE_UNAVAILABLE = 409 "image_unavailable";
     /// The app is scaled to zero, and could not be woken in time.
     APP_ASLEEP = 409 "app_asleep";
     /// No leader is available, because of an election or because the cluster has no quorum.

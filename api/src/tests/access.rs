@@ -94,7 +94,7 @@ async fn every_route_is_closed_to_those_who_may_not() {
                 (401, &"not_signed_in".into()),
                 "{what}"
             );
-            let scheme = if path.starts_with("/git/") {
+            let scheme = if path.starts_with("/git/") || path.starts_with("/v2/") {
                 "Basic"
             } else {
                 "Bearer"

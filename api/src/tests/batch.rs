@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 177] = [
+const RESERVED: [(&str, &str); 178] = [
     ("Kv.PutLeased", "a client, on a route of its own"),
     (
         "Kv.Transact",
@@ -72,6 +72,7 @@ const RESERVED: [(&str, &str); 177] = [
     ("Agents.SetLost", "the leader"),
     ("Agents.SetRoles", "an operator, on a route of its own"),
     ("Agents.Inherit", "the leader"),
+    ("Agents.SetKubernetes", "an operator, on a route of its own"),
     (
         "Agents.Remove",
         "an operator, on a route of its own; the leader, for a retired machine",

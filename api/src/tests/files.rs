@@ -26,6 +26,9 @@ fn no_disk<T: Send + 'static>() -> BoxFuture<'static, Result<T, FilesError>> {
 }
 
 impl Files for Memory {
+    fn quota(&self) -> Option<u64> {
+        Some(100)
+    }
     fn path(&self, _: Digest) -> BoxFuture<'_, Result<PathBuf, FilesError>> {
         no_disk()
     }
@@ -60,9 +63,6 @@ impl FileStore for Memory {
             }),
         };
         Box::pin(ready(read))
-    }
-    fn quota(&self) -> Option<u64> {
-        Some(100)
     }
     fn metrics(&self) -> Vec<Metric> {
         Vec::new()

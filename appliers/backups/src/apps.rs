@@ -36,7 +36,10 @@ pub(crate) async fn back_up(pass: &Pass, interval: Duration) {
 /// The apps with data whose last backup, or try at one, is from before `fresh`.
 fn due(view: &dyn View, fresh: Millis) -> Result<Vec<Name>, Fault> {
     let mut due = Vec::new();
-    for (app, _) in data::list(view)? {
+    // The data on a Kubernetes cluster is in a volume that no node can read.
+    let clusters = deployments::agents::kubernetes::list(view)?;
+    let local = data::list(view)?.into_iter();
+    for (app, _) in local.filter(|(_, data)| !clusters.contains_key(&data.node)) {
         let (backups, declared) = (data::backups(view, &app)?, apps::get(view, &app)?);
         let last = backups
             .kept

@@ -7,7 +7,7 @@ use onward_node::{Agents, Freshness, Live};
 use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::{self, nodes};
 use onward_statemachine::mutant::{self, Mutant};
-use onward_statemachine::{Command, NodeId, Revision};
+use onward_statemachine::{Command, Fault, NodeId, Revision, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +21,8 @@ const BATCH_MAX: usize = 100;
 pub(crate) struct AgentLiveness {
     /// `None` on a server without keys, which has no agents.
     connections: Option<Arc<dyn Agents>>,
+    /// Kubernetes clusters send no heartbeats.
+    unreachable_clusters: Live<BTreeSet<NodeId>>,
     lost_after: LostAfter,
     config: Live<Apps>,
     unresponsive: Live<BTreeSet<NodeId>>,
@@ -79,6 +81,13 @@ impl Timers {
     }
 }
 
+fn with_heartbeats(view: &dyn View) -> Result<BTreeMap<NodeId, Agent>, Fault> {
+    let clusters = agents::kubernetes::list(view)?;
+    let mut agents = agents::list(view)?;
+    agents.retain(|node, _| !clusters.contains_key(node));
+    Ok(agents)
+}
+
 /// One agent that has connected at least once.
 #[derive(Debug, Clone, Copy)]
 struct Contact {
@@ -117,11 +126,13 @@ fn changes(contacts: &[Contact], lost_after: Duration, is_held: bool) -> Vec<age
 impl AgentLiveness {
     pub(crate) fn new(
         connections: Option<Arc<dyn Agents>>,
+        unreachable_clusters: Live<BTreeSet<NodeId>>,
         lost_after: LostAfter,
         config: Live<Apps>,
     ) -> Self {
         AgentLiveness {
             connections,
+            unreachable_clusters,
             lost_after,
             config,
             unresponsive: Live::default(),
@@ -143,7 +154,7 @@ impl AgentLiveness {
                 Some(rows) if rows.revision == revision => rows,
                 _ => Rows {
                     revision,
-                    agents: agents::list(view)?,
+                    agents: with_heartbeats(view)?,
                     drained: nodes::drained(view)?.into_keys().collect(),
                 },
             })
@@ -199,7 +210,13 @@ impl Applier for AgentLiveness {
         let unresponsive = contacts
             .iter()
             .filter(|it| !it.is_lost && it.silence > lost_after / 3);
-        self.unresponsive.set(unresponsive.map(|it| it.node).collect());
+        let clusters = self.unreachable_clusters.get();
+        self.unresponsive.set(
+            unresponsive
+                .map(|it| it.node)
+                .chain(clusters.iter().copied())
+                .collect(),
+        );
 
         let outage = outage(&contacts, lost_after, max_percent);
         if outage.is_some() {

@@ -1,7 +1,9 @@
-//! Releases the source archives that no release needs, and the backups that have expired.
+//! Releases the source archives and images that no release needs, and the backups that have expired.
 
 use onward_node::Freshness;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_runner_builds::Builds;
+use onward_servers_registry::holds::{self, Part};
 use onward_statemachine::deployments::{apps, data, instances, releases};
 use onward_statemachine::files::{self, Digest};
 use onward_statemachine::{Command, Fault, View};
@@ -47,25 +49,26 @@ async fn release(pass: &Pass) -> Result<(), PassError> {
     Ok(())
 }
 
-/// The holders of archives that no release has. An app with a rollout under way keeps all: it may be about to need one.
+/// The holders of archives and images that no release has. An app with a rollout under way keeps all: it may be about to need one.
 fn unneeded(view: &dyn View) -> Result<Vec<String>, Fault> {
     let mut needed = BTreeSet::new();
     let mut busy = BTreeSet::new();
     for (app, _) in apps::list(view, None, usize::MAX)?.items {
         if instances::serving(view, &app)?.is_some_and(|serving| serving.rollout.is_some()) {
-            busy.insert(format!("{}{app}/", apps::ARCHIVE_HOLDERS));
+            busy.extend([format!("{}{app}/", apps::ARCHIVE_HOLDERS), holds::of_app(&app)]);
             continue;
         }
         for (_, release) in releases::list(view, &app, None, usize::MAX)?.items {
             let digest = release.commit.as_str().parse::<Digest>();
             needed.extend(digest.map(|digest| apps::archive_holder(&app, digest)));
+            let build = Builds::name(&release.inputs());
+            needed.extend([Part::Manifest, Part::Blobs].map(|part| holds::holder(&app, &build, part)));
         }
     }
     let mut holders = files::holders(view, apps::ARCHIVE_HOLDERS)?;
-    holders.retain(|holder| {
-        let (app, _) = holder.split_at(holder.rfind('/').map_or(0, |slash| slash + 1));
-        !needed.contains(holder) && !busy.contains(app)
-    });
+    // In reverse, an image loses its manifest before its blobs, so it never appears complete without them.
+    holders.extend(files::holders(view, holds::PREFIX)?.into_iter().rev());
+    holders.retain(|holder| !needed.contains(holder) && !busy.iter().any(|app| holder.starts_with(app)));
     let mut dropped = files::holders(view, data::HOLDERS)?;
     for (app, backups) in data::all_backups(view)? {
         // A backup that is being made may have the content of one that was dropped.
@@ -148,6 +151,17 @@ mod tests {
             left.push(holder);
         }
         left.sort();
+        // The image of a release stays, and that of a failed deploy does not.
+        let (_, release) = bed.read(|view| releases::newest(view, &web)).unwrap();
+        let blob = (
+            archives[0],
+            bed.read(|view| files::content(view, &archives[0])).unwrap().size,
+        );
+        for build in [&Builds::name(&release.inputs()), "failed"] {
+            bed.propose(holds::publish(&web, build, blob, vec![blob], None))
+                .await;
+        }
+        left.extend([Part::Manifest, Part::Blobs].map(|part| holds::holder(&web, "failed", part)));
         assert_eq!(bed.read(unneeded), left);
 
         let name = web.clone();
@@ -156,7 +170,7 @@ mod tests {
             bed.read(|view| apps::get(view, &web)).is_none()
         })
         .await;
-        assert_eq!(bed.read(unneeded).len(), holders());
+        assert_eq!(bed.read(unneeded).len(), holders() + 4);
         bed.crash(node).await;
     }
 }

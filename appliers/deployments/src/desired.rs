@@ -5,6 +5,7 @@ use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::apps::{Name, Reserve};
 use onward_statemachine::deployments::instances::Step;
 use onward_statemachine::deployments::nodes::{self, Capacity, NodeProfile, Offer};
+use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::{Fault, NodeId, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,6 +26,8 @@ pub(crate) struct Nodes {
     pub(crate) profiles: BTreeMap<NodeId, NodeProfile>,
     pub(crate) capacities: BTreeMap<NodeId, Capacity>,
     pub(crate) agents: Arc<BTreeMap<NodeId, Agent>>,
+    /// The agents that are Kubernetes clusters.
+    pub(crate) kubernetes: BTreeSet<NodeId>,
 }
 
 /// What the apps on one node add up to.
@@ -64,7 +67,15 @@ impl Nodes {
             profiles: nodes::places(view)?,
             capacities: nodes::capacities(view)?,
             agents: Arc::new(agents::list(view)?),
+            kubernetes: agents::kubernetes::list(view)?.into_keys().collect(),
         })
+    }
+
+    pub(crate) fn matches(&self, node: NodeId, selector: &Selector) -> bool {
+        if self.kubernetes.contains(&node) {
+            return agents::kubernetes::is_selected(selector, self.labels(node));
+        }
+        selector.matches_labels(self.labels(node))
     }
 
     pub(crate) fn offer(&self, node: NodeId) -> Option<Offer> {

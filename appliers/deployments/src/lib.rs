@@ -2,13 +2,16 @@
 //!
 //! On the leader, `scheduler` places apps on nodes, `autoscaler` chooses replica counts, `agents` records which agents are lost, and `pushes` deploys new commits. On
 //! every server, `link` computes the assignments of nodes and converts their runners' reports into commands. `addons` creates
-//! and removes the databases of apps. [`Deployments`] connects these components and the server's own [`AppHost`].
+//! and removes the databases of apps, `kubernetes` hosts the runners of Kubernetes clusters, and `images` fills the registry.
+//! [`Deployments`] connects these components and the server's own [`AppHost`].
 
 mod addons;
 mod agents;
 mod archives;
 mod autoscaler;
 mod desired;
+mod images;
+mod kubernetes;
 mod link;
 mod post_deploy;
 mod pushes;
@@ -21,6 +24,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use kubernetes::HostedRunners;
 pub use link::assignment::assigned_release;
 pub use onward_apphost::{AppHost, Config, FOLDER, close, config, stop_instances};
 pub use onward_runner::{GUARD, guard};
@@ -29,7 +33,10 @@ use addons::{Addons, Operations};
 use agents::AgentLiveness;
 use archives::ArchiveCleanup;
 use autoscaler::{Autoscaler, LoadSource};
+use images::Publisher;
+use kubernetes::KubernetesClusters;
 use link::{ReplicaLink, batches};
+use onward_access::KeyRing;
 use onward_apphost::{Credentials, Dependencies};
 use onward_node::applier::drive;
 use onward_node::{
@@ -91,6 +98,22 @@ pub struct Network {
     pub tunnels: Arc<dyn Members>,
     /// `None` on a server without keys.
     pub agents: Option<Arc<dyn Agents>>,
+    pub keys: Option<KeyRing>,
+    /// Where this server announces the runners that it hosts, so that requests for their nodes reach them.
+    pub hosted: HostedRunners,
+}
+
+impl Network {
+    /// The connections of a server without keys, which has no agents.
+    pub fn of_members(members: Arc<dyn Members>) -> Self {
+        Network {
+            peers: Arc::clone(&members),
+            tunnels: members,
+            agents: None,
+            keys: None,
+            hosted: Live::default(),
+        }
+    }
 }
 
 /// Deployments on this server.
@@ -105,6 +128,9 @@ pub struct Deployments {
     config: Live<Config>,
     apps_config: Live<config::Apps>,
     files: Arc<dyn Files>,
+    keys: Option<KeyRing>,
+    hosted: HostedRunners,
+    publisher: Publisher,
 }
 
 impl Deployments {
@@ -141,11 +167,20 @@ impl Deployments {
             requires_access: Box::new(move || reader.read(|view| access::is_required(view))),
             offline: None,
         };
+        let folder = config::folder(&config.data_dir);
+        let scratch = folder.join("registry");
+        let host =
+            AppHost::new(config, dependencies).map_err(|error| StartError::Folder { folder, error })?;
         let deployments = Deployments {
-            host: AppHost::new(config, dependencies).map_err(|error| StartError::Folder {
-                folder: config::folder(&config.data_dir),
-                error,
-            })?,
+            publisher: Publisher::new(
+                context.clone(),
+                Arc::clone(&files),
+                host.runner.exchange(),
+                scratch,
+            ),
+            host,
+            keys: network.keys,
+            hosted: network.hosted,
             agents: network.agents,
             lost_after: LostAfter::new(config.lost_after()),
             config: Live::new(config.clone()),
@@ -213,6 +248,14 @@ impl Deployments {
         })
     }
 
+    pub fn images(&self) -> Arc<dyn onward_node::ImagePublisher> {
+        Arc::new(self.publisher.clone())
+    }
+
+    pub fn kubernetes(&self) -> Arc<dyn onward_node::KubernetesClusters> {
+        Arc::new(kubernetes::Logins(self.context.clone()))
+    }
+
     /// Starts the ingress and the loops, which end at `stop`; instances go on running. The ingress is to be drained before.
     pub fn start(
         &self,
@@ -222,8 +265,18 @@ impl Deployments {
     ) -> [JoinHandle<()>; 2] {
         let context = self.context.clone();
         let runner = Arc::clone(&self.host.runner);
+        let host = kubernetes::Host {
+            context: context.clone(),
+            snapshots: Arc::clone(&self.snapshots),
+            batches: Arc::clone(&self.batches),
+            keys: self.keys.clone(),
+            publisher: self.publisher.clone(),
+            runners: self.host.remote.clone(),
+        };
+        let clusters = KubernetesClusters::new(host, self.hosted.clone());
         let liveness = AgentLiveness::new(
             self.agents.clone(),
+            clusters.unreachable(),
             self.lost_after.clone(),
             self.apps_config.clone(),
         );
@@ -273,6 +326,7 @@ impl Deployments {
                     () = Box::pin(drive(scheduler, context.clone())) => {}
                     () = Box::pin(drive(autoscaler, context.clone())) => {}
                     () = Box::pin(drive(liveness, context.clone())) => {}
+                    () = Box::pin(drive(clusters, context.clone())) => {}
                     () = Box::pin(drive(pushes, context.clone())) => {}
                     () = drive(ArchiveCleanup::new(), context.clone()) => {}
                     () = Box::pin(drive(addons, context.clone())) => {}

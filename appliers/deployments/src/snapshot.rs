@@ -91,6 +91,7 @@ impl Snapshot {
             offer: nodes.offer(node),
             capacity: nodes.capacities.get(&node).cloned(),
             never_builds: nodes.agents.get(&node).is_some_and(|agent| !agent.roles.builder),
+            is_kubernetes: nodes.kubernetes.contains(&node),
             apps: self.shares.get(&node).cloned().unwrap_or_default(),
             catalog: Arc::clone(&self.catalog),
             own_data: own_data.collect(),

@@ -31,6 +31,8 @@ pub(crate) struct App {
     /// The kind of runtime that it needs from its node.
     pub(crate) runtime: Runtime,
     pub(crate) is_contained: bool,
+    /// Whether it needs something that Kubernetes clusters do not provide.
+    pub(crate) avoids_kubernetes: bool,
     /// Its processes, `web` first: those of the release that is rolled out, or else of the one that serves.
     pub(crate) processes: Vec<Demand>,
     /// The process of which its rollout starts a copy next.
@@ -271,6 +273,7 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&Ap
     };
     app.runtime = Runtime::of(spec);
     app.is_contained = spec.is_contained();
+    app.avoids_kubernetes = spec.as_declared(&row.spec).unsupported_on_kubernetes().is_some();
     app.serving = serving;
     Ok(app)
 }

@@ -284,11 +284,7 @@ impl Bed {
         Deployments::new(
             &self.config(),
             self.context(),
-            crate::Network {
-                peers: Arc::new(Alone),
-                tunnels: Arc::new(Alone),
-                agents: None,
-            },
+            crate::Network::of_members(Arc::new(Alone)),
             self.files(),
             Arc::new(repositories),
         )

@@ -177,6 +177,10 @@ impl Content {
 }
 
 impl Files for Content {
+    fn quota(&self) -> Option<u64> {
+        self.config.get().quota_mib.map(|mib| mib.saturating_mul(1 << 20))
+    }
+
     fn path(&self, digest: Digest) -> BoxFuture<'_, Result<PathBuf, FilesError>> {
         Box::pin(async move {
             let Some(size) = self.size(digest) else {
@@ -271,10 +275,6 @@ impl FileStore for Content {
             let reading = reading::Reading::begin(self.itself(), digest, from).await?;
             Ok(Box::new(reading) as Box<dyn FilePieces>)
         })
-    }
-
-    fn quota(&self) -> Option<u64> {
-        self.config.get().quota_mib.map(|mib| mib.saturating_mul(1 << 20))
     }
 
     fn metrics(&self) -> Vec<Metric> {

@@ -100,6 +100,12 @@ commands! {
         /// List the releases of an app, newest first
         #[command(visible_alias = "ls", after_help = examples!["release list hello", "release list hello -o json"])]
         List(ListOf) => releases,
+        /// Publish the container image of a release in Onward's registry, and print its name
+        ///
+        /// Docker, Podman and containerd can then pull the image with a token that may read the app. The image is deleted
+        /// together with the release.
+        #[command(after_help = examples!["release image hello", "release image hello 3"])]
+        Image(super::image::Image) => super::image::run,
     }
 }
 
@@ -254,8 +260,7 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
         match data {
             None => deleted,
             Some(data) => format!(
-                "{deleted}; its data remains in {} on node {}; delete that directory when you no longer \
-                 need it",
+                "{deleted}; its data remains in {} on node {}; delete it when you no longer need it",
                 data.path, data.node
             ),
         }

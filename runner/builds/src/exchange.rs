@@ -8,7 +8,7 @@
 
 use crate::{Builds, Images};
 use memchr::memmem;
-use onward_node::{Members, Stream};
+use onward_node::{Members, Serve, Stream};
 use onward_statemachine::NodeId;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -30,6 +30,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 #[derive(Clone)]
 pub struct Exchange {
     members: Arc<dyn Members>,
+    node: NodeId,
+    serve: Serve,
 }
 
 struct BuildServer {
@@ -39,20 +41,28 @@ struct BuildServer {
 
 impl Exchange {
     /// Also serves this node's builds to the other nodes.
-    pub fn new(members: Arc<dyn Members>, builds: Arc<Builds>, images: Images) -> Self {
+    pub fn new(members: Arc<dyn Members>, node: NodeId, builds: Arc<Builds>, images: Images) -> Self {
         let server = Arc::new(BuildServer { builds, images });
-        members.serve(
-            SERVICE,
-            Arc::new(move |stream| {
-                let server = Arc::clone(&server);
-                Box::pin(async move {
-                    if let Err(error) = server.answer(stream).await {
-                        tracing::debug!(%error, "cannot send a build to another node");
-                    }
-                })
-            }),
-        );
-        Exchange { members }
+        let serve: Serve = Arc::new(move |stream| {
+            let server = Arc::clone(&server);
+            Box::pin(async move {
+                if let Err(error) = server.answer(stream).await {
+                    tracing::debug!(%error, "cannot send a build to another node");
+                }
+            })
+        });
+        members.serve(SERVICE, Arc::clone(&serve));
+        Exchange { members, node, serve }
+    }
+
+    /// A server also fetches its own builds, for the registry.
+    async fn connect(&self, node: NodeId) -> io::Result<Stream> {
+        if node != self.node {
+            return self.members.connect(node, SERVICE).await;
+        }
+        let (near, far) = tokio::io::duplex(PIECE_BYTES);
+        tokio::spawn((self.serve)(Box::new(far)));
+        Ok(Box::new(near))
     }
 
     /// Fetches the tree of a build into a tar archive. `tree` is where it is going to be.
@@ -67,7 +77,7 @@ impl Exchange {
     }
 
     async fn fetch(&self, node: NodeId, wanted: &str, archive: &Path) -> io::Result<()> {
-        let mut stream = self.members.connect(node, SERVICE).await?;
+        let mut stream = self.connect(node).await?;
         stream.write_all(wanted.as_bytes()).await?;
         stream.flush().await?;
         let mut file = tokio::fs::File::create(archive).await?;

@@ -20,6 +20,8 @@ pub struct Capabilities {
     pub exec: bool,
     /// Whether the runtime enforces memory limits. Otherwise the runner does, using [`Driver::stats`].
     pub limits_memory: bool,
+    /// Whether instances run on this machine, where they can be measured and paused.
+    pub is_local: bool,
 }
 
 /// Runs instances.
@@ -76,6 +78,14 @@ pub trait Driver: Send + Sync + 'static {
 
     /// The connections to the ports of these instances.
     fn connections(&self, handles: Vec<Handle>) -> BoxFuture<'_, BTreeMap<InstanceId, Connections>>;
+
+    /// Whether an instance that is being drained may still have clients.
+    fn is_in_use<'a>(&'a self, handle: &'a Handle) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let connections = self.connections(vec![handle.clone()]).await;
+            connections.values().any(|it| it.established > 0)
+        })
+    }
 
     /// Starts a command with an attached client.
     fn exec(&self, _exec: Exec) -> BoxFuture<'_, Result<RunningCommand, DriverError>> {

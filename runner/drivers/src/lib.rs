@@ -1,9 +1,10 @@
-//! Drivers that run instances as processes, containers and static sites.
+//! Drivers that run instances as processes, containers, Kubernetes pods and static sites.
 //!
 //! Each runtime implements [`Driver`]. The runner calls a [`Registry`], which routes every call to the driver that owns the instance.
 
 pub mod container;
 mod driver;
+pub mod kubernetes;
 mod local;
 pub mod process;
 mod registry;

@@ -257,6 +257,18 @@ impl Registry {
         all
     }
 
+    pub async fn is_in_use(&self, handle: &Handle) -> bool {
+        match self.owner(handle.id()).await {
+            Some(driver) => driver.is_in_use(handle).await,
+            None => false,
+        }
+    }
+
+    /// Whether all instances run on this machine.
+    pub fn are_local(&self) -> bool {
+        self.drivers.iter().all(|driver| driver.capabilities().is_local)
+    }
+
     /// Describes the limit that an instance exceeds, as the end of a sentence about the instance.
     pub async fn exceeded_limit(
         &self,

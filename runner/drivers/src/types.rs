@@ -212,6 +212,11 @@ pub enum DriverError {
     /// The container engine does not answer, or refuses.
     #[error(transparent)]
     Engine(#[from] container::EngineError),
+    #[error(transparent)]
+    Kubernetes(#[from] crate::kubernetes::ApiError),
+    /// A pod did not start or stop.
+    #[error("{0}")]
+    Pod(String),
     /// The instance that the command was to run beside has ended.
     #[error("instance {id} is no longer running")]
     Gone { id: InstanceId },

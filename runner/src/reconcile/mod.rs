@@ -129,10 +129,16 @@ impl Reconciler {
     }
 
     fn offer(&self) -> Offer {
+        // Kubernetes decides whether a pod fits.
+        let memory_bytes = if self.drivers.are_local() {
+            memory_total_bytes()
+        } else {
+            u64::MAX
+        };
         Offer {
             containers: self.drivers.can_run(ProgramKind::Image),
             processes: self.drivers.can_run(ProgramKind::Tree),
-            memory_mib: u32::try_from(memory_total_bytes() >> 20).unwrap_or(u32::MAX),
+            memory_mib: u32::try_from(memory_bytes >> 20).unwrap_or(u32::MAX),
         }
     }
 

@@ -109,7 +109,10 @@ impl Checker {
         if let Some(found) = wrong_address::detect(process, &activity) {
             return Failure::permanent(format!("{}: {by_what}; {reason}", found.reason)).into();
         }
-        if activity.listens.is_empty() {
+        if !self.drivers.are_local() {
+            reason += "; check the app's `port`, and that the servers can reach the addresses of pods (otherwise use \
+                 `onward kubernetes add --node-ports`)";
+        } else if activity.listens.is_empty() {
             reason += "; the app is not listening on any port (if it does not need one, run it as a worker with \
                  `--process NAME=COMMAND`)";
         }

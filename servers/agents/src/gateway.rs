@@ -9,11 +9,12 @@ use onward_agent_protocol::frame::{self, SERVER_BYTES_MAX};
 use onward_agent_protocol::services::{self, Services};
 use onward_agent_protocol::tls::Dialer;
 use onward_agent_protocol::{Instruction, commands};
-use onward_appliers_deployments::{Network, assigned_release};
+use onward_appliers_deployments::{HostedRunners, Network, assigned_release};
 use onward_node::{
     AgentFigures, Agents, AppCommand, AppLoads, BoxFuture, CallError, Live, Members, Metric, NodeContext,
     Output, Piece, RunningCommand, Serve, Start, Stream, Within, add_loads,
 };
+use onward_runner::Runner;
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::Name;
@@ -34,12 +35,29 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Gateway {
     context: NodeContext,
     members: Arc<dyn Members>,
+    keys: KeyRing,
     dialer: Dialer,
+    hosted: HostedRunners,
     sessions: Mutex<BTreeMap<NodeId, Arc<Session>>>,
     /// The services of this server that agents may use. Those between members are not among them.
     pub(crate) services: Services,
     /// When the leader last collected the heartbeats.
     pub(crate) polled: Live<Instant>,
+}
+
+/// A node that this server can instruct without another server.
+enum Target {
+    Session(Arc<Session>),
+    Hosted(Arc<Runner>),
+}
+
+impl Target {
+    async fn instruct(self, instruction: Instruction) -> io::Result<Stream> {
+        match self {
+            Target::Session(session) => session.instruct(&instruction).await,
+            Target::Hosted(runner) => Ok(crate::hosted::instruct(runner, instruction)),
+        }
+    }
 }
 
 impl Gateway {
@@ -52,6 +70,8 @@ impl Gateway {
         let gateway = Arc::new(Gateway {
             context,
             members,
+            keys: keys.clone(),
+            hosted: Live::default(),
             dialer: Dialer::new(Arc::clone(&keys.member_tls()?.client.client_auth_cert_resolver)),
             sessions: Mutex::default(),
             services: Services::default(),
@@ -92,6 +112,8 @@ impl Gateway {
             peers: nodes(false),
             tunnels: nodes(true),
             agents: Some(self.clone()),
+            keys: Some(self.keys.clone()),
+            hosted: self.hosted.clone(),
         }
     }
 
@@ -112,6 +134,11 @@ impl Gateway {
 
     pub(crate) fn remove(&self, session: &Arc<Session>) {
         self.lock().retain(|_, other| !Arc::ptr_eq(other, session));
+    }
+
+    fn target(&self, node: NodeId) -> Option<Target> {
+        let session = self.lock().get(&node).cloned().map(Target::Session);
+        session.or_else(|| self.hosted.get().get(&node).cloned().map(Target::Hosted))
     }
 
     fn heartbeats(&self) -> BTreeMap<NodeId, Duration> {
@@ -135,11 +162,11 @@ impl Gateway {
     /// Serves another server: it names an agent, and sends the instruction if the agent's session is here.
     async fn relay(self: Arc<Self>, mut stream: Stream) -> io::Result<()> {
         let node: NodeId = frame::receive(&mut stream, SERVER_BYTES_MAX).await?;
-        let session = self.lock().get(&node).cloned();
-        frame::send(&mut stream, &session.is_some()).await?;
-        if let Some(session) = session {
+        let target = self.target(node);
+        frame::send(&mut stream, &target.is_some()).await?;
+        if let Some(target) = target {
             let instruction = frame::receive(&mut stream, SERVER_BYTES_MAX).await?;
-            let mut agent = session.instruct(&instruction).await?;
+            let mut agent = target.instruct(instruction).await?;
             tokio::io::copy_bidirectional(&mut stream, &mut agent).await?;
         }
         Ok(())
@@ -170,10 +197,9 @@ impl Gateway {
         node: NodeId,
         instruction: Instruction,
     ) -> Result<(T, Stream), CallError> {
-        let session = self.lock().get(&node).cloned();
         let sent = async {
-            if let Some(session) = session {
-                return session.instruct(&instruction).await;
+            if let Some(target) = self.target(node) {
+                return target.instruct(instruction).await;
             }
             let mut stream = self.find_relay(node).await?;
             frame::send(&mut stream, &instruction).await?;

@@ -8,6 +8,7 @@
 mod accept;
 mod calls;
 mod gateway;
+mod hosted;
 mod metrics;
 mod permissions;
 mod session;

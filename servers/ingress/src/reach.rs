@@ -1,5 +1,5 @@
 //! How an ingress reaches an instance: directly on its own node, and else through the node that runs it, by the connection
-//! between members. So instances listen where only their own machine reaches them.
+//! between members. So instances listen where only their own machine reaches them. Pods in Kubernetes are reached directly.
 //!
 //! The node that connects names the instance in one line, `APP/RELEASE/ORDINAL`, with `/PORT` after it for another port of its
 //! container than the one that it serves on. The other one answers with one byte once the instance has taken the connection,
@@ -181,6 +181,14 @@ impl Reach {
         self.connect_to(app, active, None).await
     }
 
+    fn is_direct(&self, app: &Name, active: &Active) -> bool {
+        let routing = self.routes.routing();
+        routing
+            .apps
+            .get(app)
+            .is_some_and(|routes| routes.direct.contains(&active.node))
+    }
+
     /// Connects to an instance, at this port of its container or else at its serving port.
     async fn connect_to(&self, app: &Name, active: &Active, port: Option<u16>) -> io::Result<Stream> {
         if active.node == self.node
@@ -188,7 +196,7 @@ impl Reach {
         {
             return Ok(Box::new(dial_instance(&endpoint, port).await?));
         }
-        if active.node == self.node || !self.routes.connects_through_nodes() {
+        if active.node == self.node || !self.routes.connects_through_nodes() || self.is_direct(app, active) {
             return Ok(Box::new(dial(&active.address, active.port).await?));
         }
         let connecting = async {

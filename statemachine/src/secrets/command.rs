@@ -6,7 +6,7 @@ use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, NodeId, Properties, Revision, Stop, View,
     check_label_key, check_length,
 };
-use crate::deployments::{DETECTION_FEATURE_LEVEL, addons, apps};
+use crate::deployments::{DETECTION_FEATURE_LEVEL, apps};
 use crate::dns::zones;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +51,8 @@ pub enum Command {
     },
     /// Note which secrets the settings of a server name.
     Name { node: NodeId, names: BTreeSet<String> },
-    /// Remove a secret that the servers made for an add-on, if it exists. No client can request this.
+    /// Remove a secret that the servers made for an add-on or a Kubernetes cluster, if it exists.
+    /// No client can request this.
     Discard { name: String },
     /// Record that the caller retrieves the value of a secret.
     Reveal { name: String },
@@ -215,7 +216,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             Event::Named { node: *node, names }
         }
         Command::Discard { name } => {
-            if !name.starts_with(addons::SECRETS) || get(view, name)?.is_none() {
+            if !is_discardable(name) || get(view, name)?.is_none() {
                 return Ok(Accepted::unchanged());
             }
             Event::Removed { name: name.clone() }

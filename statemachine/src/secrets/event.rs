@@ -1,6 +1,5 @@
 use super::types::*;
 use crate::core::{Context, Fault, NodeId, Txn};
-use crate::deployments::addons;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -112,7 +111,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         }
         Event::Removed { name } => {
             SECRETS.delete(txn, name);
-            if name.starts_with(addons::SECRETS) {
+            if is_discardable(name) {
                 let mut known = OF_SERVERS.get(txn, &())?.unwrap_or_default();
                 if known.kept.remove(name) {
                     OF_SERVERS.put(txn, &(), &known);

@@ -1,4 +1,6 @@
 use crate::core::{NodeId, Revision, Table, Tables};
+use crate::deployments::addons;
+use crate::deployments::agents::kubernetes;
 use crate::keys;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,3 +59,8 @@ pub(super) const OF_SERVERS: Table<(), OfServers> =
 
 /// This area's tables.
 pub(crate) const TABLES: Tables = &[&SEALING_KEY, &SECRETS, &OF_SERVERS];
+
+/// Whether a secret that the servers keep belongs to an object that can be removed.
+pub(super) fn is_discardable(name: &str) -> bool {
+    name.starts_with(addons::SECRETS) || name.starts_with(kubernetes::SECRETS)
+}

@@ -1,9 +1,10 @@
 //! Nodes, for clients.
 
 use crate::endpoints::{
-    NODE_DRAIN, NODE_INVITE, NODE_LABEL, NODE_LIST, NODE_REMOVE, NODE_RESUME, NODE_SET_ROLES,
+    KUBERNETES_SET, NODE_DRAIN, NODE_INVITE, NODE_LABEL, NODE_LIST, NODE_REMOVE, NODE_RESUME, NODE_SET_ROLES,
 };
 use crate::transport::{Answer, Client, Done};
+use crate::wire::kubernetes;
 use crate::wire::nodes::{Invite, Invited, Labels, Nodes, Roles};
 
 /// Nodes as places for apps.
@@ -26,6 +27,11 @@ impl Client {
     /// Removes an agent and revokes its key.
     pub async fn node_remove(&self, node: u64) -> Done {
         self.call(NODE_REMOVE.with(&[&node])?).await
+    }
+
+    /// Adds a Kubernetes cluster as a node, or replaces its credentials, options and labels.
+    pub async fn kubernetes_set(&self, name: &str, set: &kubernetes::Set) -> Answer<kubernetes::Added> {
+        self.call(KUBERNETES_SET.with(&[&name])?.json(set)).await
     }
 
     /// Drains a node: its apps move to other nodes.

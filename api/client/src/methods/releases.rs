@@ -1,7 +1,8 @@
 //! Releases, for clients.
 
-use crate::endpoints::{RELEASE_GET, RELEASE_LIST};
+use crate::endpoints::{RELEASE_GET, RELEASE_LIST, RELEASE_PUBLISH};
 use crate::transport::{Answer, Client, List, Paging};
+use crate::wire::kubernetes::Image;
 use crate::wire::rollouts::Release;
 
 /// Releases.
@@ -9,6 +10,11 @@ impl Client {
     /// Lists the releases of an app, newest first.
     pub async fn release_list(&self, app: &str, page: Paging) -> List<Release> {
         self.read(RELEASE_LIST.with(&[&app])?.page(page)).await
+    }
+
+    /// Copies the image of a release into the registry unless it is there. A large image takes minutes.
+    pub async fn release_publish(&self, app: &str, release: u64) -> Answer<Image> {
+        self.call(RELEASE_PUBLISH.with(&[&app, &release])?).await
     }
 
     /// Reads a release.

@@ -3,9 +3,9 @@
 use super::{
     Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, app_data,
     app_figures, assets, backup, boots, catalog, certificates, cluster, disk_keys, files, history, inventory,
-    ipam, jobs, kv, kv_leases, latest, leases, manifest, members, netboot, netbox, networks, nodes, objects,
-    power, progress, pushes, reboots, rollouts, search, secrets, settings, sso, storages, summary, system,
-    teams, timeline, zones,
+    ipam, jobs, kubernetes, kv, kv_leases, latest, leases, manifest, members, netboot, netbox, networks,
+    nodes, objects, power, progress, pushes, reboots, rollouts, search, secrets, settings, sso, storages,
+    summary, system, teams, timeline, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -124,6 +124,8 @@ stamped_decoders! {
     netboot::Changes,
     netboot::Template,
     netboot::Versions,
+    kubernetes::Added,
+    kubernetes::Image,
     nodes::Invited,
     nodes::Nodes,
     objects::Allocated,
@@ -221,6 +223,7 @@ decoders! {
     members::Transfer,
     netboot::Change,
     netboot::Spec,
+    kubernetes::Set,
     nodes::Invite,
     nodes::Labels,
     nodes::Roles,

@@ -29,6 +29,7 @@ pub mod inventory;
 pub mod ipam;
 pub mod jobs;
 mod known;
+pub mod kubernetes;
 pub mod kv;
 pub mod kv_leases;
 pub mod latest;

@@ -38,6 +38,9 @@ pub struct Node {
     /// Details of an agent. Omitted for a server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<Agent>,
+    /// Details of a Kubernetes cluster. `agent` then has its name, and the URL and version of its API server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubernetes: Option<super::kubernetes::Cluster>,
     /// The resources that replicas can reserve on the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<Capacity>,

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 struct Node {
     profile: NodeProfile,
     free: Reserve,
+    is_kubernetes: bool,
     /// Why it takes no apps at all.
     excluded: Option<Exclusion>,
 }
@@ -59,6 +60,7 @@ fn read_nodes(view: &dyn View, counts: impl Fn(&Name) -> bool) -> Result<BTreeMa
             Node {
                 profile,
                 free,
+                is_kubernetes: agents::kubernetes::get(view, id)?.is_some(),
                 excluded,
             },
         );
@@ -80,11 +82,14 @@ fn fit(
         let lacks_runtime = spec.site.is_none()
             && spec.is_contained()
             && node.profile.offer.is_some_and(|offer| !offer.containers);
+        let is_unsupported = node.is_kubernetes && spec.unsupported_on_kubernetes().is_some();
+        let is_selected =
+            selector.matches_labels(&node.profile.labels) && (selector.needs_labels() || !node.is_kubernetes);
         match node.excluded {
             _ if home.is_some_and(|home| home != *id) => excluded.add(Exclusion::Data),
             Some(why) => excluded.add(why),
-            None if !selector.matches_labels(&node.profile.labels) => excluded.add(Exclusion::Selector),
-            None if lacks_runtime => excluded.add(Exclusion::Runtime),
+            None if !is_selected => excluded.add(Exclusion::Selector),
+            None if lacks_runtime || is_unsupported => excluded.add(Exclusion::Runtime),
             None => open.push(node),
         }
     }

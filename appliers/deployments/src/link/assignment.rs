@@ -10,7 +10,7 @@ use onward_statemachine::deployments::builds::{self, Inputs};
 use onward_statemachine::deployments::instances::{
     self, Active, Instance, Kind, Rollout, RolloutNumber, State, Step,
 };
-use onward_statemachine::deployments::{addons, jobs, releases};
+use onward_statemachine::deployments::{addons, agents, jobs, releases};
 use onward_statemachine::{Fault, NodeId, View, teams};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -340,7 +340,8 @@ fn build_sources(
     for app in std::iter::once(app).chain(origin) {
         builders.extend(state::built_on(view, app, inputs)?);
     }
-    let mut seen = BTreeSet::new();
+    // A Kubernetes cluster has no builds to share.
+    let mut seen = BTreeSet::from_iter(agents::kubernetes::list(view)?.into_keys());
     let distinct = builders
         .into_iter()
         .chain(running)

@@ -42,7 +42,9 @@ pub(super) fn choose(placer: &Placer<'_>, target: NodeId) -> Option<NodeId> {
         .filter(|node| may_build(nodes, *node) && placer.takes_work(*node).is_ok())
         .filter(|node| !(is_server(*node) && observed.spares_servers && has_builders))
         .min_by_key(|node| {
+            let builds_images = drivers(*node).is_some_and(|(containers, _)| containers);
             (
+                nodes.kubernetes.contains(&target) && !builds_images,
                 drivers(*node) != drivers(target),
                 is_server(*node),
                 placer.usage(*node).rollouts,

@@ -111,9 +111,9 @@ impl<'a> Placer<'a> {
         });
         if self.is_spared(node) {
             Err(Exclusion::Server)
-        } else if !selector.matches_labels(self.nodes.labels(node)) {
+        } else if !self.nodes.matches(node, selector) {
             Err(Exclusion::Selector)
-        } else if !runs {
+        } else if !runs || (app.avoids_kubernetes && self.nodes.kubernetes.contains(&node)) {
             Err(Exclusion::Runtime)
         } else {
             Ok(())

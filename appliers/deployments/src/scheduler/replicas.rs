@@ -151,7 +151,7 @@ fn misplaced(placer: &Placer<'_>, app: &App, node: NodeId) -> Option<String> {
         None if placer.is_spared(node) => Some(format!(
             "node {node} is a server, and `apps.run_on_servers` is false"
         )),
-        None if app.selector.matches_labels(placer.nodes.labels(node)) => None,
+        None if placer.nodes.matches(node, &app.selector) => None,
         None => Some(format!("node {node} does not match the app's node selector")),
     }
 }

@@ -165,6 +165,12 @@ pub(super) async fn remove(session: &mut Session<'_>, Remove { node, yes }: Remo
         action += &format!(", which still runs {}", apps.join(", "));
     }
     let nodes = session.client.node_list().await?.value.nodes;
+    if nodes.iter().any(|it| it.node == node && it.kubernetes.is_some()) {
+        return Err(Failure::Refused(format!(
+            "node {node} is a Kubernetes cluster; use `onward kubernetes remove {}`",
+            agent.name
+        )));
+    }
     if nodes.iter().all(|it| it.node == node || it.agent.is_none()) {
         session
             .output

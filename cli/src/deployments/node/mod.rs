@@ -152,10 +152,16 @@ fn table(nodes: &Nodes) -> Table {
     );
     for node in &nodes.nodes {
         let agent = node.agent.as_ref();
+        // Kubernetes decides itself whether a pod fits.
+        let has_limits = node.kubernetes.is_none();
         table.push(vec![
             Cell::from(node.node),
             Cell::maybe(agent.map(|agent| &agent.name)),
-            Cell::from(agent.map_or("server".to_owned(), agent::kind)),
+            Cell::from(match agent {
+                Some(_) if node.kubernetes.is_some() => "kubernetes".to_owned(),
+                Some(agent) => agent::kind(agent),
+                None => "server".to_owned(),
+            }),
             match agent {
                 Some(agent) if agent.lost_since.is_some() => Cell::toned(&agent.state, Tone::Bad),
                 agent => Cell::maybe(agent.map(|agent| &agent.state)),
@@ -170,9 +176,10 @@ fn table(nodes: &Nodes) -> Table {
             })),
             Cell::maybe(
                 node.offer
+                    .filter(|_| has_limits)
                     .map(|offer| format!("{} of {} MiB", node.promised_mib, offer.memory_mib)),
             ),
-            Cell::maybe(reserved(node)),
+            Cell::maybe(reserved(node).filter(|_| has_limits)),
             Cell::maybe(node.drained_since.map(exact)),
             Cell::maybe(node.drained_by.as_ref()),
             Cell::maybe(agent.and_then(|agent| agent.address.as_ref())),

@@ -22,7 +22,7 @@ pub const SHELL: [&str; 2] = ["/bin/sh", "-c"];
 /// How long a health check may take that does not say.
 const CHECK_TIME: Duration = Duration::from_secs(30);
 
-pub(super) fn health_check(config: &ImageConfig) -> Option<HealthCheck> {
+pub(crate) fn health_check(config: &ImageConfig) -> Option<HealthCheck> {
     let check = config.healthcheck.as_ref()?;
     let words = match check.test.as_deref()? {
         [kind, words @ ..] if kind == "CMD" => words.to_vec(),
@@ -41,7 +41,7 @@ pub(super) fn health_check(config: &ImageConfig) -> Option<HealthCheck> {
     })
 }
 
-pub(super) fn by_shell(text: &str) -> Vec<String> {
+pub(crate) fn by_shell(text: &str) -> Vec<String> {
     [SHELL[0], SHELL[1], text].map(str::to_owned).to_vec()
 }
 
@@ -77,7 +77,7 @@ pub(super) fn behind_entrypoint(config: &ImageConfig, words: Vec<String>) -> Vec
 }
 
 /// Whether an image brings its own first process.
-pub(super) fn has_init(config: &ImageConfig) -> bool {
+pub(crate) fn has_init(config: &ImageConfig) -> bool {
     let first = config.entrypoint.iter().chain(&config.cmd).flatten().next();
     first.is_some_and(|program| INITS.contains(&program.rsplit('/').next().unwrap_or_default()))
 }

@@ -18,6 +18,7 @@ impl Driver for ContainerDriver {
             is_available: self.shared.engine.is_present(),
             exec: true,
             limits_memory: true,
+            is_local: true,
         }
     }
 

@@ -51,19 +51,55 @@ pub struct Contained {
     pub limits: AppLimits,
     /// The UUIDs of its GPUs.
     pub gpus: Vec<String>,
+    pub pod: Box<crate::kubernetes::PodOptions>,
 }
 
 impl Contained {
-    fn heeds(&self, instruction: Instruction) -> bool {
+    pub(crate) fn heeds(&self, instruction: Instruction) -> bool {
         self.heeds_image && !self.container.ignored.contains(&instruction)
     }
 
     /// All words that run a command of the app's own.
-    pub(super) fn command(&self, config: &ImageConfig, words: Vec<String>) -> Vec<String> {
+    pub(crate) fn command(&self, config: &ImageConfig, words: Vec<String>) -> Vec<String> {
         match self.heeds(Instruction::Entrypoint) {
             true => declared::behind_entrypoint(config, words),
             false => words,
         }
+    }
+
+    /// Where the app listens in its container.
+    pub(crate) fn port(&self, config: &ImageConfig) -> u16 {
+        self.container.port.or_else(|| exposed(config)).unwrap_or(PORT)
+    }
+
+    /// The variables of a container: the app's, the defaults that neither it nor the image sets, and Onward's own.
+    pub(crate) fn variables(
+        &self,
+        (app, release): (&Name, releases::Number),
+        env: &BTreeMap<String, String>,
+        config: &ImageConfig,
+    ) -> BTreeMap<String, String> {
+        let of_image = || {
+            config
+                .env
+                .iter()
+                .flatten()
+                .filter_map(|entry| entry.split_once('='))
+        };
+        let mut all = env.clone();
+        for (variable, value) in launch::DEFAULTS {
+            if of_image().all(|(name, _)| name != variable) {
+                all.entry(variable.to_owned()).or_insert_with(|| value.to_owned());
+            }
+        }
+        let own = [
+            ("HOST", "0.0.0.0".to_owned()),
+            ("PORT", self.port(config).to_string()),
+            ("ONWARD_APP", app.0.clone()),
+            ("ONWARD_RELEASE", release.to_string()),
+        ];
+        all.extend(own.map(|(variable, value)| (variable.to_owned(), value)));
+        all
     }
 }
 
@@ -83,7 +119,7 @@ impl ContainerDriver {
             docker.inspect_image(&order.image).await
         });
         let config = image.await?.config.unwrap_or_default();
-        let port = port_of(order, &config);
+        let port = order.port(&config);
         std::fs::create_dir_all(&home)
             .map_err(DriverError::io(format!("cannot create {}", home.display())))?;
         let mut record = Record {
@@ -218,33 +254,9 @@ impl ContainerDriver {
         });
         let hosts = hosts.collect();
         let data_path = self.data_path(app, order, config).await?;
-        let own = [
-            ("HOST", "0.0.0.0".to_owned()),
-            ("PORT", port_of(order, config).to_string()),
-            ("DATA_DIR", data_path.to_owned()),
-            ("ONWARD_APP", app.0.clone()),
-            ("ONWARD_RELEASE", release.to_string()),
-        ];
-        let own = own.map(|(variable, value)| format!("{variable}={value}"));
-        let is_set = |variable: &str| {
-            let mut of_image = config
-                .env
-                .iter()
-                .flatten()
-                .filter_map(|entry| entry.split_once('='));
-            env.contains_key(variable) || of_image.any(|(name, _)| name == variable)
-        };
-        let defaults = launch::DEFAULTS
-            .into_iter()
-            .filter(|(variable, _)| !is_set(variable));
-        let env = env
-            .iter()
-            .map(|(variable, value)| (variable.as_str(), value.as_str()));
-        let env: Vec<String> = env
-            .chain(defaults)
-            .map(|(variable, value)| format!("{variable}={value}"))
-            .chain(own)
-            .collect();
+        let mut env = order.variables((app, release), env, config);
+        env.insert("DATA_DIR".to_owned(), data_path.to_owned());
+        let env = Vec::from_iter(env.iter().map(|(variable, value)| format!("{variable}={value}")));
         let mut folders = vec![(self.data_folder(app), data_path.to_owned())];
         folders.extend(self.volumes(app, &order.image, &order.container.volumes).await?);
         let folders = folders
@@ -363,11 +375,6 @@ impl ContainerDriver {
         let id = |field: usize| line.get(field)?.parse().ok();
         Some(User::of_ids(name, id(2)?, id(3)?))
     }
-}
-
-/// Where the app listens in its container.
-fn port_of(order: &Contained, config: &ImageConfig) -> u16 {
-    order.container.port.or_else(|| exposed(config)).unwrap_or(PORT)
 }
 
 /// The first TCP port that an image exposes.

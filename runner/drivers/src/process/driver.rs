@@ -17,6 +17,7 @@ impl Driver for ProcessDriver {
             is_available: self.is_available,
             exec: true,
             limits_memory: false,
+            is_local: true,
         }
     }
 

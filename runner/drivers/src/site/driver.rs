@@ -17,6 +17,7 @@ impl Driver for SiteDriver {
             is_available: true,
             exec: false,
             limits_memory: false,
+            is_local: true,
         }
     }
 

@@ -22,5 +22,10 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
             broken(format!("agent {node} has the same machine as another agent"));
         }
     }
+    for node in super::kubernetes::list(view)?.into_keys() {
+        if !AGENTS.contains(view, &node.0)? {
+            broken(format!("the Kubernetes cluster of node {node} has no agent"));
+        }
+    }
     Ok(())
 }

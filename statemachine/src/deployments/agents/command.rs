@@ -1,5 +1,5 @@
 use super::types::*;
-use super::{Event, query};
+use super::{Event, kubernetes, query};
 use crate::access::{Hash, Kind, Needs, Objects, Verb};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, NodeId, Properties, Range, Stop, View,
@@ -8,6 +8,7 @@ use crate::core::{
 use crate::deployments::nodes::{self, LABELS_MAX};
 use crate::machines::registry::{self, Machine, Serial, State};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
@@ -31,16 +32,24 @@ pub enum Command {
         registration: Registration,
     },
     /// The leader has had no heartbeat from an agent for too long, or has one again.
-    SetLost { node: NodeId, is_lost: bool },
+    SetLost {
+        node: NodeId,
+        is_lost: bool,
+    },
     SetRoles {
         node: NodeId,
         ingress: Option<bool>,
         builder: Option<bool>,
     },
     /// Copy the current name and labels of an agent's machine.
-    Inherit { node: NodeId },
+    Inherit {
+        node: NodeId,
+    },
     /// Revoke an agent.
-    Remove { node: NodeId },
+    Remove {
+        node: NodeId,
+    },
+    SetKubernetes(Box<kubernetes::Declaration>),
 }
 
 /// The command that revokes an agent and forgets its labels and its drain.
@@ -54,7 +63,7 @@ pub fn removal(node: NodeId) -> crate::Command {
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Invite { .. } => DiskEffect::Grows,
+            Command::Invite { .. } | Command::SetKubernetes(_) => DiskEffect::Grows,
             Command::Remove { .. } => DiskEffect::Frees,
             _ => DiskEffect::Keeps,
         }
@@ -85,17 +94,26 @@ pub enum Refusal {
     TooMany { what: String, max: usize },
     #[error("machine `{serial}` is not registered, or is being retired")]
     Machine { serial: Serial },
+    #[error("node {node} is a Kubernetes cluster, which has no roles and cannot be replaced by an agent")]
+    Kubernetes { node: NodeId },
+    #[error("agent {node} is already named `{name}`; choose another name")]
+    NameTaken { name: String, node: NodeId },
+    #[error(
+        "Kubernetes cluster `{name}` uses the namespace `{namespace}`, which cannot be changed; add the other \
+         namespace under another name"
+    )]
+    Namespace { name: String, namespace: String },
 }
 
-fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
+pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
     Err(Stop::Refuse(refusal))
 }
 
-fn valid(checked: Result<(), NameError>) -> Result<(), Stop<Refusal>> {
+pub(super) fn valid(checked: Result<(), NameError>) -> Result<(), Stop<Refusal>> {
     checked.map_err(|error| Stop::Refuse(Refusal::Name(error)))
 }
 
-fn at_most(what: &str, count: usize, max: usize) -> Result<(), Stop<Refusal>> {
+pub(super) fn at_most(what: &str, count: usize, max: usize) -> Result<(), Stop<Refusal>> {
     if count <= max {
         return Ok(());
     }
@@ -105,6 +123,29 @@ fn at_most(what: &str, count: usize, max: usize) -> Result<(), Stop<Refusal>> {
 
 fn existing(view: &dyn View, node: NodeId) -> Result<Agent, Stop<Refusal>> {
     query::get(view, node)?.ok_or(Stop::Refuse(Refusal::NotFound { node }))
+}
+
+fn existing_machine_agent(view: &dyn View, node: NodeId) -> Result<Agent, Stop<Refusal>> {
+    if kubernetes::get(view, node)?.is_some() {
+        return refuse(Refusal::Kubernetes { node });
+    }
+    existing(view, node)
+}
+
+pub(super) fn check_labels(labels: &BTreeMap<String, String>) -> Result<(), Stop<Refusal>> {
+    at_most("labels", labels.len(), LABELS_MAX)?;
+    for (name, value) in labels {
+        valid(check_label_key("label", name))?;
+        valid(check_label_value(&format!("value of label `{name}`"), value))?;
+    }
+    Ok(())
+}
+
+/// The ID for a new agent, of which there are `count` so far.
+pub(super) fn next_id(view: &dyn View, count: usize, last_member: NodeId) -> Result<NodeId, Stop<Refusal>> {
+    at_most("agents", count + 1, AGENTS_MAX)?;
+    let floor = (last_member.0.min(u64::MAX / 2) / ID_GAP + 1) * ID_GAP;
+    Ok(NodeId(LAST.get(view, &())?.unwrap_or(0).max(floor) + 1))
 }
 
 fn in_service(view: &dyn View, serial: &Serial) -> Result<Machine, Stop<Refusal>> {
@@ -168,7 +209,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             ingress,
             builder,
         } => {
-            let before = existing(view, node)?.roles;
+            let before = existing_machine_agent(view, node)?.roles;
             let roles = Roles {
                 ingress: ingress.unwrap_or(before.ingress),
                 builder: builder.unwrap_or(before.builder),
@@ -188,6 +229,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             existing(view, node)?;
             Ok(Accepted::event(Event::Removed { node }))
         }
+        Command::SetKubernetes(ref declaration) => kubernetes::declare(view, declaration),
     }
 }
 
@@ -204,16 +246,12 @@ fn invite(
     if let Some(name) = &invitation.name {
         valid(check_label_key("agent name", name))?;
     }
-    at_most("labels", invitation.labels.len(), LABELS_MAX)?;
-    for (name, value) in &invitation.labels {
-        valid(check_label_key("label", name))?;
-        valid(check_label_value(&format!("value of label `{name}`"), value))?;
-    }
+    check_labels(&invitation.labels)?;
     if let Some(serial) = &invitation.machine {
         in_service(view, serial)?;
     }
     if let Some(node) = invitation.replaces {
-        existing(view, node)?;
+        existing_machine_agent(view, node)?;
     }
     let mut events = Vec::new();
     let mut unused = 0;
@@ -258,11 +296,7 @@ fn join(
     };
     let node = match &replaced {
         Some((node, _)) => *node,
-        None => {
-            at_most("agents", agents.len() + 1, AGENTS_MAX)?;
-            let floor = (last_member.0.min(u64::MAX / 2) / ID_GAP + 1) * ID_GAP;
-            NodeId(LAST.get(view, &())?.unwrap_or(0).max(floor) + 1)
-        }
+        None => next_id(view, agents.len(), last_member)?,
     };
     let replaced = replaced.map(|(_, agent)| agent);
     let machine = invitation.machine.or_else(|| replaced.as_ref()?.machine.clone());

@@ -1,3 +1,4 @@
+use super::kubernetes::{CLUSTERS, KubernetesCluster};
 use super::types::*;
 use crate::access::Hash;
 use crate::core::{Context, Fault, Millis, NodeId, Txn};
@@ -39,7 +40,7 @@ pub enum Event {
         node: NodeId,
         roles: Roles,
     },
-    /// The name or the labels of an agent's machine changed.
+    /// The name or the labels of an agent's machine changed, or the labels of a Kubernetes cluster.
     Inherited {
         node: NodeId,
         name: String,
@@ -47,6 +48,10 @@ pub enum Event {
     },
     Removed {
         node: NodeId,
+    },
+    KubernetesSet {
+        node: NodeId,
+        cluster: KubernetesCluster,
     },
 }
 
@@ -105,7 +110,13 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             agent.name.clone_from(name);
             agent.labels.clone_from(labels);
         })?,
-        Event::Removed { node } => AGENTS.delete(txn, &node.0),
+        Event::Removed { node } => {
+            AGENTS.delete(txn, &node.0);
+            if CLUSTERS.contains(txn, &node.0)? {
+                CLUSTERS.delete(txn, &node.0);
+            }
+        }
+        Event::KubernetesSet { node, cluster } => CLUSTERS.put(txn, &node.0, cluster),
     }
     crate::deployments::touch(txn, ctx);
     Ok(())

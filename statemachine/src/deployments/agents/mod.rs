@@ -6,11 +6,13 @@
 //! Heartbeats are not logged. The leader records only that an agent was lost or has returned. Labels, offers and drains are
 //! in [`nodes`](super::nodes), as for servers.
 //!
-//! Owns the `agents`, `last agent` and `join tokens` tables. Limits: [`AGENTS_MAX`], [`TOKENS_MAX`], [`TOKEN_MS_MAX`].
+//! Owns the `agents`, `last agent`, `join tokens` and `kubernetes clusters` tables.
+//! Limits: [`AGENTS_MAX`], [`TOKENS_MAX`], [`TOKEN_MS_MAX`].
 
 mod check;
 mod command;
 mod event;
+pub mod kubernetes;
 mod query;
 mod types;
 

@@ -81,4 +81,4 @@ pub(super) struct Token {
 pub(super) const AGENTS: Table<u64, Agent> = Table::new(keys::AGENTS, "agents");
 pub(super) const LAST: Table<(), u64> = Table::new(keys::LAST_AGENT, "last agent");
 pub(super) const TOKENS: Table<Vec<u8>, Token> = Table::new(keys::JOIN_TOKENS, "join tokens");
-pub(crate) const TABLES: Tables = &[&AGENTS, &LAST, &TOKENS];
+pub(crate) const TABLES: Tables = &[&AGENTS, &LAST, &TOKENS, &super::kubernetes::CLUSTERS];

@@ -80,6 +80,44 @@ impl Spec {
         !self.is_contained() && !serves_files
     }
 
+    /// What keeps the app from running in pods, as the end of a sentence about Kubernetes.
+    pub fn unsupported_on_kubernetes(&self) -> Option<&'static str> {
+        let backup = &self.backup;
+        let reasons = [
+            (
+                self.site.is_some(),
+                "cannot serve a static site (`static`); use an image with a web server",
+            ),
+            (
+                !self.may_be_contained(),
+                "runs only containers; use an image, a Dockerfile or a base image",
+            ),
+            (
+                !self.needs.is_empty(),
+                "cannot reach add-ons (`needs`); pass the address of a database in a variable",
+            ),
+            (
+                self.uses.as_ref().is_some_and(|apps| !apps.is_empty()),
+                "cannot reach other apps by their private names (`uses`); use their routes or published ports",
+            ),
+            (
+                self.ports.values().any(Option::is_some),
+                "can publish only the port that the app serves on; remove the container port from `ports`",
+            ),
+            (
+                backup.every_s.is_some() || backup.run.is_some() || backup.failover,
+                "does not support backups of app data (`backup`); use the cluster's volume snapshots",
+            ),
+            (
+                self.reserve.values().any(|it| it.gpus > 0),
+                "does not support GPU reservations",
+            ),
+        ];
+        reasons
+            .into_iter()
+            .find_map(|(applies, reason)| applies.then_some(reason))
+    }
+
     /// The inputs of its build at a commit.
     pub fn inputs(&self, commit: SourceId) -> Inputs {
         if let Some(taken) = &self.lineage.taken {

@@ -5,7 +5,8 @@ use super::private::{PORTS, PrivatePorts};
 use super::scaling::is_asleep;
 use super::types::*;
 use super::wanted::running_as;
-use crate::core::{Fault, View};
+use crate::core::{Fault, NodeId, View};
+use crate::deployments::agents::kubernetes;
 use crate::deployments::apps::{self, App, Auth, Name, Probe, Route, RouteOptions, Scale};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,8 @@ pub struct AppRoutes {
     pub replicas: Vec<Active>,
     /// Whether `replicas` lists only some of them.
     pub is_partial: bool,
+    /// The Kubernetes clusters that have replicas. An ingress connects to their pods itself, rather than through a node.
+    pub direct: BTreeSet<NodeId>,
     pub availability: Availability,
     /// Whether it has the host name `NAME.DOMAIN`: it was deployed, and serves HTTP when it runs.
     pub has_address: bool,
@@ -111,6 +114,10 @@ pub fn app_routes(view: &dyn View, name: &Name, app: &App) -> Result<AppRoutes, 
         routes.released.extend(std::mem::take(&mut active.routes));
         routes.replicas.push(active);
     }
+    routes.direct = kubernetes::list(view)?
+        .into_keys()
+        .filter(|node| routes.replicas.iter().any(|active| active.node == *node))
+        .collect();
     routes.has_address = if routes.replicas.is_empty() {
         !app.deleting && running.protocol == apps::Protocol::Http && running.process_names()[0].is_web()
     } else {

@@ -254,6 +254,7 @@ fn decide_start(
 /// The nodes that match a selector, can run the app, and are neither drained nor lost.
 fn matching_nodes(view: &dyn View, selector: &str, is_contained: bool) -> Result<Vec<NodeId>, Fault> {
     let agents = agents::list(view)?;
+    let clusters = agents::kubernetes::list(view)?;
     let spares_servers = agents::spares_servers(view)?;
     let selector = Selector::parse(selector).unwrap_or_default();
     let drained = nodes::drained(view)?;
@@ -267,6 +268,7 @@ fn matching_nodes(view: &dyn View, selector: &str, is_contained: bool) -> Result
             }
         }) && (!spares_servers || agents.contains_key(&node))
             && selector.matches_labels(&profile.labels)
+            && (selector.needs_labels() || !clusters.contains_key(&node))
             && !drained.contains_key(&node)
             && !agents::is_gone(view, node)?
         {

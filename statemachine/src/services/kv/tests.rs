@@ -6,13 +6,13 @@ use super::*;
 use crate::core::{Actor, Context, MemoryStore, Millis, Revision, Stop, Txn};
 
 /// Returns the refusal, if any.
-fn run(txn: &mut Txn<'_>, command: Command) -> Option<Refusal> {
+fn run(txn: &mut Txn<'_>, command: &Command) -> Option<Refusal> {
     let ctx = Context {
         revision: Revision(1),
         now: Millis(1),
         actor: Actor::new("test"),
     };
-    match decide(txn, &ctx, &command) {
+    match decide(txn, &ctx, command) {
         Ok(accepted) => {
             for event in &accepted.events {
                 evolve(txn, &ctx, event).expect("no fault");
@@ -35,7 +35,7 @@ fn put_megabytes(txn: &mut Txn<'_>, count: usize) {
             value: vec![0; 1 << 20],
             expect: None,
         };
-        assert_eq!(run(txn, put), None);
+        assert_eq!(run(txn, &put), None);
     }
 }
 
@@ -50,12 +50,18 @@ fn a_full_lease_accepts_only_its_own_keys() {
         lease: id,
         expect: None,
     };
-    run(txn, Command::GrantLease { id: Some(id), ttl_s: 1 });
+    run(
+        txn,
+        &Command::GrantLease {
+            id: Some(id),
+            ttl_s: 1,
+        },
+    );
     for number in 0..DELETE_KEYS_MAX {
-        assert_eq!(run(txn, put(number)), None);
+        assert_eq!(run(txn, &put(number)), None);
     }
-    assert_eq!(run(txn, put(DELETE_KEYS_MAX)), Some(Refusal::LeaseFull { id }));
-    assert_eq!(run(txn, put(0)), None);
+    assert_eq!(run(txn, &put(DELETE_KEYS_MAX)), Some(Refusal::LeaseFull { id }));
+    assert_eq!(run(txn, &put(0)), None);
 }
 
 #[test]
@@ -63,12 +69,28 @@ fn a_large_prefix_gets_its_retention_back_after_a_deletion() {
     let store = MemoryStore::default();
     let txn = &mut Txn::new(&store);
     let prefix = Key("a/".into());
-    run(txn, Command::ShortenRetention { prefix: prefix.clone() });
+    run(
+        txn,
+        &Command::ShortenRetention {
+            prefix: prefix.clone(),
+        },
+    );
     put_megabytes(txn, 4);
-    let restore = Command::RestoreRetention { prefix: prefix.clone() };
-    assert_eq!(run(txn, restore.clone()), Some(Refusal::PrefixTooLarge { prefix }));
-    run(txn, Command::Delete { keys: Selection::Key(key(0)), expect: None });
-    assert_eq!(run(txn, restore), None);
+    let restore = Command::RestoreRetention {
+        prefix: prefix.clone(),
+    };
+    assert_eq!(
+        run(txn, &restore.clone()),
+        Some(Refusal::PrefixTooLarge { prefix })
+    );
+    run(
+        txn,
+        &Command::Delete {
+            keys: Selection::Key(key(0)),
+            expect: None,
+        },
+    );
+    assert_eq!(run(txn, &restore), None);
 }
 
 #[test]
@@ -82,6 +104,6 @@ fn a_transaction_in_the_log_cannot_return_unlimited_data() {
             ..Query::of(KeyRange::prefix(b"a/"))
         })))
     };
-    assert_eq!(run(txn, read(false)), Some(Refusal::ReadTooLarge));
-    assert_eq!(run(txn, read(true)), None);
+    assert_eq!(run(txn, &read(false)), Some(Refusal::ReadTooLarge));
+    assert_eq!(run(txn, &read(true)), None);
 }
