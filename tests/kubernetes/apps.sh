@@ -138,6 +138,9 @@ use_features() {
     refuses failing onward exec web -- sh -c 'echo failing >&2; exit 3'
     if contains 'p4$$' kubectl get pods --output json 2>/dev/null; then fail "a pod's specification contains the secret"; fi
     check "a policy admits only the team and Onward's nodes" prints "Ingress podSelector ipBlock" policy_summary
+    refuses "migration failed" onward app set web --release-command 'echo migration "failed"; exit 4'
+    check "a release command runs" onward app set web --release-command true
+    refuses "cannot be changed" onward node label lab kubernetes=other
     refuses Kubernetes onward app set site --static public --archive site.tar.gz --node-selector kubernetes=lab
 }
 
@@ -192,4 +195,7 @@ refuses "still runs web" onward kubernetes remove lab --yes
 onward app delete web --yes >/dev/null
 eventually "nothing is left" prints "" ours pods,secrets,services,networkpolicies
 check "a pod without Onward's label is untouched" kubectl wait --for condition=Ready pod/bystander
-eventually "the cluster is removed" onward kubernetes remove lab --yes
+eventually "the cluster can be removed" onward kubernetes remove lab --yes
+# Gives its runner time to report, which it must not do.
+sleep 2
+check "the cluster is removed" prints 4 json 'len(it["nodes"])' < <(onward node list -o json)

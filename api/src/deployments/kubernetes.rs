@@ -22,7 +22,7 @@ const ACCOUNT: ServiceAccount = ServiceAccount {
     token_secret: wire::TOKEN_SECRET,
 };
 const SET_UP: &str =
-    "`onward kubernetes manifest` prints the namespace, the service account and the Role that Onward needs";
+    "check the kubeconfig, and that you have applied the output of `onward kubernetes manifest`";
 
 endpoints! {
     tag "deployments";
@@ -181,17 +181,30 @@ fn unsupported(view: &dyn View, command: &Command) -> Result<Option<String>, Fau
                 _ => return Ok(None),
             };
             let applies = target.is_some_and(|node| clusters.contains_key(&node)) || has_data_there(app)?;
-            Ok(applies.then(|| format!("Onward cannot copy the data of app `{app}` to or from Kubernetes; use the cluster's volume snapshots")))
+            Ok(applies.then(|| {
+                format!(
+                    "Onward cannot copy the data of app `{app}` to or from Kubernetes; use the cluster's \
+                 volume snapshots"
+                )
+            }))
+        }
+        Command::Nodes(nodes::Command::SetLabels { node, set, remove }) if clusters.contains_key(node) => {
+            let applies = set.contains_key(kubernetes::LABEL) || remove.contains(kubernetes::LABEL);
+            Ok(applies.then(|| {
+                "the label `kubernetes` has the name of the cluster, and cannot be changed".to_owned()
+            }))
         }
         _ => Ok(None),
     }
 }
 
 pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
-    for command in commands
-        .iter()
-        .filter(|command| matches!(command, Command::Apps(_) | Command::AppData(_)))
-    {
+    for command in commands.iter().filter(|command| {
+        matches!(
+            command,
+            Command::Apps(_) | Command::AppData(_) | Command::Nodes(_)
+        )
+    }) {
         if let Some(reason) = app.dependencies.reader.read(|view| unsupported(view, command)) {
             return Err(KUBERNETES_UNSUPPORTED.because(reason));
         }

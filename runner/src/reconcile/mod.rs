@@ -79,7 +79,10 @@ impl Reconciler {
                 observed.restarted = plan::restarted(&assignment, &observed.statuses);
                 offline.restarted.set(observed.restarted.clone());
             }
-            observed.offer = (assignment.feature_level >= deployments::FEATURE_LEVEL).then(|| self.offer());
+            // An offer would bring back the node of a Kubernetes cluster that was just removed.
+            let is_removed = !self.drivers.are_local() && !assignment.is_kubernetes;
+            observed.offer =
+                (assignment.feature_level >= deployments::FEATURE_LEVEL && !is_removed).then(|| self.offer());
             observed.capacity = (assignment.feature_level >= deployments::apps::SCALING_FEATURE_LEVEL)
                 .then(|| self.capacity.clone());
             observed.now = self.link.now();

@@ -265,15 +265,13 @@ impl Releaser {
         };
         if let Some(text) = release_command {
             let program = self.programs.of_artifact(code.app, &spec, inputs, made).await?;
+            let log = self.artifacts.builds.log_file(code.app, inputs);
+            // On Kubernetes, no build has created this directory. A full disk fails no deploy here.
+            if let (Some(_), Some(directory)) = (&self.artifacts.registry, log.parent()) {
+                let _ = std::fs::create_dir_all(directory);
+            }
             self.commands
-                .run_release_command(
-                    code.app,
-                    step.next_release,
-                    &spec,
-                    program,
-                    text,
-                    &self.artifacts.builds.log_file(code.app, inputs),
-                )
+                .run_release_command(code.app, step.next_release, &spec, program, text, &log)
                 .await?;
         }
         Ok(spec.lineage.findings)

@@ -101,7 +101,8 @@ impl Applier for KubernetesClusters {
         for (&node, (name, cluster)) in &declared {
             if let Err(error) = self.ensure(node, name, cluster) {
                 let alarm = format!(
-                    "Kubernetes cluster `{name}` is unavailable, so its pods cannot be started or stopped: {error}"
+                    "Kubernetes cluster `{name}` is unavailable, so its pods cannot be started or stopped: {error}; if its \
+                     credentials have changed, run `onward kubernetes add` again"
                 );
                 alarms.insert(node, alarm);
             }

@@ -37,7 +37,7 @@ commands! {
         /// List the clusters
         #[command(visible_alias = "ls", after_help = examples!["kubernetes list", "kubernetes list -o wide"])]
         List(()) => list,
-        /// Remove a cluster and delete its stored credentials; drain it first with `onward node drain NAME`
+        /// Remove a cluster and delete its stored credentials; move its apps first
         #[command(visible_alias = "rm", after_help = examples!["kubernetes remove lab"])]
         Remove(Remove) => remove,
     }

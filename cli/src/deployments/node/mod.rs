@@ -201,7 +201,8 @@ async fn drain(session: &mut Session<'_>, Drain { node, wait }: Drain) -> Result
         }
         if notice_at.take_if(|at| *at <= Instant::now()).is_some() {
             session.output.message(&format!(
-                "waiting up to {wait} s for {} to move; this needs another node that is ready and not drained",
+                "waiting up to {wait} s for {} to move; this needs another node that is ready, is not drained and \
+                 matches the app's node selector",
                 moving.join(", ")
             ));
         }

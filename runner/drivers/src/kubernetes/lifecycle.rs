@@ -85,7 +85,8 @@ impl KubernetesDriver {
                 format!("did not start within {} s: {reason}", START_TIMEOUT.as_secs())
             }
             Some(Phase::Stuck(reason)) if reason.contains("ImagePull") => format!(
-                "cannot pull its image: {reason}; the cluster's machines must reach and trust {} (see `onward kubernetes manifest --help`)",
+                "cannot pull its image; check that the cluster's machines reach {} and have the file from `onward kubernetes \
+                 manifest --containerd`: {reason}",
                 self.cluster().registry
             ),
             Some(Phase::Stuck(reason)) => format!("cannot start: {reason}"),
