@@ -49,7 +49,8 @@ async fn release(pass: &Pass) -> Result<(), PassError> {
     Ok(())
 }
 
-/// The holders of archives and images that no release has. An app with a rollout under way keeps all: it may be about to need one.
+/// The holders of archives and images that no release has. An app with a rollout in progress keeps all, because it
+/// may be about to need one.
 fn unneeded(view: &dyn View) -> Result<Vec<String>, Fault> {
     let mut needed = BTreeSet::new();
     let mut busy = BTreeSet::new();
@@ -151,7 +152,7 @@ mod tests {
             left.push(holder);
         }
         left.sort();
-        // The image of a release stays, and that of a failed deploy does not.
+        // A release's image is retained, and a failed deploy's is not.
         let (_, release) = bed.read(|view| releases::newest(view, &web)).unwrap();
         let blob = (
             archives[0],
