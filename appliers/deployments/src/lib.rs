@@ -167,10 +167,12 @@ impl Deployments {
             requires_access: Box::new(move || reader.read(|view| access::is_required(view))),
             offline: None,
         };
-        let folder = config::folder(&config.data_dir);
-        let scratch = folder.join("registry");
-        let host =
-            AppHost::new(config, dependencies).map_err(|error| StartError::Folder { folder, error })?;
+        let directory = config::folder(&config.data_dir);
+        let scratch = directory.join("registry");
+        let host = AppHost::new(config, dependencies).map_err(|error| StartError::Folder {
+            folder: directory,
+            error,
+        })?;
         let deployments = Deployments {
             publisher: Publisher::new(
                 context.clone(),

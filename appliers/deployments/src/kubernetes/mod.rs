@@ -9,8 +9,8 @@ pub(crate) use logins::Logins;
 
 use addresses::Addresses;
 use host::Hosted;
+use onward_node::Live;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
-use onward_node::{KubernetesLogin, Live};
 use onward_runner::Runner;
 use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::agents::kubernetes::{self, KubernetesCluster};
@@ -59,8 +59,7 @@ impl KubernetesClusters {
 
     /// Starts or replaces the runner of a cluster, and returns why it cannot work.
     fn ensure(&mut self, node: NodeId, name: &str, cluster: &KubernetesCluster) -> Result<(), String> {
-        let login: KubernetesLogin =
-            logins::stored(&self.host.context, name).map_err(|error| error.to_string())?;
+        let login = logins::stored(&self.host.context, name).map_err(|error| error.to_string())?;
         if !self
             .hosted
             .get(&node)

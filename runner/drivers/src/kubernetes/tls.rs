@@ -1,10 +1,10 @@
 //! TLS for an API server whose kubeconfig names a CA.
 
 use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{ClientConfig, Error, RootCertStore};
 use std::sync::Arc;
 
 /// As `kubectl` does, this also accepts a server that presents one of the CA certificates itself. webpki alone rejects that.
@@ -30,38 +30,16 @@ impl ServerCertVerifier for Verifier {
             .verify_server_cert(certificate, intermediates, name, ocsp, now)
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.webpki
-            .verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.webpki
-            .verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.webpki.supported_verify_schemes()
-    }
+    onward_access::verifies_signatures!();
 }
 
-fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {
-    CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().collect()
+fn certificates(what: &str, pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+    onward_access::certificates_in(pem.as_bytes()).map_err(|error| format!("{what}: {error}"))
 }
 
 /// `identity` is a client certificate with its private key. Both arguments are in PEM format.
 pub(super) fn config(ca: &str, identity: Option<&str>) -> Result<ClientConfig, String> {
-    let trusted = certificates(ca);
+    let trusted = certificates("CA", ca)?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(trusted.iter().cloned());
     let webpki = WebPkiServerVerifier::builder(Arc::new(roots)).build();
@@ -75,6 +53,6 @@ pub(super) fn config(ca: &str, identity: Option<&str>) -> Result<ClientConfig, S
     let key = PrivateKeyDer::from_pem_slice(identity.as_bytes())
         .map_err(|_| "the client key is not in PEM format")?;
     builder
-        .with_client_auth_cert(certificates(identity), key)
+        .with_client_auth_cert(certificates("client certificate", identity)?, key)
         .map_err(|error| error.to_string())
 }
