@@ -49,7 +49,7 @@ fmt-check:
 .PHONY: shellcheck
 shellcheck:
 	shellcheck --external-sources --source-path scripts scripts/* .ci/run packaging/debian/p* \
-		appliers/deployments/hooks/* examples/addon-hook/* tests/etcd/*.sh tests/kubernetes/*.sh tests/support/*.sh
+		appliers/deployments/hooks/* cloud/scripts/* examples/addon-hook/* tests/cloud/*.sh tests/etcd/*.sh tests/kubernetes/*.sh tests/support/*.sh
 
 .PHONY: clippy
 clippy: # The features add the simulator and the planted bugs. Only two libraries have code that they turn off.

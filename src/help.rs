@@ -36,6 +36,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     (
         "Cluster",
         &[
+            "cloud",
             "serve",
             "join",
             "agent",

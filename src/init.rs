@@ -21,6 +21,9 @@ pub struct Arguments {
     /// The name of the cluster
     #[arg(long, value_name = "NAME", default_value = "onward")]
     cluster: String,
+    /// Another DNS name or IP address at which clients reach the API, for example through NAT; may be repeated
+    #[arg(long, value_name = "NAME")]
+    api_name: Vec<String>,
     #[command(flatten)]
     place: ServerPaths,
 }
@@ -76,6 +79,7 @@ pub async fn run(global: &Global, arguments: Arguments) -> anyhow::Result<()> {
     let Arguments {
         address,
         cluster,
+        api_name,
         place,
     } = arguments;
     let data_dir = std::path::absolute(&place.data_dir)?;
@@ -94,6 +98,9 @@ pub async fn run(global: &Global, arguments: Arguments) -> anyhow::Result<()> {
     let (sealing_key, recovery_key) = keys.vault().first_key();
     sealing_key.save(&data_dir)?;
     settings.push(("cluster", cluster));
+    if !api_name.is_empty() {
+        settings.push((template::NAMES, api_name.join(",")));
+    }
     let config = write(&place, &data_dir, settings)?;
     require_access(&data_dir)?;
     let made = InitOutput {

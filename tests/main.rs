@@ -7,6 +7,7 @@ mod apps;
 mod assets;
 mod backup;
 mod bad_input;
+mod cloud;
 mod commands;
 mod console;
 mod containers;

@@ -1,12 +1,13 @@
 //! Scheduled backups on real processes: to a directory, and to a server of the S3 protocol.
 
-use crate::support::{Cluster, ONWARD, eventually, free_ports, http_client, signal};
+use crate::support::moto::Moto;
+use crate::support::{Cluster, ONWARD, eventually, signal};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// A cluster of `nodes` whose members have this section in their configuration.
@@ -205,17 +206,9 @@ fn a_destination_that_fails_is_counted_and_said() {
     eventually("nothing is wrong any more", || alarms(&cluster, 1) == "[]");
 }
 
-/// A server of the S3 protocol.
-struct S3 {
-    child: Child,
-    log: PathBuf,
-    endpoint: String,
-    http: reqwest::blocking::Client,
-}
-
-impl S3 {
-    fn start(dir: &Path) -> S3 {
-        let server = S3::spawn(dir, "http", &[]);
+impl Moto {
+    fn with_bucket(dir: &Path) -> Moto {
+        let server = Moto::spawn(dir, "http", &[]);
         eventually("the S3 server takes a bucket", || {
             let made = server.http.put(format!("{}/backups", server.endpoint)).send();
             made.is_ok_and(|made| made.status().is_success())
@@ -224,7 +217,7 @@ impl S3 {
     }
 
     /// The same behind TLS, with its own certificate, which clients must be configured to trust.
-    fn start_with_tls(dir: &Path) -> (S3, PathBuf) {
+    fn with_bucket_and_tls(dir: &Path) -> (Moto, PathBuf) {
         let (key, certificate) = (dir.join("key.pem"), dir.join("certificate.pem"));
         let made = Command::new("openssl")
             .args([
@@ -247,7 +240,7 @@ impl S3 {
             .expect("openssl runs");
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         let files = [&certificate, &key].map(|path| path.to_str().expect("UTF-8"));
-        let server = S3::spawn(dir, "https", &["--ssl-cert", files[0], "--ssl-key", files[1]]);
+        let server = Moto::spawn(dir, "https", &["--ssl-cert", files[0], "--ssl-key", files[1]]);
         eventually("the S3 server takes a bucket", || {
             let made = Command::new("curl")
                 .args(["-fsS", "-X", "PUT", "--cacert"])
@@ -257,76 +250,6 @@ impl S3 {
             made.is_ok_and(|made| made.status.success())
         });
         (server, certificate)
-    }
-
-    fn spawn(dir: &Path, scheme: &str, arguments: &[&str]) -> S3 {
-        let python = Command::new("scripts/install-test-servers")
-            .output()
-            .expect("scripts/install-test-servers runs");
-        assert!(
-            python.status.success(),
-            "the servers of `scripts/install-deps test` are missing: {}",
-            String::from_utf8_lossy(&python.stderr)
-        );
-        let python = String::from_utf8(python.stdout).expect("UTF-8");
-        let [address] = free_ports();
-        let log = dir.join("s3.log");
-        let file = std::fs::File::create(&log).expect("a log");
-        let child = Command::new(python.trim())
-            .args([
-                "-m",
-                "moto.server",
-                "-H",
-                "127.0.0.1",
-                "-p",
-                &address.port().to_string(),
-            ])
-            .args(arguments)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(file)
-            .spawn()
-            .expect("the S3 server starts");
-        S3 {
-            child,
-            log,
-            endpoint: format!("{scheme}://{address}"),
-            http: http_client(),
-        }
-    }
-
-    /// From now on each request is checked. Returns the credentials that are good, an id and a secret.
-    fn check_credentials(&self) -> (String, String) {
-        let asked = |action: &str, more: &str| {
-            let request = self.http.post(&self.endpoint).header(
-                "Authorization",
-                "AWS4-HMAC-SHA256 Credential=x/20260101/us-east-1/iam/aws4_request, SignedHeaders=host, Signature=0",
-            );
-            let request = request
-                .header("Content-Type", "application/x-www-form-urlencoded")
-                .body(format!(
-                    "Action={action}&UserName=onward&Version=2010-05-08{more}"
-                ));
-            let answer = request.send().expect("it answers");
-            assert!(answer.status().is_success(), "{action}: {}", answer.status());
-            answer.text().expect("text")
-        };
-        asked("CreateUser", "");
-        let key = asked("CreateAccessKey", "");
-        let field = |name: &str| {
-            let rest = key.split_once(&format!("<{name}>")).expect("the field").1;
-            rest.split_once('<').expect("its end").0.to_owned()
-        };
-        let policy =
-            r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}"#;
-        asked(
-            "PutUserPolicy",
-            &format!("&PolicyName=all&PolicyDocument={policy}"),
-        );
-        let check = self.http.post(format!("{}/moto-api/reset-auth", self.endpoint));
-        let check = check.header("Content-Type", "text/plain").body("0");
-        assert!(check.send().expect("it answers").status().is_success());
-        (field("AccessKeyId"), field("SecretAccessKey"))
     }
 
     /// The names of the objects.
@@ -354,21 +277,14 @@ impl S3 {
     }
 }
 
-impl Drop for S3 {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 const SECRET: &str = "hush-hush-0123456789";
 
 /// The section of a configuration that backs up to `server`, with a file of credentials in `dir`.
-fn section(dir: &Path, server: &S3) -> String {
+fn section(dir: &Path, server: &Moto) -> String {
     section_with(dir, server, ("KEYID7", SECRET))
 }
 
-fn section_with(dir: &Path, server: &S3, (id, secret): (&str, &str)) -> String {
+fn section_with(dir: &Path, server: &Moto, (id, secret): (&str, &str)) -> String {
     let credentials = dir.join("credentials.toml");
     std::fs::write(
         &credentials,
@@ -387,7 +303,7 @@ fn section_with(dir: &Path, server: &S3, (id, secret): (&str, &str)) -> String {
 #[test]
 fn an_s3_store_takes_backups_and_sees_no_credentials_in_urls() {
     let dir = tempfile::tempdir().expect("a directory");
-    let server = S3::start(dir.path());
+    let server = Moto::with_bucket(dir.path());
     let cluster = start(1, &section(dir.path(), &server));
     // More than one part of an upload.
     for number in 0..12 {
@@ -442,7 +358,7 @@ fn an_s3_store_takes_backups_and_sees_no_credentials_in_urls() {
 #[test]
 fn an_s3_store_is_spoken_to_over_tls() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (server, certificate) = S3::start_with_tls(dir.path());
+    let (server, certificate) = Moto::with_bucket_and_tls(dir.path());
     let section = section(dir.path(), &server);
     let strangers = start(1, &section);
     eventually("it is not trusted", || {
@@ -484,7 +400,7 @@ fn refusal(cluster: &Cluster) -> String {
 #[test]
 fn a_bucket_that_is_missing_is_named() {
     let dir = tempfile::tempdir().expect("a directory");
-    let server = S3::start(dir.path());
+    let server = Moto::with_bucket(dir.path());
     let section = section(dir.path(), &server).replace("'backups'", "'elsewhere'");
     let cluster = start(1, &section);
     let said = refusal(&cluster);
@@ -502,8 +418,8 @@ fn a_bucket_that_is_missing_is_named() {
 #[test]
 fn a_store_that_refuses_the_secret_is_named_and_the_secret_is_not() {
     let dir = tempfile::tempdir().expect("a directory");
-    let server = S3::start(dir.path());
-    let (id, secret) = server.check_credentials();
+    let server = Moto::with_bucket(dir.path());
+    let (id, secret) = server.check_credentials("s3:*");
     let cluster = start(1, &section_with(dir.path(), &server, (&id, SECRET)));
     let said = refusal(&cluster);
     assert!(

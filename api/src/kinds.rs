@@ -2,7 +2,7 @@
 
 use crate::server::access;
 use crate::wire::manifest::{self, Declaration};
-use crate::wire::{Invalid, ipam, latest, netboot, networks, settings, zones};
+use crate::wire::{Invalid, ipam, latest, netboot, networks, pools, settings, zones};
 use onward_access::AuthorizedView;
 use onward_statemachine::{Command, Fault, Revision, View};
 use serde_json::Value;
@@ -162,5 +162,6 @@ kinds! {
     ServiceCheck "service_check": manifest::ServiceCheck;
     Zone "zone": zones::Spec;
     Kv "kv": manifest::Pair;
+    NodePool "node_pool": pools::Spec;
     App "app": manifest::App;
 }

@@ -117,6 +117,7 @@ pub(crate) fn routes() -> Routes {
         deployments::nodes::routes,
         deployments::agents::routes,
         deployments::kubernetes::routes,
+        deployments::pools::routes,
         deployments::registry::routes,
         batch::routes,
         history::routes,

@@ -105,6 +105,10 @@ pub(crate) struct NetworkName(pub(crate) String);
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ServiceAddress(pub(crate) std::net::IpAddr);
 
+/// The name of a node pool.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct NodePoolName(pub(crate) String);
+
 /// The name of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CertificateName(pub(crate) String);
@@ -230,6 +234,7 @@ subjects! {
     ServiceInstance(log::services::catalog::Id);
     Kv(log::services::kv::Key);
     Object(log::objects::Oid);
+    NodePool(NodePoolName);
     App(apps::Name);
     Build(BuildId);
     Release(ReleaseId);
@@ -262,6 +267,7 @@ mod tests {
             "service/web/web-1",
             "kv/site/name",
             "object/0000000000000011",
+            "node_pool/burst",
             "app/hello",
         ] {
             let subject = Subject::parse(name.as_bytes())

@@ -1,13 +1,14 @@
 //! The command-line client: all client commands of the `onward` binary.
 //!
 //! This crate parses arguments, formats output and chooses the exit code. It accesses the cluster only through
-//! `onward-api-client`, and the saved login is its only persistent state. Results go to standard output in the
+//! `onward-api-client`, and its only persistent state is the saved login and the keys of `onward cloud`. Results go to standard output in the
 //! requested format, and messages go to standard error.
 //!
 //! [`Online`] lists the commands. Each domain has a module with its arguments and handlers; shared code is in
 //! [`shell`].
 
 mod access;
+mod cloud;
 mod cluster;
 mod deployments;
 mod dns;
@@ -200,7 +201,7 @@ commands! {
         /// List and inspect an app's rollouts
         #[command(subcommand, visible_alias = "rollouts", after_help = examples!["rollout list hello", "rollout get hello 4"])]
         Rollout(deploy::Command) => deploy::run,
-        /// List, label and drain the nodes that run apps; add and remove agents
+        /// List, label and drain the nodes that run apps; add agents and pools of cloud machines
         #[command(subcommand, visible_alias = "nodes", after_help = examples!["node list", "node invite --builder", "node drain 3"])]
         Node(node::Command) => node::run,
         /// Add Kubernetes clusters as nodes that run apps
@@ -283,6 +284,12 @@ pub enum Command {
     /// Remove the saved cluster address and token, and end a single sign-on session
     #[command(after_help = examples!["logout"])]
     Logout,
+    /// Create a site on Amazon EC2, or remove it
+    #[command(subcommand, after_help = examples![
+        "cloud create lab --region eu-central-1 --allow 203.0.113.7",
+        "cloud destroy lab",
+    ])]
+    Cloud(Box<cloud::Command>),
     /// Supply the saved login to Git as a credential helper
     ///
     /// Enable it with `git config --global credential.helper '!onward git-credential'`. It responds only for the servers of
@@ -299,7 +306,8 @@ pub enum Command {
 }
 
 /// The global options honoured by the commands that run locally or name their own cluster.
-pub const HEEDING: [(&str, &[&str]); 4] = [
+pub const HEEDING: [(&str, &[&str]); 5] = [
+    ("cloud", &["output", "quiet"]),
     ("login", &["ca", "output", "timeout", "quiet"]),
     ("logout", &["output", "timeout", "quiet"]),
     ("git-credential", &[]),
@@ -382,6 +390,7 @@ async fn dispatch(
                 .map_err(|failure| environment.explain_unused_login(global, failure))
         }
         Command::Login(arguments) => login::login(global, environment, output, arguments).await,
+        Command::Cloud(command) => cloud::run(environment, output, *command).await,
         Command::Logout => login::logout(global, environment, output).await,
         Command::GitCredential(arguments) => git_credential::run(environment, output, &arguments),
         Command::Completion(arguments) => completion::run(output, &arguments, root()),

@@ -10,6 +10,9 @@ use std::path::Path;
 /// Each setting with a comment, behind a `#` where it is at its default.
 pub const PACKAGED: &str = include_str!("../../packaging/onward.toml");
 
+/// The one list that a new file may set. Its value is comma-separated.
+pub const NAMES: &str = "http.names";
+
 /// Whether a configuration sets a setting, given as `section.name` or `name`.
 pub fn is_set(text: &str, setting: &str) -> bool {
     let Ok(table) = text.parse::<toml::Table>() else {
@@ -39,6 +42,10 @@ pub fn with(template: &str, settings: &[(&str, String)]) -> String {
             .unwrap_or_default();
         let setting = format!("{section}{name}");
         match settings.iter().find(|(known, _)| *known == setting) {
+            Some((NAMES, names)) => text.push_str(&format!(
+                "{name} = {}",
+                toml::Value::from(Vec::from_iter(names.split(',')))
+            )),
             Some((_, value)) => text.push_str(&format!("{name} = {}", toml::Value::from(value.as_str()))),
             None => text.push_str(line),
         }

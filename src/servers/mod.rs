@@ -46,6 +46,7 @@ use onward_servers_ingress::Drain;
 use onward_servers_tftp as tftp;
 use onward_servers_zeo as zeo;
 use onward_statemachine::Command;
+use onward_statemachine::deployments::pools;
 use onward_statemachine::machines::{netboot, networks};
 use onward_statemachine::settings::{Values, site};
 use parts::Parts;
@@ -523,6 +524,7 @@ fn check_content(command: &Command) -> Result<(), String> {
             boot::check_template(source).map_err(|error| error.to_string())
         }
         Command::Networks(networks::Command::Set { spec, .. }) => dhcp::check_options(spec),
+        Command::Pools(pools::Command::Set { spec, .. }) => deployments::check_pool(spec),
         _ => Ok(()),
     }
 }

@@ -77,6 +77,8 @@ areas! {
     Networks: machines::networks;
     /// Addresses that the servers hold for their services.
     ServiceAddresses: services::addresses;
+    /// Groups of cloud machines that join as agents.
+    Pools: deployments::pools;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

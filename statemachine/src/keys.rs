@@ -275,3 +275,7 @@ pub const BASE: u8 = 0x7f;
 
 /// The Kubernetes clusters that run apps, by node.
 pub const KUBERNETES_CLUSTERS: u8 = 0x80;
+/// Node pools by name.
+pub const NODE_POOLS: u8 = 0x81;
+/// The machines of node pools, by (pool, name).
+pub const POOL_MACHINES: u8 = 0x82;

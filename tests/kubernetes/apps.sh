@@ -5,19 +5,6 @@
 source tests/support/kubernetes.sh
 export ONWARD_SERVER=https://127.0.0.1:7400,https://127.0.0.1:7500,https://127.0.0.1:7600 DOCKER_HOST=unix:///run/docker.sock
 
-# json EXPRESSION: evaluates a Python expression in which `it` is the JSON document on standard input.
-json() { python3 -c "import json, sys; it = json.load(sys.stdin); print($1)"; }
-# prints TEXT COMMAND...: whether the command succeeds with exactly this output.
-prints() {
-    local output
-    output=$("${@:2}") && echo "$output" && [ "$output" = "$1" ]
-}
-contains() { "${@:2}" 2>&1 | tee /dev/stderr | grep -F -- "$1" >/dev/null; }
-# refuses TEXT COMMAND...
-refuses() {
-    if "${@:2}" >attempt.log 2>&1 || ! grep -qF -- "$1" attempt.log; then fail "not refused with '$1': ${*:2}"; fi
-}
-check() { "${@:2}" >attempt.log 2>&1 || fail "failed: $1"; echo "ok: $1"; }
 get() { curl --silent --show-error --fail --max-time 60 --header "Host: $1.test" "http://$ingress/${2:-}"; }
 pods() { kubectl get pods --selector "app.kubernetes.io/name=$1" --output name; }
 count() { "$@" | wc -l; }

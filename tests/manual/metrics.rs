@@ -20,7 +20,7 @@ Each histogram has the usual `_bucket`, `_sum` and `_count` series. Some metrics
 
 | Metrics | Present |
 |---|---|
-| Metrics for an app, a job's queue, a DHCP pool or a storage | Once that object exists |
+| Metrics for an app, a job's queue, a node pool, a DHCP pool or a storage | Once that object exists |
 | App memory and CPU | On servers that run the app |
 | `onward_agent_app_*` | On the server that the agent is connected to, updated every 10 seconds |
 | HTTP requests, app requests, DNS queries and ZODB client activity | After the first use on that server |
@@ -33,7 +33,7 @@ Each histogram has the usual `_bucket`, `_sum` and `_count` series. Some metrics
 const GROUPS: [(&str, &[&str]); 13] = [
     ("Alarms and certificates", &["alarms", "certificate_"]),
     ("Apps", &["app_", "job_"]),
-    ("Agents", &["agent"]),
+    ("Agents", &["agent", "node_pool_"]),
     ("Machines and DHCP", &["machines", "dhcp_"]),
     ("DNS and services", &["dns_", "services"]),
     ("Files and backups", &["files_", "backup", "raft_backups_"]),
@@ -161,6 +161,7 @@ fn cluster_with_every_feature(dir: &Path) -> Cluster {
         "settings set dhcp.pools=10.9.0.5-10.9.0.9 files.quota_mib=9 apps.run_on_servers=true",
     ));
     cluster.ok(&words("object storage set main --quota-mib 9"));
+    cluster.ok(&words("node pool set burst --provider none --max 1 --wait 0"));
 
     let source = tempfile::tempdir().expect("a directory");
     write(source.path(), "app.py", include_str!("../running/app.py"));

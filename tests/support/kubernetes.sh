@@ -2,25 +2,13 @@
 # Functions that run a one-node Kubernetes cluster. `kubernetes.rs` starts the scripts that source this file in new network, mount
 # and PID namespaces, so nothing outlives them and all ports are free.
 
-set -euo pipefail
-[ $$ = 1 ] || { echo "run this script through its Rust test" >&2; exit 2; }
+# shellcheck source=tests/support/script.sh
+source tests/support/script.sh
 onward=${TEST_ONWARD:?} programs=${TEST_PROGRAMS:?} cgroup=${TEST_CGROUP:?}
-cd "${TEST_DIR:?}"
-unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY
 export PATH=$programs/bin:$programs/debian/usr/bin:$programs/debian/usr/sbin:$PATH
 export HOME=$PWD KUBECONFIG=$PWD/kubeconfig
 node=192.0.2.1 image=localhost/test:1
 
-fail() { { echo "$1"; tail -n 15 ./*.log; } >&2; exit 1; }
-# eventually DESCRIPTION COMMAND...
-eventually() {
-    local limit=$((SECONDS + 300))
-    until "${@:2}" >attempt.log 2>&1; do
-        [ $SECONDS -lt $limit ] || fail "timed out: $1"
-        sleep 0.5
-    done
-    echo "ok: $1"
-}
 start() { "$@" >"${1##*/}.log" 2>&1 & }
 onward() { "$onward" "$@"; }
 

@@ -9,6 +9,7 @@ pub mod ipmi;
 pub mod kubernetes;
 pub mod load;
 pub mod machine;
+pub mod moto;
 pub mod newcomer;
 pub mod peers;
 mod ports;

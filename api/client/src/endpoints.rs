@@ -220,6 +220,13 @@ declare! {
     NETWORK_SET = PUT "/v1/networks/{name}";
     NETWORK_DELETE = DELETE "/v1/networks/{name}";
 
+    NODE_POOL_LIST = GET "/v1/node-pools";
+    NODE_POOL_GET = GET "/v1/node-pools/{name}";
+    NODE_POOL_SET = PUT "/v1/node-pools/{name}";
+    NODE_POOL_DELETE = DELETE "/v1/node-pools/{name}";
+    NODE_POOL_SCALE = PUT "/v1/node-pools/{name}/size";
+    NODE_POOL_FORGET = POST "/v1/node-pools/{name}/forget";
+
     SERVICE_ADDRESS_LIST = GET "/v1/service-addresses";
     SERVICE_ADDRESS_GET = GET "/v1/service-addresses/{address}";
     SERVICE_ADDRESS_SET = PUT "/v1/service-addresses/{address}";

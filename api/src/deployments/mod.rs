@@ -14,6 +14,7 @@ pub(crate) mod jobs;
 pub(crate) mod kubernetes;
 pub(crate) mod logs;
 pub(crate) mod nodes;
+pub(crate) mod pools;
 pub(crate) mod pushes;
 pub(crate) mod registry;
 pub(crate) mod releases;

@@ -347,6 +347,7 @@ impl Return {
             | Subject::App(_)
             | Subject::AddressPlan(_)
             | Subject::Network(_)
+            | Subject::NodePool(_)
             | Subject::ServiceAddress(_) => {
                 self.reversal.stays.push(stays(
                     "did not exist at that revision, but a revert never deletes this kind of object; \

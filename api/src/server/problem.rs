@@ -96,7 +96,7 @@ macro_rules! refusals {
 refusals! {
     System, Kv, Catalog, Registry, Ipam, Netboot, Objects, Apps, AppData, Nodes, Jobs, Addons, Builds, Releases,
     Instances, Access, Secrets, Boots, Files, Leases, Progress, Power, Reboots, Assets, Zones, Settings,
-    Certificates, Pushes, Agents, Teams, Networks, ServiceAddresses
+    Certificates, Pushes, Agents, Teams, Networks, ServiceAddresses, Pools
 }
 
 /// Every code that the API answers with, those of the edge first.

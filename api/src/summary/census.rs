@@ -31,6 +31,9 @@ pub(crate) fn census(view: &dyn View, now: Millis) -> Result<Summary, Fault> {
     let (agents, alarms) = crate::deployments::agents::census(view)?;
     summary.agents = agents;
     summary.raise_few("agents", alarms, "onward node list");
+    let (node_pools, alarms) = crate::deployments::pools::status::census(view, now)?;
+    summary.node_pools = node_pools;
+    summary.raise_few("agents", alarms, "onward node pool list");
     count_apps(view, &mut summary)?;
     let addresses = count_machines(view, now, &mut summary)?;
     count_pools(view, now, &addresses, &mut summary)?;

@@ -57,6 +57,16 @@ pub(crate) fn metrics(app: &App, mut summary: Summary) -> Vec<Metric> {
     all.extend(summary.agents.iter().map(|(state, count)| {
         gauge("onward_agents", "Number of agents, by state.", *count).labelled("state", state)
     }));
+    for (pool, states) in &summary.node_pools {
+        all.extend(states.iter().map(|(state, count)| {
+            let metric = gauge(
+                "onward_node_pool_machines",
+                "Number of machines in the node pool, by state.",
+                *count,
+            );
+            metric.labelled("pool", pool).labelled("state", state)
+        }));
+    }
     all.extend(summary.machines.iter().map(|(state, count)| {
         gauge("onward_machines", "Number of machines, by state.", *count).labelled("state", state)
     }));

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 178] = [
+const RESERVED: [(&str, &str); 187] = [
     ("Kv.PutLeased", "a client, on a route of its own"),
     (
         "Kv.Transact",
@@ -72,6 +72,15 @@ const RESERVED: [(&str, &str); 178] = [
     ("Agents.SetLost", "the leader"),
     ("Agents.SetRoles", "an operator, on a route of its own"),
     ("Agents.Inherit", "the leader"),
+    ("Agents.Revoke", "the leader"),
+    ("Pools.Set", "an operator, on a route of its own or in a manifest"),
+    ("Pools.Scale", "an operator, on a route of its own"),
+    ("Pools.Delete", "an operator, on a route of its own"),
+    ("Pools.Autoscale", "the leader"),
+    ("Pools.Finish", "the leader"),
+    ("Pools.Report", "the leader"),
+    ("Pools.Machine", "the leader"),
+    ("Pools.Pause", "a restore"),
     ("Agents.SetKubernetes", "an operator, on a route of its own"),
     (
         "Agents.Remove",

@@ -2,7 +2,7 @@
 //!
 //! On the leader, `scheduler` places apps on nodes, `autoscaler` chooses replica counts, `agents` records which agents are lost, and `pushes` deploys new commits. On
 //! every server, `link` computes the assignments of nodes and converts their runners' reports into commands. `addons` creates
-//! and removes the databases of apps, `kubernetes` hosts the runners of Kubernetes clusters, and `images` fills the registry.
+//! and removes the databases of apps, `kubernetes` hosts the runners of Kubernetes clusters, `pools` manages cloud machines, and `images` fills the registry.
 //! [`Deployments`] connects these components and the server's own [`AppHost`].
 
 mod addons;
@@ -13,6 +13,7 @@ mod desired;
 mod images;
 mod kubernetes;
 mod link;
+mod pools;
 mod post_deploy;
 mod pushes;
 mod scheduler;
@@ -28,6 +29,7 @@ pub use kubernetes::HostedRunners;
 pub use link::assignment::assigned_release;
 pub use onward_apphost::{AppHost, Config, FOLDER, close, config, stop_instances};
 pub use onward_runner::{GUARD, guard};
+pub use pools::check as check_pool;
 
 use addons::{Addons, Operations};
 use agents::AgentLiveness;
@@ -49,6 +51,7 @@ use onward_servers_ingress::Drain;
 use onward_servers_ingress::routes::ReplicaRoutes;
 use onward_statemachine::deployments::agents::Agent;
 use onward_statemachine::{NodeId, access};
+use pools::NodePools;
 use post_deploy::PostDeploy;
 use pushes::Pushes;
 use scheduler::{LostAfter, Scheduler};
@@ -300,6 +303,13 @@ impl Deployments {
             self.apps_config.clone(),
             liveness.unresponsive(),
         );
+        let pools = NodePools::new(pools::Dependencies {
+            snapshots: Arc::clone(&self.snapshots),
+            shortages: scheduler.shortages(),
+            unresponsive: liveness.unresponsive(),
+            config: self.apps_config.clone(),
+            keys: self.keys.clone(),
+        });
         let pushes = Pushes::new(
             Arc::clone(&self.host.git),
             Arc::clone(&context.reader),
@@ -329,6 +339,7 @@ impl Deployments {
                     () = Box::pin(drive(autoscaler, context.clone())) => {}
                     () = Box::pin(drive(liveness, context.clone())) => {}
                     () = Box::pin(drive(clusters, context.clone())) => {}
+                    () = Box::pin(drive(pools, context.clone())) => {}
                     () = Box::pin(drive(pushes, context.clone())) => {}
                     () = drive(ArchiveCleanup::new(), context.clone()) => {}
                     () = Box::pin(drive(addons, context.clone())) => {}

@@ -5,9 +5,10 @@ use super::reason::{brief, quoted};
 use super::tables::short;
 use crate::shell::{Failure, Result, Session, duration, exact, printable};
 use clap::Args;
-use onward_api_client::client::{Client, Consistency, Paging};
+use onward_api_client::client::{Client, Consistency, Paging, WhichLogs};
 use onward_api_client::wire::Stamped;
 use onward_api_client::wire::rollouts::{Failure as Failed, Kind, NewRelease, Passage, Queued, Rollout};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// Whether to follow a rollout.
@@ -30,6 +31,7 @@ impl Wait {
 
 /// The interval between polls of a rollout.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POOLS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Follows a rollout to its end: a line for each step reached, and live progress on a terminal.
 pub(crate) async fn follow(
@@ -130,6 +132,8 @@ struct PrintedProgress {
     unreachable: bool,
     frame: usize,
     pending: Option<String>,
+    pools_polled: Option<Instant>,
+    pool_lines: BTreeSet<String>,
     /// The output of the last failed attempt.
     output: String,
 }
@@ -137,7 +141,7 @@ struct PrintedProgress {
 impl PrintedProgress {
     async fn tell(&mut self, session: &mut Session<'_>, rollout: &Rollout) {
         self.unreachable = false;
-        for place in self.passages..rollout.trail.len() {
+        for place in (self.passages..rollout.trail.len()).filter(|place| !is_handover(rollout, *place)) {
             let mut line = step_line(rollout, place);
             if rollout.trail[place].step == "building" && was_built(&session.client, rollout).await {
                 line = line.replacen("building", "reusing ", 1);
@@ -191,6 +195,29 @@ impl PrintedProgress {
                 .output
                 .message(&format!("  pending: {}", printable(&reason)));
             self.pending = Some(reason);
+        }
+        if self.pending.is_some() && self.pools_polled.is_none_or(|at| at.elapsed() >= POOLS_INTERVAL) {
+            self.pools_polled = Some(Instant::now());
+            self.tell_pools(session).await;
+        }
+    }
+
+    /// Prints what node pools are doing that may end the wait, if the user may see them.
+    async fn tell_pools(&mut self, session: &mut Session<'_>) {
+        let Ok(pools) = session.client.node_pool_list(Paging::default()).await else {
+            return;
+        };
+        for pool in pools.value.items {
+            let starting = pool.machines.iter().filter(|machine| machine.state == "starting");
+            let news = starting
+                .map(|machine| format!("machine {} is starting", machine.name))
+                .chain(pool.error);
+            for line in news.map(|news| format!("  node pool {}: {news}", pool.spec.name)) {
+                if self.pool_lines.insert(line.clone()) {
+                    clear(session);
+                    session.output.message(&printable(&line));
+                }
+            }
         }
     }
 
@@ -257,6 +284,15 @@ fn next_copies(trail: &[Passage]) -> Vec<usize> {
     (1..trail.len()).filter(follows).collect()
 }
 
+/// Whether a rollout was queued again only because a builder passed it on to the node that runs it.
+fn is_handover(rollout: &Rollout, place: usize) -> bool {
+    let trail = &rollout.trail;
+    rollout.failures == 0
+        && place > 0
+        && trail[place].step == "queued"
+        && trail[place - 1].step != "switching"
+}
+
 /// `  building   build 3 of 1a2b3c4d5e, node 1`
 fn step_line(rollout: &Rollout, place: usize) -> String {
     let passage = &rollout.trail[place];
@@ -291,7 +327,7 @@ fn step_line(rollout: &Rollout, place: usize) -> String {
     }
     about.extend(passage.node.map(|node| format!("node {node}")));
     let attempt = passage.attempt.saturating_sub(attempts_before);
-    if attempt > 1 {
+    if attempt > 1 && rollout.failures > 0 {
         about.push(format!("attempt {attempt}"));
     }
     format!("  {:<11} {}", passage.step, about.join(", "))
@@ -325,6 +361,11 @@ async fn ended(session: &mut Session<'_>, rollout: &Stamped<Rollout>, elapsed: D
         }
         if let Some(next) = what_next(&session.client, &rollout.value).await {
             told.push_str(&format!("\n{next}"));
+        }
+        if matches!(
+            failed_step(&rollout.value),
+            Some("building" | "starting" | "checking" | "switching")
+        ) {
             let serving = serving(session, app).await;
             session.output.message(&format!("{app}: {serving}"));
         }
@@ -377,17 +418,34 @@ async fn tell_address(session: &mut Session<'_>, app: &str) {
     }
 }
 
+fn failed_step(rollout: &Rollout) -> Option<&str> {
+    let mut steps = rollout.trail.iter().rev().map(|passage| passage.step.as_str());
+    steps
+        .find(|step| *step != "failed")
+        .filter(|_| rollout.step == "failed")
+}
+
 /// A hint on where to read the full cause of a failure, depending on the failed step.
 async fn what_next(client: &Client, rollout: &Rollout) -> Option<String> {
-    let failed = rollout.step == "failed";
-    let mut steps = rollout.trail.iter().rev().map(|passage| passage.step.as_str());
-    let step = steps.find(|step| *step != "failed").filter(|_| failed)?;
     let app = &rollout.app;
-    match (step, rollout.build) {
+    match (failed_step(rollout)?, rollout.build) {
         ("building", Some(build)) => Some(format!("full build log: onward logs {app} --build {build}")),
         ("starting" | "checking" | "switching", _) => {
             // `--previous` may be a healthy process, which was stopped because this one failed.
             let instance = last_instance(client, rollout).await;
+            // An instance whose image could not be pulled has no output.
+            let logs = client
+                .app_logs(
+                    app,
+                    WhichLogs {
+                        instance,
+                        ..WhichLogs::default()
+                    },
+                )
+                .await;
+            if instance.is_some() && logs.is_err_and(|error| error.is_not_found()) {
+                return None;
+            }
             let which = instance.map_or("--previous".to_owned(), |number| format!("--instance {number}"));
             Some(format!(
                 "full output of the failed process: onward logs {app} {which}"

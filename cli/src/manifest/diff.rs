@@ -1,7 +1,8 @@
 //! Formats a plan for people: new objects, changed fields with old and new values, and the count of unchanged objects.
 
+use crate::deployments::node::cost_range;
 use crate::shell::{Tone, printable};
-use onward_api_client::wire::manifest::{Action, Difference, Fit, Plan};
+use onward_api_client::wire::manifest::{Action, Declaration, Difference, Fit, Plan};
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -20,6 +21,14 @@ pub(crate) fn steps(plan: &Plan, color: bool) -> String {
         let object = printable(&format!("{} {}", step.kind, step.name));
         text.push_str(&format!("{} {}\n", tone.paint(sign, color), object.trim_end()));
         text.push_str(&fields(&step.kind, &step.fields, color));
+        if let Some(Ok(Declaration::NodePool(pool))) = step
+            .after
+            .clone()
+            .filter(|_| step.kind == "node_pool")
+            .map(Declaration::from_value)
+        {
+            text.push_str(&format!("    cost: {}\n", printable(&cost_range(&pool))));
+        }
     }
     for Fit {
         app,

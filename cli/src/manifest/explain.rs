@@ -1,7 +1,7 @@
 //! Explains errors in the fields of an object, by its kind.
 
 use onward_api_client::wire::manifest::{App, KINDS, Pair, ServiceCheck, ServiceInstance};
-use onward_api_client::wire::{ipam, latest, netboot, networks, zones};
+use onward_api_client::wire::{ipam, latest, netboot, networks, pools, zones};
 use onward_api_client::yaml;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -20,6 +20,7 @@ pub(super) fn field(kind: &str, value: &Value) -> Option<(Vec<String>, String)> 
         "service_instance" | "service" => error::<ServiceInstance>(&value),
         "zone" => error::<zones::Spec>(&value),
         "kv" => error::<Pair>(&value),
+        "node_pool" => error::<pools::Spec>(&value),
         "app" => error::<App>(&value),
         "settings" => None,
         _ => {

@@ -205,7 +205,7 @@ fn url(text: &str, scheme: &str) -> Result<Url> {
 }
 
 /// Writes a file that only its owner may read, whole or not at all.
-fn write_private(file: &Path, text: &[u8]) -> io::Result<()> {
+pub(crate) fn write_private(file: &Path, text: &[u8]) -> io::Result<()> {
     if let Some(folder) = file.parent() {
         DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
     }
@@ -220,5 +220,6 @@ fn write_private(file: &Path, text: &[u8]) -> io::Result<()> {
         .mode(0o600)
         .open(&new)?;
     written.write_all(text)?;
+    written.sync_all()?;
     std::fs::rename(&new, file)
 }

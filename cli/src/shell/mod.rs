@@ -23,7 +23,7 @@ pub use failure::EXIT_CODES;
 pub(crate) use failure::{Failure, Result, may_write, private_temporary_for, temporary_for};
 pub(crate) use global::duration;
 pub use global::{Consistency, Format, Global, shown_where_heeded};
-pub(crate) use login::{Environment, Login, authority, urls};
+pub(crate) use login::{Environment, Login, authority, urls, write_private};
 pub(crate) use moment::moment;
 #[cfg(test)]
 pub(crate) use output::Shared;
@@ -31,3 +31,4 @@ pub(crate) use output::{Output, Streams, yaml};
 pub(crate) use pairs::{LabelChange, changes_of, joined, label_change, pair, unique};
 pub(crate) use session::{Session, actor, count, unreadable};
 pub(crate) use table::{Cell, Details, Table, Tone, printable};
+pub(crate) use text::read_text;

@@ -5,6 +5,7 @@
 
 use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use std::fmt;
+use std::path::Path;
 
 /// The bytes from which UTF-16 without a mark is recognised.
 const SAMPLE_BYTES: usize = 1024;
@@ -173,6 +174,14 @@ pub(crate) fn quoted_in_vain(text: &str) -> Option<usize> {
         value.is_some_and(|value| value.starts_with(marks) && value.ends_with(marks))
     };
     text.lines().position(quoted).map(|index| index + 1)
+}
+
+/// Reads and decodes a text file. Errors start with its path.
+pub(crate) fn read_text(path: &Path) -> super::Result<String> {
+    let failed =
+        |error: &dyn std::fmt::Display| super::Failure::usage(format!("{}: {error}", path.display()));
+    let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
+    decode(&bytes, None).map_err(|error| failed(&error))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::state::database::{Batch, StateDisk};
 use crate::types::{LeaderId, LogId, Membership, PeerNode, StoredMembership, Vote};
 use onward_statemachine::backup::{Header, Summary};
 use onward_statemachine::deployments::instances::{self, Ending};
-use onward_statemachine::deployments::{agents, apps, releases};
+use onward_statemachine::deployments::{agents, apps, pools, releases};
 use onward_statemachine::services::catalog;
 use onward_statemachine::services::kv::{self, versions};
 use onward_statemachine::{
@@ -76,6 +76,7 @@ impl<'a> Settling<'a> {
         let services_renewed = self.renew_services()?;
         let instances_ended = self.end_instances()?;
         self.lose_agents()?;
+        self.pause_pools()?;
         self.advance_etcd_revision()?;
         let apps_stopped = match self.options.stop_apps {
             true => self.stop_apps()?,
@@ -206,6 +207,13 @@ impl<'a> Settling<'a> {
             .filter(|(_, agent)| agent.is_ready());
         let lose = |(node, _)| Command::Agents(agents::Command::SetLost { node, is_lost: true });
         self.land_all(&Vec::from_iter(ready.map(lose)))
+    }
+
+    /// A trial restore must not terminate the machines of the original site.
+    fn pause_pools(&mut self) -> Result<usize, RestoreError> {
+        let pause = |pool: pools::Pool| Command::Pools(pools::Command::Pause { name: pool.spec.name });
+        let commands = Vec::from_iter(self.disk.read(pools::list)?.into_iter().map(pause));
+        self.land_all(&commands)
     }
 
     /// etcd clients may have seen later revisions than the backup has, even from an earlier restore of the same backup. No

@@ -16,6 +16,7 @@ pub mod data;
 pub mod instances;
 pub mod jobs;
 pub mod nodes;
+pub mod pools;
 pub mod pushes;
 pub mod releases;
 

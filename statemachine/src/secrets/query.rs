@@ -1,6 +1,7 @@
 use super::types::*;
 use crate::certificates;
 use crate::core::{Fault, Order, Page, Range, View};
+use crate::deployments::pools;
 use crate::dns::zones;
 use crate::log::system;
 use crate::machines::{networks, registry};
@@ -28,7 +29,7 @@ pub fn of_servers(view: &dyn View) -> Result<OfServers, Fault> {
     Ok(OF_SERVERS.get(view, &())?.unwrap_or_default())
 }
 
-/// The names of the secrets that servers work with: settings name them, or keys of DNS. Below [`SERVERS_FEATURE_LEVEL`] there
+/// The names of the secrets that servers work with: settings, DNS keys or node pools name them. Below [`SERVERS_FEATURE_LEVEL`] there
 /// are none.
 pub fn used_by_servers(view: &dyn View) -> Result<BTreeSet<String>, Fault> {
     if system::gate(view)?.feature_level < SERVERS_FEATURE_LEVEL {
@@ -37,6 +38,11 @@ pub fn used_by_servers(view: &dyn View) -> Result<BTreeSet<String>, Fault> {
     let OfServers { named, mut kept } = of_servers(view)?;
     kept.extend(named.into_values().flatten());
     kept.extend(zones::secrets_of_keys(view)?);
+    kept.extend(
+        pools::list(view)?
+            .into_iter()
+            .filter_map(|pool| pool.spec.credentials_secret),
+    );
     Ok(kept)
 }
 

@@ -79,6 +79,8 @@ const NUMBERS: &[(&str, &[u64])] = &[
     ("mask_bits", &[24]),
     ("gateway_offset", &[16, 17]),
     ("offset", &[0, 16]),
+    ("join_timeout_s", &[60]),
+    ("idle_timeout_s", &[60]),
     ("port", &[80, 8080]),
     ("weight", &[1, 10]),
     ("ttl_ms", &[1000, 5000, 30_000]),

@@ -19,11 +19,13 @@ use std::{env, fs};
 use variants::Names;
 
 /// The cases that no script can show, each with its reason.
-const NOT_SHOWN: [&str; 10] = [
+const NOT_SHOWN: [&str; 11] = [
     // The API answers it, before anything is proposed.
     "Access.OnlyLocally",
     // It takes a thousand digests; `files::command` shows it.
     "Files.TooMany",
+    // It takes 33 long declarations; the tests of the pools applier show it.
+    "Pools.TooMany",
     // It takes 20,000 tasks; the simulation of the scheduler shows it.
     "Jobs.QueueFull",
     // These events never reach the journal; the scripts show their rows.

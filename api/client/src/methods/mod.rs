@@ -28,6 +28,7 @@ mod netboot;
 mod networks;
 mod nodes;
 mod objects;
+mod pools;
 mod power;
 mod progress;
 pub(crate) mod pushes;

@@ -4,8 +4,8 @@ use super::{
     Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, app_data,
     app_figures, assets, backup, boots, catalog, certificates, cluster, disk_keys, files, history, inventory,
     ipam, jobs, kubernetes, kv, kv_leases, latest, leases, manifest, members, netboot, netbox, networks,
-    nodes, objects, power, progress, pushes, reboots, rollouts, search, secrets, settings, sso, storages,
-    summary, system, teams, timeline, zones,
+    nodes, objects, pools, power, progress, pushes, reboots, rollouts, search, secrets, settings, sso,
+    storages, summary, system, teams, timeline, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -68,6 +68,7 @@ stamped_decoders! {
     Page<teams::Team>,
     Page<networks::Network>,
     Page<networks::ServiceAddress>,
+    Page<pools::Pool>,
     Page<storages::Blob>,
     Page<storages::Storage>,
     Page<zones::Key>,
@@ -153,6 +154,7 @@ stamped_decoders! {
     teams::Defaults,
     networks::Network,
     networks::ServiceAddress,
+    pools::Pool,
     disk_keys::Lagging,
     disk_keys::Tang,
     netbox::Plan,
@@ -244,6 +246,8 @@ decoders! {
     teams::Assign,
     networks::Spec,
     networks::ServiceAddressSpec,
+    pools::Size,
+    pools::Spec,
     netbox::Synchronize,
     teams::Quota,
     storages::Pack,

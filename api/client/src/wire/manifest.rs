@@ -3,7 +3,7 @@
 use super::catalog::Spec;
 use super::common::{Invalid, Problem, join_bytes};
 use super::networks;
-use super::{ipam, latest, netboot, settings, zones};
+use super::{ipam, latest, netboot, pools, settings, zones};
 use crate::spelling;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -132,12 +132,14 @@ pub enum Declaration {
     Zone(zones::Spec),
     /// An entry in the key-value store.
     Kv(Pair),
+    /// A pool of cloud machines.
+    NodePool(pools::Spec),
     /// An app.
     App(App),
 }
 
 /// The kinds of objects, as `kind` has them, in the order in which they are applied.
-pub const KINDS: [&str; 11] = [
+pub const KINDS: [&str; 12] = [
     "settings",
     "address_plan",
     "network",
@@ -148,6 +150,7 @@ pub const KINDS: [&str; 11] = [
     "service_check",
     "zone",
     "kv",
+    "node_pool",
     "app",
 ];
 
@@ -186,6 +189,7 @@ impl Declaration {
                 let key = join_bytes("key", pair.key.clone(), pair.key_base64.clone())?;
                 ("kv", spelling::key(&key))
             }
+            Declaration::NodePool(pool) => ("node_pool", pool.name.clone()),
             Declaration::App(app) => ("app", app.name.clone()),
         })
     }

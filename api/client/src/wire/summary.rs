@@ -41,6 +41,9 @@ pub struct Summary {
     /// The number of agents in each state: `joined`, `ready` or `lost`. Empty if the site has no agents.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub agents: BTreeMap<String, u64>,
+    /// The number of machines in each state, by node pool. Empty if the site has no node pools.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub node_pools: BTreeMap<String, BTreeMap<String, u64>>,
     /// The number of machines in each state.
     pub machines: BTreeMap<String, u64>,
     /// Whether DHCP is disabled or listens only on loopback on every server, because `dhcp.port` is 0 or unset.

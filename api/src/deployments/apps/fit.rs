@@ -3,7 +3,7 @@
 use crate::wire::manifest::Fit;
 use onward_statemachine::deployments::apps::{self, Name, ProcessName, Reserve, Spec};
 use onward_statemachine::deployments::nodes::{self, Exclusion, Exclusions, NodeProfile};
-use onward_statemachine::deployments::{agents, data, instances};
+use onward_statemachine::deployments::{agents, data, instances, pools};
 use onward_statemachine::{Command, Fault, NodeId, View};
 use std::collections::BTreeMap;
 
@@ -29,15 +29,35 @@ pub(crate) fn estimate(view: &dyn View, commands: &[Command]) -> Result<Vec<Fit>
         return Ok(fits);
     }
     let mut nodes = read_nodes(view, |app| !declared.contains_key(app))?;
+    let pools = autoscaled_pools(view, commands)?;
     for (name, spec) in declared.into_iter().filter(|(_, spec)| is_constrained(spec)) {
         let home = data::get(view, name)?.map(|data| data.node);
-        fits.extend(
-            spec.process_names()
-                .iter()
-                .filter_map(|process| fit(&mut nodes, (name, spec), process, home)),
-        );
+        let selector = spec.placement.selector();
+        let pool = pools
+            .iter()
+            .find(|pool| home.is_none() && selector.matches_labels(&pool.node_labels()));
+        for process in spec.process_names() {
+            let Some(mut fit) = fit(&mut nodes, (name, spec), &process, home) else {
+                continue;
+            };
+            if let Some((reason, pool)) = fit.reason.as_mut().zip(pool) {
+                *reason += &format!("; node pool `{}` can grow to {} machines", pool.name, pool.max);
+            }
+            fits.push(fit);
+        }
     }
     Ok(fits)
+}
+
+/// The node pools that grow automatically once the commands are applied.
+fn autoscaled_pools(view: &dyn View, commands: &[Command]) -> Result<Vec<pools::Spec>, Fault> {
+    let stored = pools::list(view)?.into_iter().map(|pool| pool.spec);
+    let declared = commands.iter().filter_map(|command| match command {
+        Command::Pools(pools::Command::Set { spec, .. }) => Some(pools::Spec::clone(spec)),
+        _ => None,
+    });
+    let latest = BTreeMap::from_iter(stored.chain(declared).map(|spec| (spec.name.clone(), spec)));
+    Ok(latest.into_values().filter(|spec| spec.autoscale).collect())
 }
 
 fn read_nodes(view: &dyn View, counts: impl Fn(&Name) -> bool) -> Result<BTreeMap<NodeId, Node>, Fault> {

@@ -12,6 +12,7 @@ mod rollouts;
 mod tests;
 
 pub(crate) use liveness::{LostAfter, contacts};
+pub(crate) use plan::{Shortage, Shortages};
 
 use crate::config::Apps;
 use crate::desired::Desired;
@@ -38,6 +39,7 @@ pub(crate) struct Scheduler {
     config: Live<Apps>,
     /// The agents that have missed heartbeats.
     unresponsive: Live<BTreeSet<NodeId>>,
+    shortages: Live<Shortages>,
     /// `None` on a follower.
     last: Option<LastPass>,
     /// When the scheduler first saw each instance of a single-instance process draining.
@@ -90,10 +92,16 @@ impl Scheduler {
             lost_after,
             config,
             unresponsive,
+            shortages: Live::default(),
             last: None,
             draining: BTreeMap::new(),
             proposals: InFlight::default(),
         }
+    }
+
+    /// What the last pass could not place, while this server is the leader.
+    pub(crate) fn shortages(&self) -> Live<Shortages> {
+        self.shortages.clone()
     }
 
     fn observe(&mut self, pass: &Pass, desired: &Desired) -> Observed {
@@ -155,6 +163,7 @@ impl Applier for Scheduler {
         let observed = self.observe(pass, &snapshot.desired);
         let plan = plan::plan(&snapshot.desired, &observed);
         pass.set_alarms("apps", plan.alarms.into_iter());
+        self.shortages.set(plan.shortages);
         let mut planned = HashSet::new();
         for (app, command) in plan.commands {
             let key = codec::encode(&command);
@@ -183,6 +192,7 @@ impl Applier for Scheduler {
     fn step_down(&mut self) {
         self.last = None;
         self.draining.clear();
+        self.shortages.set(Shortages::new());
         self.proposals = InFlight::default();
     }
 

@@ -5,12 +5,13 @@
 use super::placement::Placer;
 use super::{backups, queues, replicas, rollouts};
 use crate::desired::Desired;
-use crate::state::{App, Demand};
+use crate::state::{App, Demand, Runtime};
 use onward_runner_drivers::InstanceId;
-use onward_statemachine::deployments::apps::{self, Name, SCALING_FEATURE_LEVEL};
+use onward_statemachine::deployments::apps::{self, Name, Reserve, SCALING_FEATURE_LEVEL};
 use onward_statemachine::deployments::instances::{self, EndReport, Ending, LAUNCH_MAX, State, Step};
 use onward_statemachine::deployments::nodes::Exclusions;
 use onward_statemachine::deployments::{builds, data, jobs, releases};
+use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::{Command, Millis, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,6 +46,19 @@ impl Observed {
     }
 }
 
+/// Replicas or tasks that fit on no node, but could run on a new one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Shortage {
+    pub(crate) selector: Selector,
+    pub(crate) runtime: Runtime,
+    /// What each of them reserves.
+    pub(crate) reserve: Reserve,
+    pub(crate) count: usize,
+}
+
+/// By app, and by process or job.
+pub(crate) type Shortages = BTreeMap<(Name, String), Shortage>;
+
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     /// Each with the app that it concerns.
@@ -53,6 +67,7 @@ pub(super) struct Plan {
     pub(super) launches: Vec<Command>,
     /// Why apps cannot be placed.
     pub(super) alarms: Vec<String>,
+    pub(super) shortages: Shortages,
     /// When to plan again even if nothing changes.
     pub(super) wake_at: Option<Millis>,
     /// The apps whose replicas need nothing until the app or a node changes.
@@ -86,10 +101,27 @@ impl Planner<'_> {
         self.plan.wake_at = Some(self.plan.wake_at.map_or(at, |before| before.min(at)));
     }
 
-    pub(super) fn note_pending(&mut self, app: &App, process: &Demand, count: usize, excluded: &Exclusions) {
+    pub(super) fn note_pending(
+        &mut self,
+        (name, app): (&Name, &App),
+        process: &Demand,
+        count: usize,
+        excluded: &Exclusions,
+    ) {
         // An app that waits for its data has its own alarm.
         if app.home().is_some_and(|node| !self.observed.in_contact(node)) {
             return;
+        }
+        if app.home().is_none() && !process.every_node {
+            let shortage = Shortage {
+                selector: app.selector.clone(),
+                runtime: app.runtime,
+                reserve: process.reserve,
+                count,
+            };
+            self.plan
+                .shortages
+                .insert((name.clone(), process.name.0.clone()), shortage);
         }
         let replicas = if count == 1 {
             "1 replica".to_owned()

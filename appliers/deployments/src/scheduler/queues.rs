@@ -1,9 +1,9 @@
 //! Starts the waiting tasks of an app's jobs.
 
-use super::plan::Planner;
+use super::plan::{Planner, Shortage};
 use crate::desired::Usage;
 use crate::state::{App, Backlog};
-use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::apps::{Name, Reserve};
 use onward_statemachine::deployments::jobs;
 use onward_statemachine::{Command, NodeId};
 
@@ -23,7 +23,7 @@ pub(super) fn plan(planner: &mut Planner<'_>, name: &Name, app: &App) {
         if due.is_empty() {
             continue;
         }
-        let nodes = nodes(planner, app, backlog);
+        let nodes = nodes(planner, (name, app), backlog);
         let mut tasks = Vec::new();
         for task in due {
             let Some(&node) = nodes.iter().min_by_key(|node| planner.placer.usage(**node).runs) else {
@@ -52,7 +52,7 @@ pub(super) fn plan(planner: &mut Planner<'_>, name: &Name, app: &App) {
 }
 
 /// The nodes that may run a job. Without a placement of its own, it prefers the nodes of the app's replicas, which have the build.
-fn nodes(planner: &mut Planner<'_>, app: &App, backlog: &Backlog) -> Vec<NodeId> {
+fn nodes(planner: &mut Planner<'_>, (name, app): (&Name, &App), backlog: &Backlog) -> Vec<NodeId> {
     let mut choice = match &backlog.selector {
         Some(selector) => planner.placer.candidates(app, selector, None),
         None => planner.placer.candidates(app, &app.selector, app.home()),
@@ -62,6 +62,19 @@ fn nodes(planner: &mut Planner<'_>, app: &App, backlog: &Backlog) -> Vec<NodeId>
         choice.nodes.retain(has_replica);
     }
     if choice.nodes.is_empty() {
+        if backlog.selector.is_some() || app.home().is_none() {
+            let selector = backlog.selector.as_ref().unwrap_or(&app.selector).clone();
+            let shortage = Shortage {
+                selector,
+                runtime: app.runtime,
+                reserve: Reserve::default(),
+                count: 1,
+            };
+            planner
+                .plan
+                .shortages
+                .insert((name.clone(), format!("job {}", backlog.job)), shortage);
+        }
         planner.pending.push(format!(
             "no node for the tasks of job `{}`: {}",
             backlog.job, choice.excluded

@@ -54,7 +54,7 @@ pub(super) fn plan(planner: &mut Planner<'_>, name: &Name, app: &App) {
             return propose(planner, (name, app), process, command);
         }
         if count > 0 && blocked.insert(&process.name) {
-            planner.note_pending(app, process, count, &choice.excluded);
+            planner.note_pending((name, app), process, count, &choice.excluded);
         }
     }
 }

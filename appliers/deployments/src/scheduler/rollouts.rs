@@ -276,7 +276,12 @@ impl<'a> Progress<'a> {
     fn prefer(&self, planner: &mut Planner<'_>, tally: &Tally<'_>) -> bool {
         let choice = planner.placer.one(self.app, tally.process, self.app.home());
         if choice.nodes.is_empty() {
-            planner.note_pending(self.app, tally.process, tally.missing, &choice.excluded);
+            planner.note_pending(
+                (self.name, self.app),
+                tally.process,
+                tally.missing,
+                &choice.excluded,
+            );
             return false;
         }
         let command = Command::Prefer {
@@ -300,7 +305,7 @@ impl<'a> Progress<'a> {
         let process = app.process(&app.next);
         let choice = planner.placer.one(app, &process, app.home());
         let Some(&node) = choice.nodes.first() else {
-            planner.note_pending(app, &process, missing, &choice.excluded);
+            planner.note_pending((name, app), &process, missing, &choice.excluded);
             return false;
         };
         let builder = builders::is_needed(planner.placer.nodes, app, node)

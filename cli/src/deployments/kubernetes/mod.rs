@@ -112,7 +112,16 @@ async fn add(session: &mut Session<'_>, add: Add) -> Result {
         .client
         .clone()
         .with_deadline(session.timeout.unwrap_or(ADD_DEADLINE));
+    let is_named = |node: &Node| node.agent.as_ref().is_some_and(|agent| agent.name == name);
+    let exists = clusters(session)
+        .await
+        .is_ok_and(|clusters| clusters.iter().any(is_named));
     let added = client.kubernetes_set(&name, &set).await?;
+    if exists {
+        session.output.message(&format!(
+            "replaced the credentials, options and labels of Kubernetes cluster {name}"
+        ));
+    }
     if !added.value.service_account {
         session.output.message(
             "warning: Onward stores the kubeconfig's credentials; to give it only the permissions that it needs, apply the \

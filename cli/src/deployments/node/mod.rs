@@ -1,6 +1,9 @@
 //! `onward node`: nodes as hosts of apps.
 
 mod agent;
+mod pool;
+
+pub(crate) use pool::cost_range;
 
 use crate::shell::{
     Cell, Failure, LabelChange, Result, Session, Table, Tone, changes_of, commands, exact, examples, joined,
@@ -40,6 +43,9 @@ commands! {
         /// Allow a drained node to run apps again
         #[command(after_help = examples!["node resume 3"])]
         Resume(Resume) => resume,
+        /// Manage pools of cloud machines that join as agents
+        #[command(subcommand, visible_alias = "pools", after_help = examples!["node pool list", "node pool scale burst 3"])]
+        Pool(pool::Command) => pool::run,
     }
 }
 

@@ -50,21 +50,30 @@ pub enum Command {
         node: NodeId,
     },
     SetKubernetes(Box<kubernetes::Declaration>),
+    /// Invalidate a join token, if it is still unused.
+    Revoke {
+        token: Hash,
+    },
 }
 
 /// The command that revokes an agent and forgets its labels and its drain.
 pub fn removal(node: NodeId) -> crate::Command {
-    crate::Command::Batch(vec![
+    crate::Command::Batch(removal_steps(node).into())
+}
+
+/// The commands of [`removal`], for a larger batch.
+pub fn removal_steps(node: NodeId) -> [crate::Command; 2] {
+    [
         crate::Command::Agents(Command::Remove { node }),
         crate::Command::Nodes(nodes::Command::Forget { node }),
-    ])
+    ]
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
             Command::Invite { .. } | Command::SetKubernetes(_) => DiskEffect::Grows,
-            Command::Remove { .. } => DiskEffect::Frees,
+            Command::Remove { .. } | Command::Revoke { .. } => DiskEffect::Frees,
             _ => DiskEffect::Keeps,
         }
     }
@@ -230,6 +239,10 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             Ok(Accepted::event(Event::Removed { node }))
         }
         Command::SetKubernetes(ref declaration) => kubernetes::declare(view, declaration),
+        Command::Revoke { token } => if_changed(
+            TOKENS.contains(view, &token.to_vec())?,
+            Event::TokenEnded { token },
+        ),
     }
 }
 

@@ -13,7 +13,7 @@ pub enum Event {
         invitation: Invitation,
         expires: Millis,
     },
-    /// A join token was used, has expired, or was superseded by a newer one for the same machine.
+    /// A join token was used, has expired, was revoked, or was superseded by a newer one for the same machine.
     TokenEnded {
         token: Hash,
     },

@@ -17,7 +17,7 @@ mod query;
 mod types;
 
 pub(crate) use check::check;
-pub use command::{Command, Refusal, decide, removal};
+pub use command::{Command, Refusal, decide, removal, removal_steps};
 pub use event::Event;
 pub(crate) use event::evolve;
 pub use query::{get, inheritance, is_gone, list, of_machine, spares_servers, with_key};

@@ -10,6 +10,7 @@ use crate::core::{Accepted, Context, Decision, Fault, Millis, Order, Range, Stop
 use crate::deployments::apps::{self, App, Name, Spec};
 use crate::deployments::data;
 use crate::deployments::nodes::{self, Offer};
+use crate::deployments::pools;
 use crate::deployments::releases::{self, Release};
 use crate::log::system;
 use std::ops::ControlFlow;
@@ -68,12 +69,14 @@ fn queue_deploy(view: &dyn View, name: &Name, app: &App, chosen: Chosen) -> Deci
 fn nowhere(view: &dyn View, spec: &Spec) -> Result<Option<String>, Fault> {
     let places = nodes::places(view)?;
     let selector = spec.placement.selector();
+    // The replicas stay pending until a pool has added a machine, about which nothing is known yet.
+    let has_pool = pools::may_supply(view, &selector)?;
     if selector.needs_labels()
         && !places
             .values()
             .any(|place| selector.matches_labels(&place.labels))
     {
-        return Ok(Some(format!(
+        return Ok((!has_pool).then(|| format!(
             "none has the labels `{selector}`, which its placement asks for: `onward node label NODE LABEL=VALUE` gives them"
         )));
     }
@@ -84,11 +87,11 @@ fn nowhere(view: &dyn View, spec: &Spec) -> Result<Option<String>, Fault> {
                 .values()
                 .all(|place| place.offer.as_ref().is_some_and(lacks))
     };
-    if spec.is_contained() && lack(&|offer| !offer.containers) {
+    if spec.is_contained() && !has_pool && lack(&|offer| !offer.containers) {
         let reason = "it takes a container engine, and none has one: install Docker or Podman, or set `docker_host` in `[apps]`";
         return Ok(Some(reason.to_owned()));
     }
-    if spec.runs_processes() && !spec.needs_detection() && lack(&|offer| !offer.processes) {
+    if spec.runs_processes() && !spec.needs_detection() && !has_pool && lack(&|offer| !offer.processes) {
         let reason = "all run containers alone (`driver` in `[apps]`): give the app an `image`, a `dockerfile` or a `base_image`";
         return Ok(Some(reason.to_owned()));
     }

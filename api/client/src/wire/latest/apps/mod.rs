@@ -228,7 +228,7 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         machine: Option<String>,
     },
-    /// A join token was used, expired, or was superseded by a newer token for the same machine.
+    /// A join token was used, expired, was revoked, or was superseded by a newer token for the same machine.
     AgentTokenEnded {},
     /// An agent changed.
     Agent {
@@ -237,6 +237,20 @@ pub enum Event {
         /// What happened: `joined`, `registered`, `lost`, `returned`, `roles_changed`, `inherited` or `removed`.
         step: String,
         /// A human-readable description of the new name, address or roles, if they changed.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        detail: Option<String>,
+    },
+    /// A node pool or one of its machines changed.
+    NodePool {
+        /// The pool's name.
+        pool: String,
+        /// What happened to the pool: `set`, `resized`, `paused`, `checked`, `failed`, `deleting` or `deleted`. Or what
+        /// happened to the machine: `requested`, `created`, `joined`, `draining`, `resumed`, `terminating` or `removed`.
+        step: String,
+        /// The machine's name, if the event is about a machine.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        machine: Option<String>,
+        /// A human-readable description, such as the new size and its reason.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         detail: Option<String>,
     },
