@@ -76,7 +76,7 @@ fn a_hook_creates_lists_and_deletes_machines() {
         alone::text(&restored),
         "--without-secrets",
     ]));
-    let _server = alone::spawn(&restored, &log, &[]);
+    let _server = alone::spawn(&restored, &log, &["--cluster", "dev"]);
     let socket = format!("unix:{}/onward.sock", restored.display());
     let on_restored = |line: &str| alone::onward(&[&words(line)[..], &["--server", &socket]].concat());
     eventually("the restored server has the pool", || {

@@ -28,10 +28,11 @@ check "the pool's credentials work" onward node pool set burst --provider ec2 --
     -t image="$(json 'it["image"]' <site.json)" -t security_groups="$(json 'it["security_group"]' <site.json)"
 mkdir app
 cp "$sources/running/app.py" app/
+echo first >app/version
 onward app set shop --archive shop --run 'exec python3 app.py' --route shop.test --node-selector pool=burst 2>/dev/null
 check "the app is deployed" onward deploy shop --from app --timeout 15m
 address=$(json 'it["server"][8:-5]' <site.json)
-check "the app responds on port 80" curl --silent --show-error --fail --header 'Host: shop.test' "http://$address/"
+check "the app responds on port 80" contains first curl --silent --show-error --fail --header 'Host: shop.test' "http://$address/"
 check "the app runs on the pool's machine" contains "it's set up" onward exec shop -- ls /etc
 check "the pool has one machine" prints 2 running
 onward app stop shop --yes 2>/dev/null
