@@ -91,9 +91,10 @@ impl Credentials {
             (None, None) if profiles.len() <= 1 => profiles.into_values().next().unwrap_or_default(),
             (None, profile) => {
                 let profile = profile.unwrap_or("default");
+                let names = Vec::from_iter(profiles.keys().copied()).join(", ");
                 profiles
                     .remove(profile)
-                    .ok_or_else(|| format!("there is no profile `{profile}`"))?
+                    .ok_or_else(|| format!("there is no profile `{profile}` (found: {names})"))?
             }
         };
         let field = |name: &str| fields.get(name).copied();

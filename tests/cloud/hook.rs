@@ -14,7 +14,7 @@ cd "$ONWARD_TEMPLATE_DIRECTORY/$ONWARD_POOL_TAG"
 [ "$ONWARD_CREDENTIALS" = open-sesame ]
 case $1 in
 list) for name in $(ls); do echo "id-$name $name"; done ;;
-create) [ ! -e ../sold-out ]; printf %s "$ONWARD_USER_DATA" >"$ONWARD_MACHINE_NAME" ;;
+create) printf %s "$ONWARD_USER_DATA" >"$ONWARD_MACHINE_NAME"; [ ! -e ../fails ] ;;
 delete) rm -f "${ONWARD_MACHINE_ID#id-}" ;;
 esac
 "#;
@@ -40,16 +40,32 @@ fn a_hook_creates_lists_and_deletes_machines() {
     );
     let hook = dir.join("hooks/pools/files");
     std::fs::create_dir_all(hook.parent().expect("a directory")).expect("writable");
-    std::fs::write(&hook, HOOK).expect("writable");
+    std::fs::write(&hook, HOOK.replace(" -eux\n", "\r\n")).expect("writable");
     std::fs::set_permissions(&hook, PermissionsExt::from_mode(0o755)).expect("ours");
+    assert!(cluster.refusal(&words(&set)).contains("Windows line endings"));
+    std::fs::write(&hook, HOOK).expect("writable");
+    cluster.ok(&words("node pool set burst --max 1"));
 
-    let sold_out = cluster.file("sold-out", "");
+    // The hook fails after it has created a machine. The error stands while that is cleaned up.
+    let fails = cluster.file("fails", "");
     let refusal = cluster.refusal(&words("node pool scale burst 1"));
     assert!(
         refusal.contains("files create` failed") && !refusal.contains("open-sesame"),
         "{refusal}"
     );
-    std::fs::remove_file(sold_out).expect("ours");
+    let history = || cluster.ok(&words("why node_pool/burst"));
+    eventually("the stray machine is removed", || {
+        history().matches("step=removed").count() >= 2
+    });
+    assert!(
+        !history()
+            .rsplit_once("step=resized")
+            .expect("a size")
+            .1
+            .contains("step=checked")
+    );
+    std::fs::remove_file(fails).expect("ours");
+    cluster.ok(&words("node pool scale burst 1 --wait 0"));
     let machine = await_machines(&cluster, &["starting"]).remove(0);
     let machines = dir.join(text(&super::pool(&cluster)["tag"]));
     let file = machines.join(text(&machine["name"]));

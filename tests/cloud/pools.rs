@@ -61,9 +61,8 @@ fn a_pending_replica_gets_exactly_one_machine_although_the_leader_is_killed_at_e
     let page = cluster.dir.path().join("page");
     std::fs::create_dir(&page).expect("a new directory");
     std::fs::write(page.join("index.html"), "from the cloud").expect("writable");
-    cluster.ok(&words(
-        "app set shop --archive shop --static . --route shop.test --node-selector pool=burst",
-    ));
+    cluster.ok(&words("settings set apps.run_on_servers=false"));
+    cluster.ok(&words("app set shop --archive shop --static . --route shop.test"));
     cluster.ok(&[
         "deploy",
         "shop",
@@ -101,7 +100,7 @@ fn a_pending_replica_gets_exactly_one_machine_although_the_leader_is_killed_at_e
         1.0
     );
 
-    // No other node matches the app, so the drain cannot finish.
+    // The servers run no apps, so the drain cannot finish.
     cluster.ok(&words("node pool set burst --autoscale false"));
     cluster.ok(&words("node pool scale burst 0 --wait 0"));
     await_machines(&cluster, &["draining"]);
@@ -159,6 +158,11 @@ fn errors_of_ec2_raise_alarms_and_leave_no_machine_behind() {
         cluster
             .refusal(&words("node pool set burst -t ami=x"))
             .contains("unknown EC2 template option `ami`")
+    );
+    assert!(
+        cluster
+            .refusal(&words("secret delete aws --yes"))
+            .contains("node pool `burst`")
     );
     assert!(
         cluster

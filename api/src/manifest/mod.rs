@@ -126,6 +126,9 @@ impl Draft {
             self.plan.warnings.extend(manifest::moves(view, command)?);
             let warning = crate::deployments::apps::manifest::warning(view, command)?;
             self.plan.warnings.extend(warning);
+            self.plan
+                .warnings
+                .extend(crate::deployments::pools::manifest::warnings(view, command)?);
         }
         self.plan.fits = crate::deployments::apps::fit::estimate(view, &self.commands)?;
         Ok(())

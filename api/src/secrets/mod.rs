@@ -28,6 +28,8 @@ codes!(secrets::Refusal {
     NotFound => 404 "secret_not_found",
     /// An app uses the secret.
     InUse => 409 "secret_in_use",
+    /// A node pool uses the secret.
+    UsedByPool => 409 "secret_used_by_node_pool",
     /// The total size of all secrets would exceed the limit.
     TooMuch => 413 "secret_too_much",
     /// The request names too many secrets.

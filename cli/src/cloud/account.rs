@@ -12,7 +12,7 @@ pub struct Account {
     /// The site's name: lower-case letters, digits and `-`
     #[arg(value_parser = site_name)]
     pub(super) name: String,
-    /// The AWS region of a new site. Defaults to AWS_REGION
+    /// The AWS region, if this computer has no record of the site. Defaults to AWS_REGION
     #[arg(long, value_name = "REGION")]
     region: Option<String>,
     /// The profile in ~/.aws/credentials. Defaults to AWS_PROFILE
@@ -61,7 +61,7 @@ impl Account {
             .or_else(|| variable("AWS_DEFAULT_REGION"));
         let missing = || {
             Failure::usage(format!(
-                "this computer has no record of site `{}`; specify its region with --region",
+                "site `{}` is new, already destroyed, or was created on another computer; specify a region with --region",
                 self.name
             ))
         };

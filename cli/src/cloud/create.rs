@@ -81,6 +81,7 @@ struct Created {
     recovery_key_file: PathBuf,
     ssh: String,
     region: String,
+    endpoint: Option<String>,
     instance: String,
     image: String,
     subnet: Option<String>,
@@ -199,6 +200,13 @@ async fn prepare(
             "a new site requires --allow with this computer's public address or network",
         ));
     }
+    for network in &arguments.allow {
+        if network.parse::<Ipv4Net>().is_ok_and(|it| it.addr().is_private()) {
+            output.message(&format!(
+                "warning: {network} is a private network, but AWS sees this computer's public address"
+            ));
+        }
+    }
     let ec2 = arguments.account.client(&location)?;
     let existing = Resources::find(&ec2, site).await?;
     match &saved {
@@ -249,8 +257,11 @@ async fn prepare(
         }
         None => {
             let action = format!(
-                "create site {site} in {}: a {} instance with a {} GiB disk and a public address, all billed by AWS, with ports 80 and 443 open to everyone",
-                location.region, server.instance_type, server.disk_gib
+                "create site {site} in {}: a {} instance with a {} GiB disk and a public address, all billed by AWS, with ports 80 and 443 open to everyone, and SSH and the API open to {}",
+                location.region,
+                server.instance_type,
+                server.disk_gib,
+                arguments.allow.join(", ")
             );
             output.confirm(&action, arguments.yes)?;
             State {
@@ -312,6 +323,7 @@ pub(super) async fn run(environment: &Environment, output: &mut Output, argument
         recovery_key_file: directory.path().join(RECOVERY_KEY_FILE),
         ssh,
         region: state.location.region,
+        endpoint: state.location.endpoint,
         instance: server.id,
         image: state.server.image,
         subnet: state.server.subnet,
@@ -325,6 +337,7 @@ pub(super) async fn run(environment: &Environment, output: &mut Output, argument
 fn summary(created: &Created, color: bool) -> String {
     let options = [
         ("region", Some(&created.region)),
+        ("endpoint", created.endpoint.as_ref()),
         ("image", Some(&created.image)),
         ("subnet", created.subnet.as_ref()),
         ("security_groups", created.security_group.as_ref()),

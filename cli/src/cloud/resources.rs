@@ -149,6 +149,10 @@ impl Provisioner<'_> {
                 result => result,
             };
             eventually(self.wait, authorize).await?;
+            if let Source::Network(network) = &rule.source {
+                self.output
+                    .message(&format!("opened port {} for {network}", rule.ports.0));
+            }
         }
         for rule in current.difference(&rules) {
             if let Source::Network(network) = &rule.source

@@ -152,10 +152,9 @@ impl Installer<'_> {
             public_address,
         ];
         let script = install::server(&self.state.server.setup, &arguments);
-        let initialized: Initialized = parse(
-            "onward init",
-            &self.ssh.run_script("set up the server", &script).await?,
-        )?;
+        let printed = self.ssh.run_script("set up the server", &script).await;
+        let hint = "\nIf the setup script failed, replace it with --setup FILE.";
+        let initialized: Initialized = parse("onward init", &printed.map_err(|failure| failure.and(hint))?)?;
         self.directory
             .write(RECOVERY_KEY_FILE, &format!("{}\n", initialized.recovery_key))?;
         self.state.fingerprint = Some(initialized.authority.clone());

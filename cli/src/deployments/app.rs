@@ -246,9 +246,17 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
     } else {
         ""
     };
-    session.output.confirm(&format!("delete app {app}{with}"), yes)?;
     // Those of a preview are removed.
     let data = data.filter(|_| parent.is_none());
+    let pool = match &data {
+        Some(data) => super::node::pool_of(session, data.node).await,
+        None => None,
+    };
+    let loss = pool.map(|pool| format!("its data is lost when node pool {pool} terminates the machine"));
+    let warning = loss.as_ref().map(|loss| format!(" ({loss})")).unwrap_or_default();
+    session
+        .output
+        .confirm(&format!("delete app {app}{with}{warning}"), yes)?;
     let addons = if parent.is_none() {
         addons::of_app(session, &app).await
     } else {
@@ -257,9 +265,10 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
     let done = session.client.app_delete(&app, expect).await?;
     session.output.done(&done, |done| {
         let deleted = format!("app {app}: deletion requested at revision {}", done.revision);
-        match data {
-            None => deleted,
-            Some(data) => format!(
+        match (data, loss) {
+            (None, _) => deleted,
+            (_, Some(loss)) => format!("{deleted}; {loss}"),
+            (Some(data), None) => format!(
                 "{deleted}; its data remains in {} on node {}; delete it when you no longer need it",
                 data.path, data.node
             ),

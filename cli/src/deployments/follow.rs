@@ -211,7 +211,7 @@ impl PrintedProgress {
             let starting = pool.machines.iter().filter(|machine| machine.state == "starting");
             let news = starting
                 .map(|machine| format!("machine {} is starting", machine.name))
-                .chain(pool.error);
+                .chain(pool.error.filter(|_| pool.spec.autoscale));
             for line in news.map(|news| format!("  node pool {}: {news}", pool.spec.name)) {
                 if self.pool_lines.insert(line.clone()) {
                     clear(session);

@@ -5,7 +5,7 @@ use super::explain;
 use crate::documents::{self, Document, too_much};
 use crate::machines::inventory::{self, is_table, names_machine};
 use crate::machines::{address_plan, import};
-use crate::shell::{Failure, Result, Session, text};
+use crate::shell::{Failure, Result, Session, text, without_batch};
 use onward_api_client::client::Error;
 use onward_api_client::wire::Problem;
 use onward_api_client::wire::manifest::{Declaration, KINDS};
@@ -231,7 +231,7 @@ fn check(objects: &[Object]) -> Result {
 
 /// The message of a refusal, with the location where the machine concerned is declared.
 pub(super) fn refused(problem: &Problem, objects: &[Object]) -> String {
-    let detail = &problem.detail;
+    let detail = without_batch(&problem.detail);
     let machine = objects.iter().find(|object| {
         let serial = object.value.get("serial").and_then(Value::as_str);
         serial.is_some_and(|serial| names_machine(detail, serial))

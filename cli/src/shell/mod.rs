@@ -29,6 +29,6 @@ pub(crate) use moment::moment;
 pub(crate) use output::Shared;
 pub(crate) use output::{Output, Streams, yaml};
 pub(crate) use pairs::{LabelChange, changes_of, joined, label_change, pair, unique};
-pub(crate) use session::{Session, actor, count, unreadable};
+pub(crate) use session::{Session, actor, count, unreadable, without_batch};
 pub(crate) use table::{Cell, Details, Table, Tone, printable};
 pub(crate) use text::read_text;

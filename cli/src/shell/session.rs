@@ -139,14 +139,17 @@ pub(crate) fn actor() -> String {
         .collect()
 }
 
+/// Users do not see the batches that commands send.
+pub(crate) fn without_batch(message: &str) -> &str {
+    match message.split_once(" of the batch: ") {
+        Some((prefix, cause)) if prefix.starts_with("command ") => cause,
+        _ => message,
+    }
+}
+
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        let message = error.to_string();
-        // Users do not see the batches that commands send.
-        let message = match message.split_once(" of the batch: ") {
-            Some((prefix, cause)) if prefix.starts_with("command ") => cause.to_owned(),
-            _ => message,
-        };
+        let message = without_batch(&error.to_string()).to_owned();
         match error {
             Error::Refused(problem) if MISUSE.contains(&problem.code.as_str()) => Failure::Usage(message),
             Error::Refused(problem) => Failure::Refused(message + remedy(&problem)),

@@ -90,11 +90,12 @@ fn view(answer: &Stamped<Summary>, now: Time, wide: bool, color: bool) -> String
     text += &format!("\n{}", table(summary, lines).render(wide, color));
     if !summary.first_steps.is_empty() && summary.alarms.is_empty() {
         text += "\nThe site is empty. To get started:\n";
+        let steps = &summary.first_steps;
+        let width = steps.iter().map(|step| step.about.len()).max().unwrap_or(0);
         text.extend(
-            summary
-                .first_steps
+            steps
                 .iter()
-                .map(|step| format!("  {:<28}{}\n", step.about, step.command)),
+                .map(|step| format!("  {:<width$}   {}\n", step.about, step.command)),
         );
     }
     text

@@ -85,7 +85,13 @@ impl Hook {
         self.command
             .stdout(output.try_clone().map_err(failed)?)
             .stderr(errors.try_clone().map_err(failed)?);
-        let mut child = self.command.spawn().map_err(failed)?;
+        let mut child = self.command.spawn().map_err(|error| {
+            // The system reports a missing interpreter as if the script itself were missing.
+            if error.kind() == io::ErrorKind::NotFound && Path::new(&program).is_file() {
+                return format!("cannot run {program}: the interpreter in its `#!` line does not exist, or the file has Windows line endings");
+            }
+            failed(error)
+        })?;
         let mut group = ProcessGroup(child.id().map(|id| Pid::from_raw(id.cast_signed())));
         let how = match tokio::time::timeout(TIMEOUT, child.wait()).await {
             Err(_) => format!("it timed out after {} s", TIMEOUT.as_secs()),

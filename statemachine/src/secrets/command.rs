@@ -6,7 +6,7 @@ use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, NodeId, Properties, Revision, Stop, View,
     check_label_key, check_length,
 };
-use crate::deployments::{DETECTION_FEATURE_LEVEL, apps};
+use crate::deployments::{DETECTION_FEATURE_LEVEL, apps, pools};
 use crate::dns::zones;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -130,6 +130,10 @@ pub enum Refusal {
          use; choose a different name"
     )]
     Kept { name: String },
+    #[error(
+        "secret `{name}` is in use by node pool `{pool}`, which needs it to terminate its machines; delete the pool first"
+    )]
+    UsedByPool { name: String, pool: String },
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -230,6 +234,14 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             if let Some(app) = given_to(view, name)? {
                 let name = name.clone();
                 return refuse(Refusal::InUse { name, app });
+            }
+            // There are no pools below feature level 11.
+            let mut specs = pools::list(view)?.into_iter().map(|pool| pool.spec);
+            if let Some(spec) = specs.find(|spec| spec.credentials_secret.as_ref() == Some(name)) {
+                return refuse(Refusal::UsedByPool {
+                    name: name.clone(),
+                    pool: spec.name,
+                });
             }
             Event::Removed { name: name.clone() }
         }

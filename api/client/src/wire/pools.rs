@@ -204,7 +204,7 @@ pub struct Machine {
     pub name: String,
     /// `requested`, `starting`, `ready`, `lost`, `draining` or `terminating`.
     pub state: String,
-    /// Why the machine is being terminated.
+    /// Why the machine is being terminated, or what its drain is waiting for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The provider's ID for the machine, once it is known.

@@ -29,19 +29,26 @@ pub(crate) fn estimate(view: &dyn View, commands: &[Command]) -> Result<Vec<Fit>
         return Ok(fits);
     }
     let mut nodes = read_nodes(view, |app| !declared.contains_key(app))?;
-    let pools = autoscaled_pools(view, commands)?;
+    let pools = growing_pools(view, commands)?;
     for (name, spec) in declared.into_iter().filter(|(_, spec)| is_constrained(spec)) {
         let home = data::get(view, name)?.map(|data| data.node);
         let selector = spec.placement.selector();
-        let pool = pools
-            .iter()
-            .find(|pool| home.is_none() && selector.matches_labels(&pool.node_labels()));
         for process in spec.process_names() {
             let Some(mut fit) = fit(&mut nodes, (name, spec), &process, home) else {
                 continue;
             };
-            if let Some((reason, pool)) = fit.reason.as_mut().zip(pool) {
-                *reason += &format!("; node pool `{}` can grow to {} machines", pool.name, pool.max);
+            let need = spec.reserve_of(&process);
+            let can_help = |pool: &&GrowingPool| {
+                home.is_none()
+                    && selector.matches_labels(&pool.spec.node_labels())
+                    && pool
+                        .capacity
+                        .is_none_or(|capacity| capacity.lacks(need).is_none())
+            };
+            if let Some(reason) = &mut fit.reason {
+                for pool in pools.iter().filter(can_help) {
+                    *reason += &format!("; node pool `{}` can grow by {}", pool.spec.name, pool.headroom);
+                }
             }
             fits.push(fit);
         }
@@ -49,15 +56,40 @@ pub(crate) fn estimate(view: &dyn View, commands: &[Command]) -> Result<Vec<Fit>
     Ok(fits)
 }
 
-/// The node pools that grow automatically once the commands are applied.
-fn autoscaled_pools(view: &dyn View, commands: &[Command]) -> Result<Vec<pools::Spec>, Fault> {
+struct GrowingPool {
+    spec: pools::Spec,
+    /// How many machines it may add.
+    headroom: u32,
+    /// Of one machine, if that is known.
+    capacity: Option<Reserve>,
+}
+
+/// The node pools that can grow automatically once the commands are applied.
+fn growing_pools(view: &dyn View, commands: &[Command]) -> Result<Vec<GrowingPool>, Fault> {
     let stored = pools::list(view)?.into_iter().map(|pool| pool.spec);
     let declared = commands.iter().filter_map(|command| match command {
         Command::Pools(pools::Command::Set { spec, .. }) => Some(pools::Spec::clone(spec)),
         _ => None,
     });
-    let latest = BTreeMap::from_iter(stored.chain(declared).map(|spec| (spec.name.clone(), spec)));
-    Ok(latest.into_values().filter(|spec| spec.autoscale).collect())
+    let mut growing = Vec::new();
+    for (name, spec) in BTreeMap::from_iter(stored.chain(declared).map(|spec| (spec.name.clone(), spec))) {
+        let joined = pools::machines(view, &name)?
+            .values()
+            .filter(|it| it.node.is_some())
+            .count();
+        let headroom = spec.max.saturating_sub(joined as u32);
+        let profile = pools::get(view, &name)?
+            .filter(|pool| pool.spec.builds_like(&spec))
+            .and_then(|pool| pool.profile);
+        if spec.autoscale && headroom > 0 {
+            growing.push(GrowingPool {
+                spec,
+                headroom,
+                capacity: profile.map(|profile| profile.capacity),
+            });
+        }
+    }
+    Ok(growing)
 }
 
 fn read_nodes(view: &dyn View, counts: impl Fn(&Name) -> bool) -> Result<BTreeMap<NodeId, Node>, Fault> {

@@ -56,7 +56,7 @@ impl ConvertFrom<pools::Spec> for Spec {
 
 pub(super) fn reason(cause: Cause) -> String {
     let text = match cause {
-        Cause::Surplus => "the pool has shrunk",
+        Cause::Surplus => "it is no longer needed",
         Cause::Unconfirmed => "the provider did not confirm the request",
         Cause::NeverJoined => "it did not join in time",
         Cause::Lost => "its agent was lost for too long",

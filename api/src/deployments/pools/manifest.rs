@@ -41,3 +41,26 @@ impl Kind for Spec {
             .collect()))
     }
 }
+
+/// The effects of a declaration that its difference does not show.
+pub(crate) fn warnings(view: &dyn View, command: &Command) -> Result<Vec<String>, Fault> {
+    let Command::Pools(pools::Command::Set { spec, .. }) = command else {
+        return Ok(Vec::new());
+    };
+    let pools::Spec {
+        name, provider, max, ..
+    } = &**spec;
+    let before = pools::get(view, name)?;
+    let mut warnings = Vec::new();
+    if provider != "ec2" && before.as_ref().is_none_or(|pool| pool.spec.provider != *provider) {
+        warnings.push(format!(
+            "node pool `{name}` requires the hook `pools/{provider}` on every server, because only the provider `ec2` is built in"
+        ));
+    }
+    if let Some(size) = before.map(|pool| pool.size).filter(|size| size > max) {
+        warnings.push(format!(
+            "node pool `{name}` shrinks from {size} to {max}, so machines will be drained and terminated"
+        ));
+    }
+    Ok(warnings)
+}

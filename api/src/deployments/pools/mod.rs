@@ -1,7 +1,7 @@
 //! Node pools.
 
 mod convert;
-mod manifest;
+pub(crate) mod manifest;
 mod routes;
 pub(crate) mod status;
 

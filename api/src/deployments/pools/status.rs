@@ -3,8 +3,8 @@
 use super::convert::reason;
 use crate::convert::{Convert, time};
 use crate::wire::pools::{MACHINE_STATES, Machine, Pool};
-use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::pools::{self, Phase};
+use onward_statemachine::deployments::{agents, apps, data};
 use onward_statemachine::{Fault, Millis, View};
 use std::collections::BTreeMap;
 
@@ -20,6 +20,18 @@ fn machine_state(view: &dyn View, row: &pools::Machine) -> Result<&'static str, 
         (Phase::Active, None) if row.id.is_some() => "starting",
         (Phase::Active, None) => "requested",
     })
+}
+
+/// What a draining machine is waiting for.
+fn drain_obstacle(view: &dyn View, row: &pools::Machine) -> Result<String, Fault> {
+    for (app, _) in apps::list(view, None, usize::MAX)?.items {
+        if data::get(view, &app)?.is_some_and(|data| Some(data.node) == row.node) {
+            return Ok(format!(
+                "it stores the data of app `{app}`; move it with `onward app move`"
+            ));
+        }
+    }
+    Ok("its apps must move to other nodes, and its jobs must finish".to_owned())
 }
 
 fn error(pool: &pools::Pool) -> Option<String> {
@@ -46,7 +58,8 @@ pub(super) fn read(view: &dyn View, pool: pools::Pool) -> Result<Pool, Fault> {
             state: machine_state(view, &row)?.to_owned(),
             reason: match row.phase {
                 Phase::Terminating(cause) => Some(reason(cause)),
-                Phase::Active | Phase::Draining => None,
+                Phase::Draining => Some(drain_obstacle(view, &row)?),
+                Phase::Active => None,
             },
             id: row.id,
             node: row.node.map(|node| node.0),
@@ -90,14 +103,17 @@ pub(crate) fn census(view: &dyn View, now: Millis) -> Result<(Counts, Vec<String
                 pool.size
             ));
         } else {
-            alarms.extend(error(&pool).map(|error| format!("node pool `{name}`: {error}")));
+            alarms.extend(
+                error(&pool)
+                    .map(|error| format!("node pool `{name}`: {error} (see `onward node pool get {name}`)")),
+            );
         }
         let mut states = BTreeMap::from(MACHINE_STATES.map(|state| (state.to_owned(), 0)));
         for (machine, row) in pools::machines(view, name)? {
             *states.entry(machine_state(view, &row)?.to_owned()).or_default() += 1;
             if row.phase == Phase::Draining && now.since(row.since) > DRAIN_ALARM_MS && !pool.is_paused {
                 alarms.push(format!(
-                    "node pool `{name}` cannot terminate `{machine}`, which still has apps or their data; make room on another node, move the data with `onward app move`, or give the node up with `onward node remove {machine}`"
+                    "node pool `{name}` cannot terminate `{machine}` yet: {}. To terminate it anyway, run `onward node remove {machine}`", drain_obstacle(view, &row)?
                 ));
             }
         }

@@ -109,7 +109,7 @@ pub(super) fn plan(
     let limit = if is_automatic { spec.max } else { pool.size };
     let added = Vec::from_iter((pool.size..limit).map_while(|_| add_machine()));
     // While a pool cannot deliver, the next one steps in.
-    if pool.error.is_none() && pool.failed_joins == 0 {
+    if !pool.is_failing() {
         *shortages = remaining;
     }
 

@@ -80,7 +80,7 @@ impl Hook {
     }
 
     pub(super) async fn list(&self) -> Result<Vec<Listed>, String> {
-        parse_list(&self.run("list", &[]).await?)
+        parse_list(&self.run("list", &[]).await?).map_err(|error| self.redact(error))
     }
 
     /// The next listing shows the machine's ID.
@@ -100,12 +100,13 @@ fn parse_list(output: &str) -> Result<Vec<Listed>, String> {
         .zip(1..)
         .filter(|(line, _)| !line.trim().is_empty());
     let machine = |(line, number): (&str, u32)| match Vec::from_iter(line.split_whitespace())[..] {
+        ["ID", "NAME"] => Err("the hook's list must not have a header line".to_owned()),
         [id, name] if id.len() <= ID_BYTES_MAX => Ok(Listed {
             id: id.to_owned(),
             name: name.to_owned(),
         }),
         _ => Err(format!(
-            "line {number} of the hook's list is not `ID NAME` with an ID of at most {ID_BYTES_MAX} bytes; print messages to standard error"
+            "line {number} of the hook's list is not `ID NAME` with an ID of at most {ID_BYTES_MAX} bytes; print messages to standard error. The line is: {line}"
         )),
     };
     lines.map(machine).collect()

@@ -58,8 +58,9 @@ fn advance(pool: &Pool, member: &Member<'_>, now: Millis) -> Option<Command> {
         (None, Some((node, _))) if member.profile.is_some() => {
             Some(step(pool, member.name, Step::Join { node }))
         }
-        (None, _) if has_timed_out(member.row.requested_at) => terminate(Cause::NeverJoined),
-        (None, _) => None,
+        (None, _) if !has_timed_out(member.row.requested_at) => None,
+        (None, None) if member.row.id.is_none() => terminate(Cause::Unconfirmed),
+        (None, _) => terminate(Cause::NeverJoined),
         (Some(_), None) => terminate(Cause::Removed),
         // A user has resumed the node, but the pool is still too large.
         (Some(node), _) if is_draining && !member.is_drained => {

@@ -77,6 +77,10 @@ pub(super) struct Worker {
     /// When the last round ended, and what it started with.
     last_round: Option<(Instant, Inputs)>,
     failures: u32,
+    /// Whether the log has the last error. If a user then clears it, the worker retries immediately.
+    is_error_logged: bool,
+    /// Why the last attempt to create a machine failed. It stands until there is another attempt, or no need for one.
+    create_error: Option<String>,
     /// Every read of a secret is logged, so the value is cached with its name and revision.
     secret: Option<((String, Revision), String)>,
     /// The IDs for which a termination was requested, and whether the provider confirmed it.
@@ -102,6 +106,8 @@ impl Worker {
             name,
             last_round: None,
             failures: 0,
+            is_error_logged: false,
+            create_error: None,
             secret: None,
             terminated: BTreeMap::new(),
         }
@@ -125,6 +131,9 @@ impl Worker {
         let Some((ended, _)) = self.last_round.filter(|(_, inputs)| *inputs == state.inputs()) else {
             return true;
         };
+        if self.is_error_logged && state.pool.error.is_none() {
+            return true;
+        }
         if self.failures > 0 {
             return ended.elapsed() >= BACKOFF_MAX.min(Duration::from_secs(1 << self.failures.min(10)));
         }
@@ -153,25 +162,25 @@ impl Worker {
         let error = error.map(|text| text[..text.floor_char_boundary(pools::TEXT_BYTES_MAX)].to_owned());
         if self
             .state()
-            .is_none_or(|State { pool, .. }| pool.is_checked && pool.error == error)
+            .is_some_and(|State { pool, .. }| !pool.is_checked || pool.error != error)
         {
-            return;
-        }
-        if let Some(error) = &error {
-            tracing::warn!(
-                pool = self.name,
+            if let Some(error) = &error {
+                tracing::warn!(
+                    pool = self.name,
+                    error,
+                    "cannot manage the machines of a node pool; will retry"
+                );
+            }
+            let report = pools::Command::Report {
+                name: self.name.clone(),
+                modified: state.pool.modified,
                 error,
-                "cannot manage the machines of a node pool; will retry"
-            );
+            };
+            if let Err(error) = self.propose(Command::Pools(report)).await {
+                self.pass.failed(error);
+            }
         }
-        let report = pools::Command::Report {
-            name: self.name.clone(),
-            modified: state.pool.modified,
-            error,
-        };
-        if let Err(error) = self.propose(Command::Pools(report)).await {
-            self.pass.failed(error);
-        }
+        self.is_error_logged = self.state().is_some_and(|it| it.pool.error.is_some());
     }
 
     /// Returns whether the command was accepted. An outdated one is not an error, because the next round plans again.
@@ -254,13 +263,23 @@ impl Worker {
             }))
             .await?;
         }
-        // A draining machine is about to be resumed or terminated.
-        let draining = machines.values().filter(|it| it.phase == Phase::Draining).count();
+        result.and(self.grow(&provider, &pool, &machines).await)
+    }
+
+    async fn grow(&mut self, provider: &Provider, pool: &Pool, machines: &Machines) -> Result<(), String> {
+        let in_phase = |phase| machines.values().filter(|it| it.phase == phase).count();
         let limit = if self.failures > 0 { 1 } else { CREATES_MAX };
-        let count = pool.missing(&machines).saturating_sub(draining).min(limit);
-        let servers = self.servers(&pool)?;
-        let created = join_all((0..count).map(|_| self.create(&provider, &pool, &servers))).await;
-        created.into_iter().fold(result, Result::and)
+        // A draining machine is about to be resumed or terminated.
+        let count = pool
+            .missing(machines)
+            .saturating_sub(in_phase(Phase::Draining))
+            .min(limit);
+        let servers = self.servers(pool)?;
+        if count > 0 || in_phase(Phase::Active) >= pool.size as usize {
+            let created = join_all((0..count).map(|_| self.create(provider, pool, &servers))).await;
+            self.create_error = created.into_iter().find_map(Result::err);
+        }
+        self.create_error.clone().map_or(Ok(()), Err)
     }
 
     /// Compares one machine with the listing, and terminates it if that is the recorded intent.
@@ -283,8 +302,12 @@ impl Worker {
         let command = match (row.is_terminating(), &row.id) {
             (true, _) if !is_listed && (is_confirmed || age_ms > LISTING_DELAY_MS) => member.forget(pool),
             (true, Some(id)) => {
-                let is_confirmed = provider.delete(id).await?;
-                self.terminated.insert(id.clone(), is_confirmed);
+                self.terminated.insert(id.clone(), provider.delete(id).await?);
+                if is_confirmed && self.pass.now().since(row.since) > LISTING_DELAY_MS {
+                    return Err(format!(
+                        "the provider still lists machine `{id}`, although it has confirmed its termination"
+                    ));
+                }
                 return Ok(());
             }
             (true, None) => return Ok(()),

@@ -25,6 +25,8 @@ use onward_runner_drivers::InstanceId;
 use onward_servers_ingress::deployments_changed;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::State;
+use onward_statemachine::deployments::pools;
+use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::{NodeId, Revision, codec};
 use plan::Observed;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -126,7 +128,8 @@ impl Scheduler {
             node: pass.status.node,
             unresponsive: BTreeSet::clone(&self.unresponsive.get()),
             spares_servers: self.config.get().run_on_servers == Some(false)
-                && !desired.nodes.agents.is_empty(),
+                && (!desired.nodes.agents.is_empty()
+                    || pass.read(|view| pools::may_supply(view, &Selector::default()))),
             now: pass.now(),
             contacts,
             lost_after_ms: self.lost_after.get().as_millis() as u64,

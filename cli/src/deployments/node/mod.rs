@@ -97,6 +97,15 @@ async fn resolve(session: &Session<'_>, node: &str) -> Result<u64> {
     }
 }
 
+/// The name of the pool that a node belongs to, as far as that can be read now.
+pub(super) async fn pool_of(session: &Session<'_>, node: u64) -> Option<String> {
+    let nodes = session.client.node_list().await.ok()?.value.nodes;
+    let mut node = nodes.into_iter().find(|it| it.node == node)?;
+    let pool = node.labels.remove("pool")?;
+    // Users can give any node this label, but only a pool's machines are named after the pool.
+    node.agent?.name.starts_with(&format!("{pool}-")).then_some(pool)
+}
+
 async fn label(session: &mut Session<'_>, Label { node, changes }: Label) -> Result {
     let (set, remove) = changes_of(changes)?;
     let node = resolve(session, &node).await?;
@@ -124,7 +133,8 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
         .collect();
     nodes.value.nodes.extend(idle);
     nodes.value.nodes.sort_by_key(|node| node.node);
-    session.output.show(&nodes, |nodes| table(&nodes.value))
+    let members = BTreeSet::from_iter(members.iter().map(|member| member.id));
+    session.output.show(&nodes, |nodes| table(&nodes.value, &members))
 }
 
 /// What replicas have reserved of a node's capacity; `None` if they reserve nothing and the node has no GPUs.
@@ -149,7 +159,7 @@ fn reserved(node: &Node) -> Option<String> {
     Some(Vec::from_iter(parts.into_iter().flatten()).join(", ")).filter(|text| !text.is_empty())
 }
 
-fn table(nodes: &Nodes) -> Table {
+fn table(nodes: &Nodes, members: &BTreeSet<u64>) -> Table {
     let mut table = Table::new(
         &[
             "NODE", "NAME", "KIND", "STATE", "APPS", "LABELS", "RUNS", "MEMORY", "RESERVED", "DRAINED",
@@ -166,7 +176,8 @@ fn table(nodes: &Nodes) -> Table {
             Cell::from(match agent {
                 Some(_) if node.kubernetes.is_some() => "kubernetes".to_owned(),
                 Some(agent) => agent::kind(agent),
-                None => "server".to_owned(),
+                None if members.contains(&node.node) => "server".to_owned(),
+                None => "not a member".to_owned(),
             }),
             match agent {
                 Some(agent) if agent.lost_since.is_some() => Cell::toned(&agent.state, Tone::Bad),

@@ -1,8 +1,8 @@
 use super::types::*;
 use crate::access::Hash;
 use crate::core::{Fault, NodeId, Range, View};
-use crate::deployments::nodes;
-use crate::machines::registry::{self, Machine, Serial};
+use crate::deployments::{nodes, pools};
+use crate::machines::registry::{self, Machine, Selector, Serial};
 use std::collections::BTreeMap;
 
 pub fn get(view: &dyn View, node: NodeId) -> Result<Option<Agent>, Fault> {
@@ -48,5 +48,6 @@ pub fn inheritance(view: &dyn View, machine: &Machine) -> Result<(String, BTreeM
 /// Whether apps run only on agents.
 pub fn spares_servers(view: &dyn View) -> Result<bool, Fault> {
     let values = crate::settings::values_in_force(view, "apps.run_on_servers")?;
-    Ok(values.iter().any(|json| json == "false") && !list(view)?.is_empty())
+    Ok(values.iter().any(|json| json == "false")
+        && (!list(view)?.is_empty() || pools::may_supply(view, &Selector::default())?))
 }

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 /// The options that select where a provider looks for machines.
 const LOCATION: [&str; 2] = ["region", "endpoint"];
 
-/// `expect` is the revision at which the declaration must have been modified last; 0 if it must not exist.
+/// `expect` is the revision at which the declaration must have been modified last; 0 if it must not exist. A user's command
+/// clears the pool's errors even if it changes nothing else, which makes the leader retry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     Set {
@@ -164,7 +165,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
         // A pool whose credentials never worked could not confirm that it is empty.
         (Command::Delete { .. }, Some(pool)) if !pool.was_used => Some(Event::Deleted { name }),
         (Command::Delete { .. }, Some(pool)) => {
-            (!pool.is_deleting).then_some(Event::DeletionStarted { name })
+            (!pool.is_deleting || pool.is_failing()).then_some(Event::DeletionStarted { name })
         }
         (Command::Finish { .. }, Some(pool)) => {
             if !pool.is_deleting || !query::machines(view, &name)?.is_empty() {
@@ -202,7 +203,7 @@ fn set(
         });
     }
     let before = pool.map(|pool| &pool.spec);
-    if before == Some(spec) {
+    if before == Some(spec) && !pool.is_some_and(Pool::is_failing) {
         return Ok(None);
     }
     if let Some(secret) = spec.credentials_secret.clone()
@@ -248,5 +249,11 @@ fn resize(pool: &Pool, size: u32, reason: Option<String>) -> Result<Option<Event
     if !(min..=max).contains(&size) {
         return refuse(Refusal::Size { name, size, min, max });
     }
-    Ok((pool.size != size || pool.is_paused).then_some(Event::Resized { name, size, reason }))
+    Ok(
+        (pool.size != size || pool.is_paused || pool.is_failing()).then_some(Event::Resized {
+            name,
+            size,
+            reason,
+        }),
+    )
 }

@@ -51,7 +51,7 @@ impl Spec {
     }
 
     /// Whether machines that are created from both specs are alike.
-    pub(super) fn builds_like(&self, other: &Spec) -> bool {
+    pub fn builds_like(&self, other: &Spec) -> bool {
         self.provider == other.provider && self.template == other.template && self.setup == other.setup
     }
 }
@@ -100,6 +100,10 @@ pub struct Pool {
 }
 
 impl Pool {
+    pub fn is_failing(&self) -> bool {
+        self.error.is_some() || self.failed_joins > 0
+    }
+
     /// The value that marks the pool's machines at the provider. The time distinguishes pools with the same name in sites that
     /// share an account. Unlike the cluster's ID, it survives a restore.
     pub fn tag(&self) -> String {

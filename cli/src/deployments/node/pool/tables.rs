@@ -1,6 +1,6 @@
 //! Formats node pools and their costs.
 
-use crate::shell::{Cell, Details, Table, Tone, age, joined, lasted};
+use crate::shell::{Cell, Details, Table, Tone, age, count, joined, lasted};
 use onward_api_client::wire::Time;
 use onward_api_client::wire::pools::{Pool, Price, Spec};
 
@@ -16,14 +16,23 @@ pub(crate) fn cost_range(spec: &Spec) -> String {
         currency,
         ..
     } = spec;
+    let machines = if min == max {
+        count((*max).into(), "machine")
+    } else {
+        format!("{min} to {max} machines")
+    };
     if hourly_price.is_zero() {
-        return format!("unknown for {min} to {max} machines, because the pool declares no hourly price");
+        return format!("unknown for {machines}, because the pool declares no hourly price");
     }
     let most = hourly_price.times(*max);
     let monthly = Price(most.times(HOURS_PER_MONTH).0.div_ceil(10_000) * 10_000);
+    let hourly = if min == max {
+        most.to_string()
+    } else {
+        format!("{} to {most}", hourly_price.times(*min))
+    };
     format!(
-        "{} to {most} {currency} per hour for {min} to {max} machines at {hourly_price} each (at most {monthly} {currency} per month)",
-        hourly_price.times(*min)
+        "{hourly} {currency} per hour for {machines} at {hourly_price} each (at most {monthly} {currency} per month)"
     )
 }
 

@@ -56,7 +56,7 @@ impl Wait {
             return Ok(());
         }
         let deadline = Instant::now() + Duration::from_secs(self.wait.into());
-        let mut before: Option<Vec<Machine>> = None;
+        let mut before: Option<Vec<String>> = None;
         loop {
             let pool = match session.client.node_pool_get(name).await {
                 Ok(pool) => pool.value,
@@ -73,7 +73,7 @@ impl Wait {
             let is_new = |it: &&Machine| {
                 before
                     .as_ref()
-                    .map_or(it.state != "ready", |before| !before.contains(it))
+                    .map_or(it.state != "ready", |before| !before.contains(&progress(it)))
             };
             for machine in pool.machines.iter().filter(is_new) {
                 session.output.message(&progress(machine));
@@ -98,11 +98,16 @@ impl Wait {
             }
             if Instant::now() >= deadline {
                 return Err(Failure::Refused(format!(
-                    "node pool `{name}` has not reached its size after {} s, but Onward continues; see `onward node pool get {name}`",
+                    "node pool `{name}` still has machines to start or terminate after {} s, but Onward continues; see `onward node pool get {name}`",
                     self.wait
                 )));
             }
-            before = Some(pool.machines);
+            if before.is_none() {
+                session
+                    .output
+                    .message("waiting for the provider and the machines; Ctrl-C stops only the waiting");
+            }
+            before = Some(pool.machines.iter().map(progress).collect());
             sleep(POLL_INTERVAL).await;
         }
     }
