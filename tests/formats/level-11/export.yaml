@@ -1,4 +1,4 @@
-# 382 objects at revision 593
+# 383 objects at revision 613
 ---
 kind: settings
 apps:
@@ -5265,6 +5265,21 @@ kind: kv
 key: site/operators
 value: '["network-team", "facilities"]'
 ---
+kind: node_pool
+name: burst
+provider: files
+template:
+  size: small
+min: 0
+max: 2
+autoscale: false
+hourly_price: 0.5
+currency: USD
+labels:
+  zone: far
+join_timeout_s: 900
+idle_timeout_s: 600
+---
 kind: app
 name: blog
 spec:
@@ -5347,7 +5362,7 @@ kind: app
 name: hello
 spec:
   source:
-    repository: /tmp/onward-format.1u7OPm/hello-site/.git
+    repository: /tmp/onward-format.eKqJPM/hello-site/.git
     ref: main
   build: python3 build.py
   run: exec python3 serve.py
@@ -5408,7 +5423,7 @@ kind: app
 name: keeper
 spec:
   source:
-    repository: /tmp/onward-format.1u7OPm/hello-site/.git
+    repository: /tmp/onward-format.eKqJPM/hello-site/.git
     ref: main
   before: echo prepared
   jobs:
@@ -5439,7 +5454,7 @@ kind: app
 name: never
 spec:
   source:
-    repository: /tmp/onward-format.1u7OPm/hello-site/.git
+    repository: /tmp/onward-format.eKqJPM/hello-site/.git
     ref: main
   run: exec sleep 600
   protocol: http
