@@ -164,3 +164,10 @@ fn the_long_tests_of_zodb_pass() {
         &["--address", &node.zeo, "--histories", "200"],
     );
 }
+
+#[test]
+fn a_database_is_moved_while_it_is_written() {
+    let cluster = Cluster::start(3);
+    let dir = cluster.dir.path().to_str().expect("UTF-8");
+    run("live.py", &cluster.servers(), &[dir, &cluster.nodes[0].zeo]);
+}

@@ -295,6 +295,7 @@ declare! {
     STORAGE_PUT = PUT "/v1/objects/storages/{storage}";
     STORAGE_DROP = DELETE "/v1/objects/storages/{storage}";
     STORAGE_PACK = POST "/v1/objects/storages/{storage}/pack";
+    STORAGE_INCREMENT = POST "/v1/objects/storages/{storage}/increments/{after}";
     STORAGE_IMPORT = POST "/v1/objects/storages/{storage}/import";
     STORAGE_EXPORT = GET "/v1/objects/storages/{storage}/export";
 

@@ -52,7 +52,22 @@ fn revision(path: &Path) -> Option<(u64, u64)> {
     Some((oid, tid))
 }
 
-fn files(folder: &Path) -> std::io::Result<Vec<(PathBuf, (u64, u64))>> {
+fn bushy_path(directory: &Path, (oid, tid): (u64, u64)) -> PathBuf {
+    let parts = oid.to_be_bytes().map(|byte| format!("0x{byte:02x}"));
+    directory
+        .join(PathBuf::from_iter(parts))
+        .join(format!("{}{SUFFIX}", named(tid)))
+}
+
+/// The file of a revision, in either layout.
+pub(super) fn find(directory: &Path, (oid, tid): (u64, u64)) -> Option<PathBuf> {
+    let lawn = || directory.join(named(oid)).join(format!("{}{SUFFIX}", named(tid)));
+    Some(bushy_path(directory, (oid, tid)))
+        .filter(|path| path.is_file())
+        .or_else(|| Some(lawn()).filter(|path| path.is_file()))
+}
+
+fn files(folder: &Path) -> std::io::Result<Vec<BlobFile>> {
     let mut found = Vec::new();
     let mut left = vec![folder.to_owned()];
     while let Some(next) = left.pop() {
@@ -102,7 +117,18 @@ pub(super) async fn import(session: &mut Session<'_>, storage: &str, folder: &Pa
         let size = std::fs::metadata(path).map(|about| about.len()).ok();
         known.get(revision).map(|blob| blob.size) != size
     });
-    let missing: Vec<_> = missing.collect();
+    upload(session, storage, missing.collect()).await
+}
+
+/// A blob's file, with its object and transaction.
+pub(super) type BlobFile = (PathBuf, (u64, u64));
+
+/// Returns how many blobs were sent, and how many belong to no revision of the storage.
+pub(super) async fn upload(
+    session: &mut Session<'_>,
+    storage: &str,
+    missing: Vec<BlobFile>,
+) -> Result<(u64, u64)> {
     let (client, all) = (session.client.clone(), missing.len());
     let send = |(path, (oid, tid)): (PathBuf, (u64, u64))| {
         send(client.clone(), storage.to_owned(), path, (oid, tid))
@@ -133,6 +159,8 @@ async fn send(client: Client, storage: String, path: PathBuf, (oid, tid): (u64, 
         Ok(_) => Ok(true),
         // The blob belongs to an object removed by a pack, or to an unfinished transaction.
         Err(Error::Refused(problem)) if problem.code == "objects_failed" => Ok(false),
+        // A pack of the original has removed it since it was found.
+        Err(_) if !path.exists() => Ok(false),
         Err(error) => Err(failed(&path, error)),
     }
 }
@@ -150,12 +178,11 @@ pub(super) async fn export(session: &mut Session<'_>, storage: &str, folder: &Pa
 }
 
 async fn take(client: Client, storage: String, folder: PathBuf, (oid, tid): (u64, u64)) -> Result {
-    let parts = oid.to_be_bytes().map(|byte| format!("0x{byte:02x}"));
-    let folder = parts.iter().fold(folder, |folder, part| folder.join(part));
-    let path = folder.join(format!("{}{SUFFIX}", named(tid)));
+    let path = bushy_path(&folder, (oid, tid));
+    let folder = path.parent().unwrap_or(&folder);
     let wrong = |error: std::io::Error| failed(&path, error);
-    std::fs::create_dir_all(&folder).map_err(wrong)?;
-    let mut part = tempfile::NamedTempFile::new_in(&folder).map_err(wrong)?;
+    std::fs::create_dir_all(folder).map_err(wrong)?;
+    let mut part = tempfile::NamedTempFile::new_in(folder).map_err(wrong)?;
     let mut download = client.storage_blob_get(&storage, (oid, tid)).await?;
     while let Some(piece) = download.next().await? {
         part.write_all(&piece).map_err(wrong)?;

@@ -1,6 +1,6 @@
 //! `Data.fs`, the file of ZODB's FileStorage: import, export and inspection.
 
-use super::blobs;
+use super::{blobs, live};
 use crate::shell::{
     Details, Failure, Result, Session, Table, count, examples, may_write, progress, size, temporary_for,
 };
@@ -19,6 +19,8 @@ use std::sync::Arc;
     "object import Data.fs",
     "object import Data.fs --blobs blobstorage",
     "object import Data.fs --storage main   run again to resume an interrupted import",
+    "object import Data.fs --blobs blobstorage --follow   copy a database that is still in use",
+    "object import Data.fs --blobs blobstorage --finish   import the rest after stopping its server",
 ])]
 pub struct Import {
     /// A ZODB FileStorage file, usually `Data.fs`
@@ -32,6 +34,12 @@ pub struct Import {
     /// Exit with status 0 even if blobs are missing
     #[arg(long)]
     without_blobs: bool,
+    /// Import while the old server still writes, and keep importing its new transactions until interrupted
+    #[arg(long)]
+    follow: bool,
+    /// Complete an import that was started with --follow, once the old server has stopped. Reads only the new transactions
+    #[arg(long, conflicts_with = "follow")]
+    finish: bool,
 }
 
 /// Arguments of `object export`.
@@ -70,7 +78,7 @@ pub struct Classes {
     file: PathBuf,
 }
 
-fn failed(path: &Path, error: impl std::fmt::Display) -> Failure {
+pub(super) fn failed(path: &Path, error: impl std::fmt::Display) -> Failure {
     Failure::Refused(format!("{}: {error}", path.display()))
 }
 
@@ -81,8 +89,23 @@ pub(super) async fn import(
         storage,
         blobs,
         without_blobs,
+        follow,
+        finish,
     }: Import,
 ) -> Result {
+    if follow || finish {
+        let options = live::Options {
+            file,
+            storage,
+            blobs,
+            without_blobs,
+        };
+        return if follow {
+            live::follow(session, options).await
+        } else {
+            live::finish(session, options).await
+        };
+    }
     let progress = Arc::new(Progress::default());
     let client = session.client.clone();
     let importing = client.storage_import(&storage, &file, &progress);
@@ -116,7 +139,7 @@ pub(super) async fn import(
         return Err(failed(
             &file,
             format!(
-                "the file is corrupt, so only the transactions before the damage were imported: {damage}"
+                "the file is corrupt, so only the transactions before the damage were imported: {damage}. If its server is still running, use --follow"
             ),
         ));
     }

@@ -2,6 +2,7 @@
 
 mod blobs;
 mod data_fs;
+mod live;
 mod storages;
 
 use crate::documents;

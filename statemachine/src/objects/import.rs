@@ -5,6 +5,7 @@ use super::pending::{Change, CountChange, Piece, Restored, Stored};
 use super::types::*;
 use super::{Event, Oid, Storage, Tid, query, vote};
 use crate::core::{Accepted, Context, Decision, Fault, NodeId, Revision, Stop, View};
+use crate::log::system;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const IMPORTER: NodeId = NodeId(0);
 /// How long others must wait after the last part of an import before they may write, in ms.
 pub const IMPORT_PATIENCE_MS: u64 = 60_000;
+
+const LASTING_IMPORT_FEATURE_LEVEL: u32 = 11;
 
 /// A transaction of another storage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,10 +36,24 @@ pub struct Imported {
 }
 
 /// Whether an import into a storage is under way, which blocks other writes: transactions would come out of order.
-pub(super) fn is_under_way(about: &super::About, ctx: &Context) -> bool {
-    about
-        .imported_at
-        .is_some_and(|at| ctx.now.since(at) < IMPORT_PATIENCE_MS)
+///
+/// From [`LASTING_IMPORT_FEATURE_LEVEL`] on, an interrupted import blocks them until it is finished, unless a client has already
+/// written at an earlier level.
+pub(super) fn is_under_way(
+    view: &dyn View,
+    ctx: &Context,
+    storage: Storage,
+    about: &super::About,
+) -> Result<bool, Fault> {
+    let Some(imported_at) = about.imported_at else {
+        return Ok(false);
+    };
+    if ctx.now.since(imported_at) < IMPORT_PATIENCE_MS {
+        return Ok(true);
+    }
+    let last = query::transaction(view, storage, query::head(view, storage)?.tid)?;
+    Ok(system::gate(view)?.feature_level >= LASTING_IMPORT_FEATURE_LEVEL
+        && last.is_some_and(|last| last.at <= imported_at))
 }
 
 /// Imports transactions. The data of a large one are staged beforehand, under the revision `staged`.

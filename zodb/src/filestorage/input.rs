@@ -16,13 +16,18 @@ const CHUNK: u64 = 1 << 16;
 const TRUSTED: u64 = 1 << 20;
 
 impl<R: Read> Input<R> {
-    pub(super) fn new(source: R) -> Self {
+    /// `position` is where `source` begins in its file.
+    pub(super) fn new(source: R, position: u64) -> Self {
         Self {
             source,
             buffer: Vec::new(),
             next: 0,
-            position: 0,
+            position,
         }
+    }
+
+    pub(super) fn source(&self) -> &R {
+        &self.source
     }
 
     /// How many bytes were taken.

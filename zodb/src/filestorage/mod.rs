@@ -21,6 +21,9 @@
 //! | 8 | only without data: position of the record that has them, or 0 if the object is gone |
 //!
 //! A transaction may have several records of one object. The last one counts, and pointers lead to it.
+//!
+//! An *increment* is Onward's format for transactions that continue an earlier import. It begins with `FSI1`, and a record
+//! without data has the tid of the record that has them, because that record need not be in the increment.
 
 mod error;
 mod header;
@@ -28,11 +31,13 @@ mod index;
 mod input;
 mod reader;
 mod summary;
+mod tail;
 mod writer;
 
 pub use error::{Damage, ReadError, Sound, WriteError};
 pub use reader::Reader;
 pub use summary::{Class, Summary, summarize};
+pub use tail::{locate, resume, rewind};
 pub use writer::Writer;
 
 use bytes::Bytes;
@@ -81,3 +86,4 @@ impl Record {
 /// The first bytes of the file.
 const MAGIC: &[u8; 4] = b"FS30";
 const MAGIC_PYTHON_2: &[u8; 4] = b"FS21";
+const MAGIC_INCREMENT: &[u8; 4] = b"FSI1";

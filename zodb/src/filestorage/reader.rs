@@ -3,7 +3,7 @@
 use super::header::{self, RecordHeader, TransactionHeader, number};
 use super::index::Index;
 use super::input::Input;
-use super::{Damage, Data, MAGIC, MAGIC_PYTHON_2, ReadError, Record, Sound, Transaction};
+use super::{Damage, Data, MAGIC, MAGIC_INCREMENT, MAGIC_PYTHON_2, ReadError, Record, Sound, Transaction};
 use std::io::{self, Read};
 
 /// Reads transactions from a stream.
@@ -18,7 +18,11 @@ pub struct Reader<R> {
     sound: Sound,
     /// The transaction whose records come next.
     open: Option<Open>,
+    resolve: Resolve<R>,
 }
+
+/// Finds the tid that a record of an object points back to.
+type Resolve<R> = fn(&Reader<R>, u64, u64) -> Option<u64>;
 
 struct Open {
     tid: u64,
@@ -37,28 +41,53 @@ const WINDOW: usize = 1 << 19;
 impl<R: Read> Reader<R> {
     /// Reads the beginning of the file. An empty one has no transactions.
     pub fn new(source: R) -> Result<Self, ReadError> {
-        let mut input = Input::new(source);
-        let magic = input
-            .peek(4)
-            .map_err(|source| ReadError::Io { position: 0, source })?;
+        Self::open(source, &[MAGIC, MAGIC_PYTHON_2], |reader, oid, back| {
+            reader.index.tid(oid, back)
+        })
+    }
+
+    /// Reads the beginning of an increment.
+    pub fn increment(source: R) -> Result<Self, ReadError> {
+        Self::open(source, &[MAGIC_INCREMENT], |_, _, tid| Some(tid))
+    }
+
+    fn open(source: R, accepted: &[&[u8; 4]], resolve: Resolve<R>) -> Result<Self, ReadError> {
+        let mut reader = Self::after(source, Sound { tid: 0, end: 0 }, resolve);
+        let magic = reader.peek(4)?;
         if magic.starts_with(&GZIP) {
             return Err(ReadError::Compressed);
         }
-        if !magic.is_empty() && magic != MAGIC && magic != MAGIC_PYTHON_2 {
+        if !magic.is_empty() && accepted.iter().all(|accepted| magic != *accepted) {
             return Err(ReadError::Format(magic.escape_ascii().to_string()));
         }
         let length = magic.len();
-        input.take(length);
-        let sound = Sound {
-            tid: 0,
-            end: length as u64,
-        };
-        Ok(Self {
-            input,
+        reader.input.take(length);
+        reader.sound.end = length as u64;
+        Ok(reader)
+    }
+
+    /// Reads from a source that begins after the transaction `sound`.
+    pub(super) fn after(source: R, sound: Sound, resolve: Resolve<R>) -> Self {
+        Self {
+            input: Input::new(source, sound.end),
             index: Index::default(),
             sound,
             open: None,
-        })
+            resolve,
+        }
+    }
+
+    pub(super) fn source(&self) -> &R {
+        self.input.source()
+    }
+
+    /// The length of the current transaction's records that are still to be read.
+    pub fn remaining(&self) -> u64 {
+        let end = self
+            .open
+            .as_ref()
+            .map_or(0, |open| open.position.saturating_add(open.length));
+        end.saturating_sub(self.input.position())
     }
 
     /// The next transaction, or `None` at the end of the file. Records of the one before it that were not read are skipped.
@@ -208,7 +237,7 @@ impl<R: Read> Reader<R> {
         }
         let data = match number(&bytes[header::RECORD..]) {
             0 => Data::Gone,
-            back => match self.index.tid(header.oid, back) {
+            back => match (self.resolve)(self, header.oid, back) {
                 Some(tid) => Data::Same(tid),
                 None => return Err(self.damaged(Damage::Pointer(back))),
             },

@@ -2,7 +2,7 @@
 
 use super::header::{RecordHeader, TransactionHeader};
 use super::index::Index;
-use super::{Data, MAGIC, Record, Transaction, WriteError};
+use super::{Data, MAGIC, MAGIC_INCREMENT, Record, Transaction, WriteError};
 use std::collections::HashMap;
 use std::io::Write;
 
@@ -14,6 +14,7 @@ use std::io::Write;
 /// Memory: 16 bytes for each record that was written, 24 for each transaction, and about 40 for each object.
 pub struct Writer<W> {
     output: W,
+    is_increment: bool,
     position: u64,
     index: Index,
     /// The position of each object's last record in a whole transaction.
@@ -30,11 +31,21 @@ pub struct Writer<W> {
 
 impl<W: Write> Writer<W> {
     /// Writes the beginning of the file.
-    pub fn new(mut output: W) -> Result<Self, WriteError> {
-        output.write_all(MAGIC)?;
-        let position = MAGIC.len() as u64;
+    pub fn new(output: W) -> Result<Self, WriteError> {
+        Self::open(output, MAGIC)
+    }
+
+    /// Writes the beginning of an increment.
+    pub fn increment(output: W) -> Result<Self, WriteError> {
+        Self::open(output, MAGIC_INCREMENT)
+    }
+
+    fn open(mut output: W, magic: &[u8; 4]) -> Result<Self, WriteError> {
+        output.write_all(magic)?;
+        let position = magic.len() as u64;
         Ok(Self {
             output,
+            is_increment: magic == MAGIC_INCREMENT,
             position,
             index: Index::default(),
             latest: HashMap::new(),
@@ -104,6 +115,7 @@ impl<W: Write> Writer<W> {
         let (data, back) = match data {
             Data::Bytes(data) if data.is_empty() => return Err(WriteError::Empty(*oid)),
             Data::Bytes(data) => (&data[..], None),
+            Data::Same(tid) if self.is_increment => (&[][..], Some(*tid)),
             Data::Same(tid) => {
                 let missing = WriteError::Missing { oid: *oid, tid: *tid };
                 (&[][..], Some(self.index.position(*oid, *tid).ok_or(missing)?))

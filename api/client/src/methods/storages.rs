@@ -4,7 +4,7 @@ use super::files::{Download, Progress, body, unreadable};
 use crate::decode::Decode;
 use crate::endpoints::{
     STORAGE_BLOB_GET, STORAGE_BLOB_PUT, STORAGE_BLOBS, STORAGE_DROP, STORAGE_EXPORT, STORAGE_GET,
-    STORAGE_IMPORT, STORAGE_LIST, STORAGE_PACK, STORAGE_PROGRAMS, STORAGE_PUT,
+    STORAGE_IMPORT, STORAGE_INCREMENT, STORAGE_LIST, STORAGE_PACK, STORAGE_PROGRAMS, STORAGE_PUT,
 };
 use crate::transport::{Answer, Broken, Call, Client, Done, Error, List, Paging};
 use crate::wire::Stamped;
@@ -65,6 +65,13 @@ impl Client {
     ) -> Answer<Imported> {
         self.send_file(|| STORAGE_IMPORT.with(&[&name]), source, progress)
             .await
+    }
+
+    /// Imports an increment with the transactions after `after`. The storage stays read-only until
+    /// [`Client::storage_import`] ends the import.
+    pub async fn storage_increment(&self, name: &str, after: u64, source: &Path) -> Answer<Imported> {
+        let call = || STORAGE_INCREMENT.with(&[&name, &hex_id(after)]);
+        self.send_file(call, source, &Arc::default()).await
     }
 
     /// Lists the revisions of a storage that have blobs.

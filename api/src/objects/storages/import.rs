@@ -90,23 +90,27 @@ struct Import {
     storage: Storage,
     /// The last transaction of the storage.
     last: Tid,
+    /// In an increment, the transaction that precedes the next one in the original.
+    preceding: Option<Tid>,
     /// The revision under which the data of a large transaction lie.
     staged: Option<Revision>,
     done: Imported,
 }
 
-pub(super) async fn import(app: App, call: Call, storage: Storage, body: Body) -> Answer {
+/// With `after`, the body is an increment, which continues the original after that transaction and does not end the import.
+pub(super) async fn import(app: App, call: Call, storage: Storage, after: Option<Tid>, body: Body) -> Answer {
     let (to_reader, chunks) = mpsc::channel(16);
     let (to_log, mut found) = mpsc::channel(2);
     let rest = Bytes::new();
     tokio::spawn(send(body, to_reader));
-    tokio::task::spawn_blocking(move || read(Chunks { chunks, rest }, &to_log));
+    tokio::task::spawn_blocking(move || read(Chunks { chunks, rest }, after.is_some(), &to_log));
     let head = app.dependencies.reader.read(|view| objects::head(view, storage));
     let mut import = Import {
         app,
         call,
         storage,
         last: head.tid,
+        preceding: after,
         staged: None,
         done: Imported::default(),
     };
@@ -114,8 +118,14 @@ pub(super) async fn import(app: App, call: Call, storage: Storage, body: Body) -
     if let Some(transaction) = import.staged {
         let _ = import.propose(Command::Abort { storage, transaction }).await;
     }
-    let ended = import.propose(Command::EndImport { storage }).await;
-    taken?;
+    let ended = if after.is_some() {
+        taken?;
+        import.stay_read_only().await
+    } else {
+        let ended = import.propose(Command::EndImport { storage }).await;
+        taken?;
+        ended
+    };
     import.done.tid = import.last.to_string();
     ended?.answer_with(&import.done)
 }
@@ -127,6 +137,30 @@ impl Import {
             actor: self.call.actor.clone(),
         };
         self.app.propose(call, AnyCommand::Objects(command)).await
+    }
+
+    /// An increment must continue exactly where the storage ends. Otherwise it would skip transactions, or mix two histories.
+    fn check_continuity(&self) -> Result<(), Problem> {
+        match self.preceding {
+            Some(preceding) if preceding != self.last => Err(OBJECTS_OTHER.because(format!(
+                "cannot continue the import after transaction {preceding}, because the storage ends with transaction {}; another client or import has written to it",
+                self.last
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Blocks writes even if the increment had no transactions.
+    async fn stay_read_only(&self) -> Result<Done, Problem> {
+        self.check_continuity()?;
+        let (transactions, pieces) = (Vec::new(), Vec::new());
+        self.propose(Command::Import {
+            storage: self.storage,
+            staged: None,
+            transactions,
+            pieces,
+        })
+        .await
     }
 
     async fn take(&mut self, found: &mut mpsc::Receiver<ImportItem>) -> Result<(), Problem> {
@@ -161,6 +195,7 @@ impl Import {
         let all = transactions.len();
         for old in transactions.iter().filter(|original| original.tid <= self.last) {
             is_there(&self.app, self.storage, old.tid)?;
+            self.preceding = self.preceding.and(Some(old.tid));
         }
         transactions.retain(|original| original.tid > self.last);
         self.done.skipped += (all - transactions.len()) as u64;
@@ -171,6 +206,7 @@ impl Import {
             }
             return Ok(());
         };
+        self.check_continuity()?;
         self.done.transactions += transactions.len() as u64;
         self.done.records += transactions
             .iter()
@@ -184,6 +220,7 @@ impl Import {
         };
         self.propose(command).await?;
         self.last = newest;
+        self.preceding = self.preceding.and(Some(newest));
         Ok(())
     }
 }
@@ -207,8 +244,16 @@ fn is_there(app: &App, storage: Storage, tid: Tid) -> Result<(), Problem> {
     )))
 }
 
-fn read(file: Chunks, found: &mpsc::Sender<ImportItem>) {
-    let end = match part_by_part(file, found) {
+fn read(file: Chunks, is_increment: bool, found: &mpsc::Sender<ImportItem>) {
+    let reader = if is_increment {
+        Reader::increment(file)
+    } else {
+        Reader::new(file)
+    };
+    let end = match reader
+        .map_err(|error| stop(&error))
+        .and_then(|reader| part_by_part(reader, found))
+    {
         Ok(()) => ImportItem::End(None),
         Err(Stop::Gone) => return,
         Err(Stop::Damaged(why)) => ImportItem::End(Some(why)),
@@ -274,9 +319,9 @@ struct Whole {
     is_large: bool,
 }
 
-fn part_by_part(file: Chunks, found: &mpsc::Sender<ImportItem>) -> Result<(), Stop> {
+fn part_by_part(reader: Reader<Chunks>, found: &mpsc::Sender<ImportItem>) -> Result<(), Stop> {
     let mut part = Part::default();
-    let read = all(file, found, &mut part);
+    let read = all(reader, found, &mut part);
     match read {
         // The intact part before the damage is kept.
         Ok(()) | Err(Stop::Damaged(_)) => part.hand_on(found)?,
@@ -294,8 +339,7 @@ fn stop(error: &ReadError) -> Stop {
     }
 }
 
-fn all(file: Chunks, found: &mpsc::Sender<ImportItem>, part: &mut Part) -> Result<(), Stop> {
-    let mut reader = Reader::new(file).map_err(|error| stop(&error))?;
+fn all(mut reader: Reader<Chunks>, found: &mpsc::Sender<ImportItem>, part: &mut Part) -> Result<(), Stop> {
     while let Some(transaction) = reader.transaction().map_err(|error| stop(&error))? {
         let whole = whole(&mut reader, transaction, found, part)?;
         if whole.is_large {

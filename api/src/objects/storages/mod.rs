@@ -55,6 +55,10 @@ endpoints! {
     STORAGE_IMPORT => import,
         Named(Write, Storage), writes, body_bytes, answer<Imported>;
 
+    /// Import the transactions that follow the transaction `after`, as `onward object import --follow` sends them
+    STORAGE_INCREMENT => increment,
+        Named(Write, Storage), writes, body_bytes, answer<Imported>;
+
     /// Export a storage as a `Data.fs` file
     STORAGE_EXPORT => export,
         Named(Read, Storage), query<Read>, answer_bytes;
@@ -167,7 +171,24 @@ async fn pack(app: App, Path(name): Path<String>, call: Call, Json(pack): Json<P
 async fn import(app: App, Path(name): Path<String>, call: Call, headers: HeaderMap, body: Body) -> Answer {
     sent_as_it_is(&headers)?;
     let storage = open(&app, &call, name).await?;
-    import::import(app, call, storage, body).await
+    import::import(app, call, storage, None, body).await
+}
+
+async fn increment(
+    app: App,
+    Path((name, after)): Path<(String, String)>,
+    call: Call,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
+    sent_as_it_is(&headers)?;
+    let after = super::convert::tid("after", &after)?;
+    let storage = if after == Tid(0) {
+        open(&app, &call, name).await?
+    } else {
+        named(&app, &name).await?
+    };
+    import::import(app, call, storage, Some(after), body).await
 }
 
 async fn export(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
