@@ -48,13 +48,28 @@ fn exclusive(machine: &Value) -> Vec<String> {
 }
 
 impl Machines {
+    /// Machines may swap resources within a revision, so all that get a new declaration release theirs first.
+    pub(super) fn begin_revision(&mut self, events: &[Value]) {
+        for event in events.iter().filter(|event| text(event, "area") == "machines") {
+            if matches!(text(event, "event"), "moved" | "redeclared") {
+                self.release(text(event, "serial"));
+            }
+        }
+    }
+
+    fn release(&mut self, serial: &str) {
+        for what in self.machines.get(serial).into_iter().flat_map(exclusive) {
+            if self.owners.get(&what).is_some_and(|owner| owner == serial) {
+                self.owners.remove(&what);
+            }
+        }
+    }
+
     pub(super) fn apply(&mut self, moment: Moment<'_>, event: &Value, broken: &mut Vec<Broken>) {
         let serial = text(event, "serial").to_owned();
         let kind = text(event, "event");
+        self.release(&serial);
         let before = self.machines.remove(&serial);
-        for what in before.iter().flat_map(exclusive) {
-            self.owners.remove(&what);
-        }
         let mut machine = match (kind, before) {
             ("registered", before) => {
                 if before.is_some() {
@@ -78,14 +93,15 @@ impl Machines {
                 }
                 return;
             }
-            "redeclared" | "relabelled" => {
-                for member in ["role", "labels", "macs", "bmc"] {
+            "redeclared" | "relabelled" | "moved" => {
+                for member in ["rack", "index", "addresses", "role", "labels", "macs", "bmc"] {
                     if let Some(value) = event.get(member) {
                         machine[member] = value.clone();
                     }
                 }
                 machine["generation"] = (number(&machine, "generation") + 1).into();
             }
+            "named" | "interfaces_set" => machine["generation"] = (number(&machine, "generation") + 1).into(),
             "state_changed" => change_state(&mut machine, moment, event, broken),
             _ => {}
         }

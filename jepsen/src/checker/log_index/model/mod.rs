@@ -61,6 +61,7 @@ impl World {
             actor: &entry.actor,
         };
         let mut broken = Vec::new();
+        self.machines.begin_revision(&entry.events);
         for event in &entry.events {
             match text(event, "area") {
                 "kv" => self.kv.apply(moment, event),

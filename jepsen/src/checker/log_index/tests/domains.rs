@@ -65,6 +65,23 @@ fn rules_of_services() {
 }
 
 #[test]
+fn a_moved_machine_releases_its_old_slot_and_address() {
+    let placed = |event: &str, serial: &str, index: u64| {
+        json!({
+            "area": "machines", "event": event, "serial": serial, "rack": 1, "index": index, "role": "worker",
+            "labels": {}, "macs": [], "bmc": null, "addresses": [{"ip": format!("10.0.0.{index}"), "mask_bits": 24}],
+        })
+    };
+    let both = vec![placed("registered", "A", 1), placed("registered", "B", 2)];
+    let check = |events| kinds(&[], &[entry(1, both.clone()), entry(2, events)]);
+    let reused = vec![placed("moved", "A", 3), placed("registered", "C", 1)];
+    assert_eq!(check(reused), [""; 0]);
+    let swapped = vec![placed("moved", "A", 2), placed("moved", "B", 1)];
+    assert_eq!(check(swapped), [""; 0]);
+    assert!(check(vec![placed("moved", "A", 2)]).contains(&"given-twice"));
+}
+
+#[test]
 fn rules_of_machines() {
     let registered = |serial: &str, index: u64, ip: &str| {
         json!({
