@@ -134,6 +134,9 @@ fn the_clients_of_machines_get_addresses_and_files() {
             // Answers to the last requests count too, in microseconds.
             "-W",
             "3000000",
+            // By default, a response that takes more than a second counts as dropped.
+            "-d",
+            "60",
             "-R",
             clients,
             "10.72.9.241",
