@@ -1,6 +1,6 @@
-//! Blobs beside a `Data.fs`, in the folder where ZODB keeps them.
+//! Blobs beside a `Data.fs`, in the directory where ZODB keeps them.
 //!
-//! A blob file is named after its tid, in a folder for its oid: one level for each byte of the oid (`bushy`), or a
+//! A blob file is named after its tid, in a directory for its oid: one level for each byte of the oid (`bushy`), or a
 //! single level (`lawn`).
 
 use crate::shell::{Failure, Result, Session, count};
@@ -32,13 +32,13 @@ fn named(number: u64) -> String {
     format!("0x{digits}")
 }
 
-/// The object and the transaction of a file, by its path below the folder.
+/// The object and the transaction of a file, by its path below the directory.
 fn revision(path: &Path) -> Option<(u64, u64)> {
     let parts: Option<Vec<&str>> = path.iter().map(|part| part.to_str()).collect();
     let parts = parts?;
-    let (file, folders) = parts.split_last()?;
+    let (file, directories) = parts.split_last()?;
     let tid = digits(file.strip_suffix(SUFFIX)?)?;
-    let oid = match folders {
+    let oid = match directories {
         [oid] => digits(oid)?,
         bytes if bytes.len() == 8 => {
             let mut oid = 0;
@@ -61,22 +61,22 @@ fn bushy_path(directory: &Path, (oid, tid): (u64, u64)) -> PathBuf {
 
 /// The file of a revision, in either layout.
 pub(super) fn find(directory: &Path, (oid, tid): (u64, u64)) -> Option<PathBuf> {
-    let lawn = || directory.join(named(oid)).join(format!("{}{SUFFIX}", named(tid)));
-    Some(bushy_path(directory, (oid, tid)))
-        .filter(|path| path.is_file())
-        .or_else(|| Some(lawn()).filter(|path| path.is_file()))
+    let lawn = directory.join(named(oid)).join(format!("{}{SUFFIX}", named(tid)));
+    [bushy_path(directory, (oid, tid)), lawn]
+        .into_iter()
+        .find(|path| path.is_file())
 }
 
-fn files(folder: &Path) -> std::io::Result<Vec<BlobFile>> {
+fn files(directory: &Path) -> std::io::Result<Vec<BlobFile>> {
     let mut found = Vec::new();
-    let mut left = vec![folder.to_owned()];
+    let mut left = vec![directory.to_owned()];
     while let Some(next) = left.pop() {
         for entry in std::fs::read_dir(&next)? {
             let entry = entry?;
             let path = entry.path();
             if entry.file_type()?.is_dir() {
                 left.push(path);
-            } else if let Some(revision) = path.strip_prefix(folder).ok().and_then(revision) {
+            } else if let Some(revision) = path.strip_prefix(directory).ok().and_then(revision) {
                 found.push((path, revision));
             }
         }
@@ -110,8 +110,8 @@ pub(super) async fn missing(
 }
 
 /// Sends the blobs that a storage lacks; says how many were sent, and how many belong to no revision of it.
-pub(super) async fn import(session: &mut Session<'_>, storage: &str, folder: &Path) -> Result<(u64, u64)> {
-    let files = files(folder).map_err(|error| failed(folder, error))?;
+pub(super) async fn import(session: &mut Session<'_>, storage: &str, directory: &Path) -> Result<(u64, u64)> {
+    let files = files(directory).map_err(|error| failed(directory, error))?;
     let known = known(session, storage).await?;
     let missing = files.into_iter().filter(|(path, revision)| {
         let size = std::fs::metadata(path).map(|about| about.len()).ok();
@@ -165,24 +165,24 @@ async fn send(client: Client, storage: String, path: PathBuf, (oid, tid): (u64, 
     }
 }
 
-/// Writes the blobs of a storage into a folder, as ZODB has them by default; says how many there are.
-pub(super) async fn export(session: &mut Session<'_>, storage: &str, folder: &Path) -> Result<u64> {
+/// Writes the blobs of a storage into a directory, as ZODB has them by default; says how many there are.
+pub(super) async fn export(session: &mut Session<'_>, storage: &str, directory: &Path) -> Result<u64> {
     let known = known(session, storage).await?;
-    std::fs::create_dir_all(folder).map_err(|error| failed(folder, error))?;
-    std::fs::write(folder.join(".layout"), "bushy").map_err(|error| failed(folder, error))?;
+    std::fs::create_dir_all(directory).map_err(|error| failed(directory, error))?;
+    std::fs::write(directory.join(".layout"), "bushy").map_err(|error| failed(directory, error))?;
     let (client, count) = (session.client.clone(), known.len() as u64);
-    let take = |(revision, _)| take(client.clone(), storage.to_owned(), folder.to_owned(), revision);
+    let take = |(revision, _)| take(client.clone(), storage.to_owned(), directory.to_owned(), revision);
     let mut taking = stream::iter(known).map(take).buffer_unordered(AT_ONCE);
     while taking.try_next().await?.is_some() {}
     Ok(count)
 }
 
-async fn take(client: Client, storage: String, folder: PathBuf, (oid, tid): (u64, u64)) -> Result {
-    let path = bushy_path(&folder, (oid, tid));
-    let folder = path.parent().unwrap_or(&folder);
+async fn take(client: Client, storage: String, directory: PathBuf, (oid, tid): (u64, u64)) -> Result {
+    let path = bushy_path(&directory, (oid, tid));
+    let directory = path.parent().unwrap_or(&directory);
     let wrong = |error: std::io::Error| failed(&path, error);
-    std::fs::create_dir_all(folder).map_err(wrong)?;
-    let mut part = tempfile::NamedTempFile::new_in(folder).map_err(wrong)?;
+    std::fs::create_dir_all(directory).map_err(wrong)?;
+    let mut part = tempfile::NamedTempFile::new_in(directory).map_err(wrong)?;
     let mut download = client.storage_blob_get(&storage, (oid, tid)).await?;
     while let Some(piece) = download.next().await? {
         part.write_all(&piece).map_err(wrong)?;
