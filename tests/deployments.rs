@@ -1,6 +1,7 @@
 //! Deployments: from a real git repository to a process behind the ingress, without a failed request, through kill -9.
 
 use crate::support::{Cluster, Node, TIMEOUT, eventually, http_client};
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -194,6 +195,49 @@ fn deploys_and_rollbacks_fail_no_request() {
         });
     }
     requests.none_failed();
+}
+
+#[test]
+fn a_process_that_takes_the_port_of_a_starting_replica_gets_no_traffic() {
+    let cluster = Cluster::start(1);
+    let sources = tempfile::tempdir().expect("a directory");
+    let repository = Repository::create(sources.path());
+    // The first replica tells its port, and opens it only after the impostor has answered a health check.
+    let handover = sources.path().display();
+    let run = format!(
+        "[ -e {handover}/checked ] || {{ echo $PORT >{handover}/new; mv {handover}/new {handover}/port; \
+         until [ -e {handover}/checked ]; do sleep 0.1; done; sleep 1; }}; echo real >version.txt; exec python3 app.py"
+    );
+    let source = repository.path().to_str().expect("UTF-8");
+    cluster.ok(&[
+        "app",
+        "set",
+        "web",
+        "--repository",
+        source,
+        "--run",
+        &run,
+        "--route",
+        "web.test",
+    ]);
+    cluster.ok(&["deploy", "web", "--ref", "main", "--no-wait"]);
+    let port_file = sources.path().join("port");
+    eventually("the replica has its port", || port_file.exists());
+    let port = std::fs::read_to_string(port_file).expect("readable");
+    let impostor = TcpListener::bind(format!("127.0.0.1:{}", port.trim())).expect("the port is free");
+    impostor.accept().expect("a health check");
+    std::fs::write(sources.path().join("checked"), "").expect("writable");
+
+    eventually("the deploy is done", || {
+        newest_rollout(&cluster, &cluster.nodes[0]).is_some_and(|rollout| rollout["step"] == "done")
+    });
+    let rollout = newest_rollout(&cluster, &cluster.nodes[0]).expect("a rollout");
+    assert_eq!(
+        (&rollout["rollout"], &rollout["instance"]),
+        (&1.into(), &2.into()),
+        "{rollout}"
+    );
+    assert_eq!(get(&cluster.http, &cluster.nodes[0]).as_deref(), Ok("real\n"));
 }
 
 /// The newest rollout of the app, as some node that lives has it.

@@ -20,6 +20,9 @@ use tokio::time::Instant;
 const WORKER_RUNS: Duration = Duration::from_secs(2);
 /// How often the limits of a starting instance are checked.
 const LIMITS_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a healthy instance has to open its port itself. Some never do, because a daemon listens on their behalf.
+const OWN_PORT_TIMEOUT: Duration = Duration::from_secs(10);
+const OWN_PORT_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) struct Checker {
     pub(crate) drivers: Arc<Registry>,
@@ -46,7 +49,11 @@ impl Checker {
         let target = health::Target::new(&id.app, process, &release.spec, self.ingress.domain().as_deref());
         let healthy = async {
             self.until_image_is_healthy(id, &release.spec.health).await?;
-            health::until_healthy(&target, &release.spec.health).await
+            health::until_healthy(&target, &release.spec.health).await?;
+            if !release.spec.is_contained() && release.spec.site.is_none() {
+                let _ = tokio::time::timeout(OWN_PORT_TIMEOUT, self.until_listening(id, process.port)).await;
+            }
+            Ok(())
         };
         let gone = async { exit_reason(self.drivers.wait(id).await).unwrap_or_default() };
         if !instance.process_name.is_web() {
@@ -121,6 +128,18 @@ impl Checker {
             // Each attempt takes the whole time.
             permanent: is_lasting || is_retry,
         })
+    }
+
+    /// A port is not reserved until the app opens it, so another process may have taken it and passed the health check. The app
+    /// then exits, which must happen before it gets any traffic.
+    async fn until_listening(&self, id: &InstanceId, port: u16) {
+        loop {
+            let listens = self.drivers.activity(id).await.listens;
+            if listens.iter().any(|address| address.port() == port) {
+                return;
+            }
+            tokio::time::sleep(OWN_PORT_INTERVAL).await;
+        }
     }
 
     /// Runs the HEALTHCHECK of an image until it passes, unless the app has a check of its own. The engine would run it for the
