@@ -23,6 +23,9 @@ const LOOK_BYTES: u64 = 1 << 20;
 /// How long the command before a release may run. Until it exits, the app cannot be deployed.
 const BEFORE_TIME: Duration = Duration::from_secs(3600);
 
+/// The exit status after SIGKILL.
+const KILLED: i32 = 137;
+
 /// The command line that runs shell text.
 pub(crate) fn shell(text: &str) -> Vec<String> {
     ["/bin/sh", "-c", text].map(str::to_owned).to_vec()
@@ -192,10 +195,17 @@ impl Commands {
         let running = self.drivers.exec(exec).await.map_err(Failure::transient)?;
         match keep(running, output).await {
             0 => Ok(()),
-            status => Err(Failure {
-                reason: with_output(&exit(status), output),
-                permanent: true,
-            }),
+            status => {
+                let hint = if status == KILLED {
+                    ", which usually means that it exceeded a memory limit"
+                } else {
+                    ""
+                };
+                Err(Failure {
+                    reason: with_output(&format!("{}{hint}", exit(status)), output),
+                    permanent: true,
+                })
+            }
         }
     }
 }

@@ -56,6 +56,10 @@ fn a_pending_replica_gets_exactly_one_machine_although_the_leader_is_killed_at_e
     );
     cluster.ok(&["apply", "-f", &manifest]);
     assert!(cluster.ok(&["apply", "-f", &manifest]).contains("nothing to do"));
+    let declared = std::fs::read_to_string(&manifest).expect("readable");
+    let larger = cluster.file("larger.yaml", &declared.replace("t3.", "m7i."));
+    let plan = cluster.ok(&["plan", "-f", &larger]);
+    assert!(plan.contains("its hourly price is still 0.024 USD"), "{plan}");
 
     account.proxy.inject("RunInstances", Fault::LoseResponse);
     let page = cluster.dir.path().join("page");

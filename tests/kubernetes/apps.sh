@@ -83,7 +83,9 @@ restart_api_server() {
     before=$(pods web)
     pkill -KILL -x kube-apiserver
     eventually "the API server has stopped" prints "" sh -c 'pgrep -x -r RSD kube-apiserver || true'
+    eventually "the cluster is shown as unreachable" contains unreachable onward node list
     start_api_server http://127.0.0.1:2379
+    eventually "the cluster is ready again" prints 0 sh -c "'$onward' node list | grep -c unreachable || true"
     check "commands work again" prints two onward exec web -- cat /www/index.html
     check "the pods are the same" prints "$before" pods web
 }

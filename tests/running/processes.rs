@@ -68,7 +68,8 @@ fn a_worker_alone_is_well_while_it_runs() {
     let first = copies(&cluster, "bot", "talk");
     assert_eq!((first.len(), copies(&cluster, "bot", "web").len()), (1, 0));
 
-    cluster.cli(&["run", "bot", "--", "sh", "-c", "kill -9 $(cat $DATA_DIR/pid)"]);
+    let killed = cluster.refusal(&["run", "bot", "--", "sh", "-c", "kill -9 $(cat $DATA_DIR/pid) $$"]);
+    assert!(killed.contains("OOM killer"), "{killed}");
     eventually(
         "it is started again",
         || matches!(&copies(&cluster, "bot", "talk")[..], [next] if next["instance"] != first[0]["instance"]),

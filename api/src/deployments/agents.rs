@@ -119,6 +119,7 @@ pub(crate) fn connection(app: &App, node: NodeId) -> Option<&dyn Agents> {
 fn state(agent: &agents::Agent) -> &'static str {
     match (&agent.registration, agent.lost_since) {
         (None, _) => "joined",
+        (_, None) if agent.is_unreachable => "unreachable",
         (_, None) => "ready",
         (_, Some(_)) => "lost",
     }
@@ -130,7 +131,7 @@ pub(crate) fn census(view: &dyn View) -> Result<(BTreeMap<String, u64>, Vec<Stri
     let mut counts = BTreeMap::new();
     let mut alarms = Vec::new();
     for (node, agent) in agents::list(view)? {
-        for name in ["joined", "ready", "lost"] {
+        for name in ["joined", "ready", "unreachable", "lost"] {
             *counts.entry(name.to_owned()).or_default() += u64::from(name == state(&agent));
         }
         if agent.lost_since.is_none() || drained.contains_key(&node) {
@@ -192,6 +193,11 @@ impl ConvertFrom<agents::Event> for Event {
             ),
             agents::Event::Lost { node } => (node, "lost", None),
             agents::Event::Returned { node } => (node, "returned", None),
+            agents::Event::ReachabilityChanged { node, is_unreachable } => (
+                node,
+                if is_unreachable { "unreachable" } else { "returned" },
+                None,
+            ),
             agents::Event::RolesChanged { node, roles } => (
                 node,
                 "roles_changed",

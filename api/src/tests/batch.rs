@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// The commands that members propose and clients must not, each with its proposer.
-const RESERVED: [(&str, &str); 187] = [
+const RESERVED: &[(&str, &str)] = &[
     ("Kv.PutLeased", "a client, on a route of its own"),
     (
         "Kv.Transact",
@@ -70,6 +70,7 @@ const RESERVED: [(&str, &str); 187] = [
     ("Agents.Join", "the server that an agent joins through"),
     ("Agents.Register", "the server that an agent connects to"),
     ("Agents.SetLost", "the leader"),
+    ("Agents.SetUnreachable", "the leader"),
     ("Agents.SetRoles", "an operator, on a route of its own"),
     ("Agents.Inherit", "the leader"),
     ("Agents.Revoke", "the leader"),

@@ -15,6 +15,9 @@ const SIZE: TerminalSize = TerminalSize {
     rows: 24,
 };
 
+/// The exit status after SIGKILL.
+const KILLED: i32 = 137;
+
 /// Arguments of `exec`.
 #[derive(Debug, Args)]
 pub struct Exec {
@@ -105,6 +108,11 @@ async fn execute(session: &mut Session<'_>, app: &str, which: &WhichInstance, wh
     };
     typing.abort();
     drop(raw);
+    if status == KILLED {
+        session.output.message(&format!(
+            "the command was killed (SIGKILL), usually by the OOM killer; check the memory limit with `onward app get {app}`"
+        ));
+    }
     match u8::try_from(status) {
         Ok(0) => Ok(()),
         Ok(status) => Err(Failure::Exited(status)),

@@ -289,8 +289,9 @@ fn lines(entry: &Entry) -> String {
 
 /// The most characters of one field that a line shows.
 const FIELD_CHARS: usize = 48;
-/// A reason is often why the reader is looking at the history.
-const REASON_CHARS: usize = 240;
+/// The fields that explain a failure, which is often why the reader is looking at the history.
+const EXPLANATIONS: [&str; 4] = ["reason", "detail", "error", "failure"];
+const EXPLANATION_CHARS: usize = 1000;
 
 /// `area.event`, and its fields as `name=value`.
 fn told(event: &Event) -> (String, String) {
@@ -305,17 +306,13 @@ fn told(event: &Event) -> (String, String) {
     let fields = fields.iter().filter(|(_, value)| !value.is_null());
     let what: Vec<String> = fields
         .map(|(name, value)| {
-            format!(
-                "{name}={}",
-                shown(
-                    value,
-                    if name == "reason" {
-                        REASON_CHARS
-                    } else {
-                        FIELD_CHARS
-                    }
-                )
-            )
+            let is_explanation = EXPLANATIONS.contains(&name.as_str());
+            let chars_max = if is_explanation {
+                EXPLANATION_CHARS
+            } else {
+                FIELD_CHARS
+            };
+            format!("{name}={}", shown(value, chars_max))
         })
         .collect();
     (name, what.join(" "))

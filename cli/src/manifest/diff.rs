@@ -26,6 +26,8 @@ pub(crate) fn steps(plan: &Plan, color: bool) -> String {
             .clone()
             .filter(|_| step.kind == "node_pool")
             .map(Declaration::from_value)
+            // The plan reports that such a pool is rejected.
+            && pool.min <= pool.max
         {
             text.push_str(&format!("    cost: {}\n", printable(&cost_range(&pool))));
         }

@@ -266,8 +266,8 @@ impl Releaser {
         if let Some(text) = release_command {
             let program = self.programs.of_artifact(code.app, &spec, inputs, made).await?;
             let log = self.artifacts.builds.log_file(code.app, inputs);
-            // On Kubernetes, no build has created this directory. A full disk fails no deploy here.
-            if let (Some(_), Some(directory)) = (&self.artifacts.registry, log.parent()) {
+            // The directory is missing if another node has run the build. A full disk fails no deploy here.
+            if let Some(directory) = log.parent() {
                 let _ = std::fs::create_dir_all(directory);
             }
             self.commands

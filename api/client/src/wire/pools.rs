@@ -135,6 +135,17 @@ fn default_idle_timeout_s() -> u32 {
 }
 
 impl Spec {
+    /// A reminder if this declaration may create other machines than `before` did, at the same declared price.
+    pub fn price_reminder(&self, before: &Spec) -> Option<String> {
+        let is_changed = self.template != before.template || self.provider != before.provider;
+        (is_changed && self.hourly_price == before.hourly_price && !self.hourly_price.is_zero()).then(|| {
+            format!(
+                "the template of node pool `{}` changes, but its hourly price is still {} {}; check that the price is right",
+                self.name, self.hourly_price, self.currency
+            )
+        })
+    }
+
     /// A declaration whose other fields have their defaults.
     pub fn new(name: String, provider: String, max: u32) -> Self {
         Spec {

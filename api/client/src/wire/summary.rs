@@ -38,7 +38,7 @@ pub struct Summary {
     pub first_steps: Vec<Step>,
     /// The live status of the servers; null when reading an earlier revision.
     pub servers: Option<Servers>,
-    /// The number of agents in each state: `joined`, `ready` or `lost`. Empty if the site has no agents.
+    /// The number of agents in each state: `joined`, `ready`, `unreachable` or `lost`. Empty if the site has no agents.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub agents: BTreeMap<String, u64>,
     /// The number of machines in each state, by node pool. Empty if the site has no node pools.

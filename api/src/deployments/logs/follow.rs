@@ -117,6 +117,7 @@ impl Following {
             let start = start(at).ok_or_else(invalid)?;
             let source = self.app.dependencies.reader.read(|view| match kind {
                 "b" => select::of_build(view, &self.name, builds::Number(number)),
+                "c" => select::of_release_command(view, &self.name, builds::Number(number)),
                 "r" => select::of_run(view, &self.name, jobs::Number(number)),
                 "n" => Ok(Some(select::of_ingress(&self.name, NodeId(number)))),
                 _ => select::instance(view, &self.name, number),
@@ -135,6 +136,7 @@ impl Following {
             parts.push(match reading.source.speaker {
                 Speaker::Instance(_, ordinal) => format!("i{ordinal}.{start}"),
                 Speaker::Build(number) => format!("b{number}.{start}"),
+                Speaker::ReleaseCommand(number) => format!("c{number}.{start}"),
                 Speaker::Run(number) => format!("r{number}.{start}"),
                 Speaker::Ingress(node) => format!("n{node}.{start}"),
             });
@@ -187,7 +189,9 @@ impl Following {
             if self.readings[which].over {
                 let Reading { source, .. } = self.readings.remove(which);
                 self.turn = which;
-                if source.ended.is_some() {
+                if let Some(rest) = self.continuation(&source) {
+                    self.add(rest, Start::At(LogPosition::default()));
+                } else if source.ended.is_some() {
                     return Some(self.part(about, |part| part.ended = source.ended));
                 }
                 continue;
@@ -254,6 +258,16 @@ impl Following {
         None
     }
 
+    fn continuation(&self, source: &Source) -> Option<Source> {
+        let Speaker::Build(number) = source.speaker else {
+            return None;
+        };
+        self.app
+            .dependencies
+            .reader
+            .read(|view| select::of_release_command(view, &self.name, number))
+    }
+
     /// A part about an output, with where the stream goes on after it.
     fn part(&self, about: LogPart, fill: impl FnOnce(&mut LogPart)) -> LogPart {
         let mut part = LogPart {
@@ -271,6 +285,14 @@ impl Following {
             let known = self.readings.iter().map(|reading| match reading.source.speaker {
                 Speaker::Instance(_, ordinal) => select::instance(view, name, ordinal.0),
                 Speaker::Build(number) => select::of_build(view, name, number),
+                // It disappears once the release turns out to have no such command.
+                Speaker::ReleaseCommand(number) => match select::of_release_command(view, name, number)? {
+                    None => Ok(select::of_build(view, name, number)?.map(|build| Source {
+                        ended: build.ended,
+                        ..reading.source.clone()
+                    })),
+                    found => Ok(found),
+                },
                 Speaker::Run(number) => select::of_run(view, name, number),
                 Speaker::Ingress(_) => Ok(Some(reading.source.clone())),
             });
@@ -310,6 +332,7 @@ impl Following {
         let which = match source.speaker {
             Speaker::Instance(_, ordinal) => ("instance", ordinal.to_string()),
             Speaker::Build(number) => ("build", number.to_string()),
+            Speaker::ReleaseCommand(number) => ("release_command", number.to_string()),
             Speaker::Run(number) => ("run", number.to_string()),
             Speaker::Ingress(_) => ("requests", "true".to_owned()),
         };
@@ -358,7 +381,7 @@ fn times(header: &http::HeaderValue) -> Option<Vec<(u64, Millis)>> {
 fn ordinal(source: &Source) -> Ordinal {
     match source.speaker {
         Speaker::Instance(_, ordinal) => ordinal,
-        Speaker::Build(_) | Speaker::Run(_) | Speaker::Ingress(_) => Ordinal(0),
+        _ => Ordinal(0),
     }
 }
 
@@ -373,7 +396,7 @@ fn about(source: &Source) -> LogPart {
         Speaker::Instance(release, ordinal) => {
             (part.release, part.instance) = (Some(release.0), Some(ordinal.0));
         }
-        Speaker::Build(number) => part.build = Some(number.0),
+        Speaker::Build(number) | Speaker::ReleaseCommand(number) => part.build = Some(number.0),
         Speaker::Run(number) => part.run = Some(number.0),
         Speaker::Ingress(_) => {}
     }

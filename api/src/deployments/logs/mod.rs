@@ -68,6 +68,8 @@ query! {
         instance: Option<u64>,
         /// Read the log of this build.
         build: Option<u64>,
+        /// Read the output of the release command that followed this build.
+        release_command: Option<u64>,
         /// Read the log of this job run.
         run: Option<u64>,
         /// Read this node's ingress request log.
@@ -315,6 +317,9 @@ async fn output(app: App, Path(name): Path<String>, Params(which): Params<WhichP
             (Some(instance), None, None) => select::instance(view, &name, instance),
             (None, Some(build), None) => select::of_build(view, &name, builds::Number(build)),
             (None, None, Some(run)) => select::of_run(view, &name, jobs::Number(run)),
+            _ if let Some(build) = which.release_command => {
+                select::of_release_command(view, &name, builds::Number(build))
+            }
             _ => Ok(apps::get(view, &name)?
                 .filter(|_| which.requests == Some(true))
                 .map(|_| select::of_ingress(&name, here))),

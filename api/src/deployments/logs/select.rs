@@ -3,10 +3,14 @@
 use crate::deployments::instances::convert::worker;
 use onward_node::Output;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::instances::{self, Ordinal};
+use onward_statemachine::deployments::instances::{self, Kind, Ordinal, Step};
 use onward_statemachine::deployments::{builds, jobs, releases};
 use onward_statemachine::wording::reword_reason;
 use onward_statemachine::{Fault, Millis, NodeId, View};
+
+const SUCCEEDED: &str = "it succeeded";
+/// How many rollouts are searched for the one that used a build.
+const RECENT_ROLLOUTS: usize = 100;
 
 /// The outputs that a request asks for; by default those of the running instances.
 #[derive(Debug, Clone, Copy, Default)]
@@ -37,6 +41,8 @@ impl LogSelector {
 pub(super) enum Speaker {
     Instance(releases::Number, Ordinal),
     Build(builds::Number),
+    /// The rest of a build's log, on the other node that ran the release command.
+    ReleaseCommand(builds::Number),
     Run(jobs::Number),
     Ingress(NodeId),
 }
@@ -103,9 +109,15 @@ pub(super) fn of_build(view: &dyn View, app: &Name, number: builds::Number) -> R
     let (node, ended) = match build.state {
         builds::State::Queued => return Ok(None),
         builds::State::Running { node } => (node, None),
-        // The release command writes to the same log.
-        builds::State::Succeeded { node } if is_in_use(view, app, number)? => (node, None),
-        builds::State::Succeeded { node } => (node, Some("it succeeded".to_owned())),
+        builds::State::Succeeded { node } => {
+            let continues_elsewhere = release_node(view, app, number)?.is_some_and(|other| other != node);
+            let ended = if continues_elsewhere {
+                Some(SUCCEEDED.to_owned())
+            } else {
+                end(view, app, number)?
+            };
+            (node, ended)
+        }
         builds::State::Failed { node, reason } => (node, Some(in_short(&reason))),
     };
     Ok(Some(Source {
@@ -120,13 +132,60 @@ pub(super) fn of_build(view: &dyn View, app: &Name, number: builds::Number) -> R
     }))
 }
 
-/// Whether a rollout is still at the step of this build.
-fn is_in_use(view: &dyn View, app: &Name, build: builds::Number) -> Result<bool, Fault> {
-    let Some(number) = instances::serving(view, app)?.and_then(|serving| serving.rollout) else {
-        return Ok(false);
+/// The output of the release command, if that follows a successful build on another node.
+pub(super) fn of_release_command(
+    view: &dyn View,
+    app: &Name,
+    number: builds::Number,
+) -> Result<Option<Source>, Fault> {
+    let (Some(build), Some(node)) = (builds::get(view, app, number)?, release_node(view, app, number)?)
+    else {
+        return Ok(None);
     };
-    let rollout = instances::rollout(view, app, number)?;
-    Ok(rollout.is_some_and(|it| it.step == instances::Step::Building && it.build == Some(build)))
+    if !matches!(build.state, builds::State::Succeeded { node: builder } if builder != node) {
+        return Ok(None);
+    }
+    Ok(Some(Source {
+        speaker: Speaker::ReleaseCommand(number),
+        node,
+        output: Output::Build {
+            app: app.clone(),
+            inputs: build.inputs,
+        },
+        process: None,
+        ended: end(view, app, number)?,
+    }))
+}
+
+/// The node that prepares, or prepared, the newest release of a build, unless that release has no release command.
+fn release_node(view: &dyn View, app: &Name, build: builds::Number) -> Result<Option<NodeId>, Fault> {
+    let rollouts = instances::rollouts(view, app, None, RECENT_ROLLOUTS)?.items;
+    let mut deploys = rollouts.into_iter().map(|(_, rollout)| rollout);
+    let Some(deploy) = deploys.find(|it| it.build == Some(build) && matches!(it.kind, Kind::Deploy { .. }))
+    else {
+        return Ok(None);
+    };
+    if let Some(number) = deploy.release
+        && releases::get(view, app, number)?.is_none_or(|release| release.spec.release_command().is_none())
+    {
+        return Ok(None);
+    }
+    // The nodes of further replicas pass this step too, after the first one has started.
+    let steps = deploy.trail.iter().take_while(|it| it.step != Step::Starting);
+    Ok(steps
+        .filter(|it| it.step == Step::Building)
+        .last()
+        .and_then(|it| it.node))
+}
+
+/// The end of a successful build's log; `None` while a release command may still write to it.
+fn end(view: &dyn View, app: &Name, build: builds::Number) -> Result<Option<String>, Fault> {
+    let rollout = match instances::serving(view, app)?.and_then(|serving| serving.rollout) {
+        Some(number) => instances::rollout(view, app, number)?,
+        None => None,
+    };
+    let is_in_use = rollout.is_some_and(|it| it.build == Some(build) && it.release.is_none());
+    Ok((!is_in_use).then(|| SUCCEEDED.to_owned()))
 }
 
 /// The output of a run of a job.
@@ -142,7 +201,7 @@ pub(super) fn of_run(view: &dyn View, app: &Name, number: jobs::Number) -> Resul
             created: run.created,
         },
         ended: run.end.map(|end| match end.failure {
-            None => "it succeeded".to_owned(),
+            None => SUCCEEDED.to_owned(),
             Some(reason) => in_short(&reason),
         }),
     }))

@@ -1,6 +1,6 @@
 //! Node pools in manifests.
 
-use crate::convert::Convert;
+use crate::convert::{Convert, ConvertFrom};
 use crate::kinds::{Kind, TooMuch};
 use crate::server::access;
 use crate::wire::Invalid;
@@ -56,6 +56,9 @@ pub(crate) fn warnings(view: &dyn View, command: &Command) -> Result<Vec<String>
         warnings.push(format!(
             "node pool `{name}` requires the hook `pools/{provider}` on every server, because only the provider `ec2` is built in"
         ));
+    }
+    if let Some(before) = &before {
+        warnings.extend(Spec::convert_from((**spec).clone()).price_reminder(&before.spec.clone().convert()));
     }
     if let Some(size) = before.map(|pool| pool.size).filter(|size| size > max) {
         warnings.push(format!(

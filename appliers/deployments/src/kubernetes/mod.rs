@@ -14,7 +14,7 @@ use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_runner::Runner;
 use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::agents::kubernetes::{self, KubernetesCluster};
-use onward_statemachine::{Fault, NodeId, View};
+use onward_statemachine::{Command, Fault, NodeId, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,6 +72,28 @@ impl KubernetesClusters {
         self.hosted[&node].driver.error().map_or(Ok(()), Err)
     }
 
+    /// Logs changes, so that every server reports the same state.
+    async fn record_reachability(
+        &self,
+        pass: &Pass,
+        nodes: impl Iterator<Item = NodeId>,
+    ) -> Result<(), PassError> {
+        for node in nodes {
+            let is_unreachable = self.unreachable.get().contains(&node);
+            // A new runner has no error until its first request has failed.
+            let is_known = is_unreachable || self.hosted[&node].driver.has_listed();
+            let logged = pass.read(|view| agents::get(view, node));
+            if is_known && logged.is_some_and(|agent| agent.is_unreachable != is_unreachable) {
+                pass.propose(Command::Agents(agents::Command::SetUnreachable {
+                    node,
+                    is_unreachable,
+                }))
+                .await?;
+            }
+        }
+        Ok(())
+    }
+
     fn publish(&self) {
         let runners = self
             .hosted
@@ -109,6 +131,7 @@ impl Applier for KubernetesClusters {
         self.publish();
         self.unreachable.set(alarms.keys().copied().collect());
         pass.set_alarms("agents", alarms.into_values());
+        self.record_reachability(pass, declared.keys().copied()).await?;
         Ok(Next::new(match declared.len() {
             0 => "no clusters".to_owned(),
             1 => "running apps on 1 cluster".to_owned(),

@@ -105,6 +105,7 @@ fn with_members<T>(words: &str, test: impl FnOnce(&[Member<'_>]) -> T) -> T {
                 version: String::new(),
             }),
             lost_since: word.contains("lost").then_some(Millis(0)),
+            is_unreachable: false,
             replaced_at: None,
             joined_at: Millis(0),
             modified: Revision(id),

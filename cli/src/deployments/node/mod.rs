@@ -180,7 +180,9 @@ fn table(nodes: &Nodes, members: &BTreeSet<u64>) -> Table {
                 None => "not a member".to_owned(),
             }),
             match agent {
-                Some(agent) if agent.lost_since.is_some() => Cell::toned(&agent.state, Tone::Bad),
+                Some(agent) if ["lost", "unreachable"].contains(&&*agent.state) => {
+                    Cell::toned(&agent.state, Tone::Bad)
+                }
                 agent => Cell::maybe(agent.map(|agent| &agent.state)),
             },
             Cell::from(node.apps.join(", ")),

@@ -138,6 +138,11 @@ impl KubernetesDriver {
         Option::clone(&self.0.error.get())
     }
 
+    /// Whether the driver has a current list of its pods.
+    pub fn has_listed(&self) -> bool {
+        self.look(|observed| observed.version.is_some())
+    }
+
     fn client(&self) -> &Client {
         &self.0.config.client
     }

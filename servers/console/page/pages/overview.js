@@ -167,7 +167,7 @@ function nodes({ members, leader, healthy, backups }) {
 function agentList(all) {
   const condition = ({ agent, drained_since }) => {
     if (drained_since) return state(agent.state === "lost" ? "drained, lost" : "drained", "fair");
-    return state(agent.state, { ready: "well", lost: "bad" }[agent.state] ?? "fair");
+    return state(agent.state, { ready: "well", lost: "bad", unreachable: "bad" }[agent.state] ?? "fair");
   };
   const isWell = (node) => node.agent.state === "ready" && !node.drained_since;
   const draw = (nodes) =>

@@ -54,6 +54,11 @@ pub enum Command {
     Revoke {
         token: Hash,
     },
+    /// The leader cannot use the API of a Kubernetes cluster, or can again.
+    SetUnreachable {
+        node: NodeId,
+        is_unreachable: bool,
+    },
 }
 
 /// The command that revokes an agent and forgets its labels and its drain.
@@ -239,6 +244,10 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             Ok(Accepted::event(Event::Removed { node }))
         }
         Command::SetKubernetes(ref declaration) => kubernetes::declare(view, declaration),
+        Command::SetUnreachable { node, is_unreachable } => if_changed(
+            existing(view, node)?.is_unreachable != is_unreachable,
+            Event::ReachabilityChanged { node, is_unreachable },
+        ),
         Command::Revoke { token } => if_changed(
             TOKENS.contains(view, &token.to_vec())?,
             Event::TokenEnded { token },

@@ -53,6 +53,10 @@ pub enum Event {
         node: NodeId,
         cluster: KubernetesCluster,
     },
+    ReachabilityChanged {
+        node: NodeId,
+        is_unreachable: bool,
+    },
 }
 
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
@@ -90,6 +94,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 labels: labels.clone(),
                 registration: replaced.as_ref().and_then(|it| it.registration.clone()),
                 lost_since: replaced.as_ref().and_then(|it| it.lost_since),
+                is_unreachable: false,
                 replaced_at: replaced.filter(Agent::is_ready).map(|_| ctx.now),
                 joined_at: ctx.now,
                 modified: ctx.revision,
@@ -117,6 +122,9 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             }
         }
         Event::KubernetesSet { node, cluster } => CLUSTERS.put(txn, &node.0, cluster),
+        Event::ReachabilityChanged { node, is_unreachable } => {
+            change(txn, ctx, *node, |agent| agent.is_unreachable = *is_unreachable)?
+        }
     }
     crate::deployments::touch(txn, ctx);
     Ok(())

@@ -19,6 +19,7 @@ fn agent(builder: bool) -> Agent {
             version: "1".into(),
         }),
         lost_since: None,
+        is_unreachable: false,
         replaced_at: None,
         joined_at: NOW,
         modified: Revision(1),

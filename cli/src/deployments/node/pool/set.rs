@@ -113,7 +113,7 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
         },
         Err(error) => return Err(error.into()),
     };
-    let spec = arguments.applied_to(before)?;
+    let spec = arguments.applied_to(before.clone())?;
     let done = session.client.node_pool_set(&spec, Some(modified)).await?;
     session.output.done(&done, |done| {
         format!(
@@ -122,5 +122,8 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
             cost_range(&spec)
         )
     })?;
+    if let Some(reminder) = spec.price_reminder(&before) {
+        session.output.message(&format!("warning: {reminder}"));
+    }
     wait.until_settled(session, &name).await
 }

@@ -234,7 +234,7 @@ pub enum Event {
     Agent {
         /// The ID of the node.
         node: u64,
-        /// What happened: `joined`, `registered`, `lost`, `returned`, `roles_changed`, `inherited` or `removed`.
+        /// What happened: `joined`, `registered`, `lost`, `unreachable`, `returned`, `roles_changed`, `inherited` or `removed`.
         step: String,
         /// A human-readable description of the new name, address or roles, if they changed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
