@@ -90,7 +90,7 @@ quick: ## Build an optimized binary that is fast to rebuild, and print its path
 	@. scripts/env; ls -l "$$target/quick/onward"
 
 .PHONY: package
-package: ## Build a Debian package and a tarball, and print their paths (see docs/guides/install.md)
+package: ## Build a Debian package, a tarball and a release, and print their paths (see docs/guides/install.md)
 	@scripts/install-deps package
 	@scripts/package
 

@@ -1,10 +1,11 @@
 //! `onward agent` and `onward agent join`.
 
-use crate::{config, manager, private, serve};
+use crate::{config, launcher, manager, private, serve};
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 use onward_agent::{Agent, Config, JoinOutcome};
 use onward_cli::Global;
+use onward_upgrade::Installation;
 use sd_notify::NotifyState;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -71,13 +72,29 @@ pub fn read_config(path: &Path) -> anyhow::Result<Config> {
         .with_context(|| format!("invalid agent configuration file {}", path.display()))
 }
 
+impl Arguments {
+    /// The data directory of the agent to run, even if the file has settings that only a newer release knows.
+    pub fn data_dir(&self) -> Option<PathBuf> {
+        let configured = self
+            .paths
+            .data_dir
+            .clone()
+            .or_else(|| config::data_dir_in(self.paths.file()?));
+        self.command
+            .is_none()
+            .then(|| configured.unwrap_or_else(|| Config::default().data_dir))
+    }
+}
+
 impl Paths {
+    fn file(&self) -> Option<&Path> {
+        self.config
+            .as_deref()
+            .or(Some(Path::new(CONFIG)).filter(|path| path.exists()))
+    }
+
     fn load(&self) -> anyhow::Result<Config> {
-        let mut config = match &self.config {
-            Some(path) => read_config(path)?,
-            None if Path::new(CONFIG).exists() => read_config(Path::new(CONFIG))?,
-            None => Config::default(),
-        };
+        let mut config = self.file().map(read_config).transpose()?.unwrap_or_default();
         config.data_dir = std::path::absolute(self.data_dir.as_ref().unwrap_or(&config.data_dir))?;
         ensure!(
             onward_raft::cluster_of(&config.data_dir)?.is_none(),
@@ -98,13 +115,16 @@ pub async fn run(global: &Global, arguments: Arguments) -> anyhow::Result<()> {
     }
     #[cfg(feature = "mutants")]
     crate::mutants::plant()?;
-    let agent = Agent::open(arguments.paths.load()?, crate::VERSION)?;
+    let config = arguments.paths.load()?;
+    let installation = Installation::new(&config.data_dir);
+    let agent = Agent::open(config, launcher::process())?;
     manager::tell(&[NotifyState::Ready]);
     tokio::spawn(manager::warn_of_kill_mode());
     let shutdown = async {
         signals.recv().await;
         tracing::info!("received a shutdown signal; apps keep running");
         manager::tell(&[NotifyState::Stopping]);
+        installation.record_stable();
     };
     Box::pin(agent.run(shutdown)).await
 }

@@ -4,7 +4,6 @@ mod members;
 #[cfg(test)]
 pub mod packaged;
 pub mod template;
-mod upgrade;
 
 use crate::http::tls;
 use crate::join::Admission;
@@ -24,10 +23,10 @@ use onward_servers_dns as dns;
 use onward_servers_etcd as etcd;
 use onward_servers_tftp as tftp;
 use onward_servers_zeo as zeo;
+use onward_upgrade::Config as Upgrade;
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use upgrade::Upgrade;
 
 /// Flags of `onward serve`. Each stands above the same setting of the file.
 #[derive(Debug, Default, Args)]
@@ -83,6 +82,16 @@ impl Flags {
         self.dns.names().chain(self.ingress.names())
     }
 
+    /// The data directory, even if the file has settings that only a newer release knows.
+    pub fn data_dir(&self) -> PathBuf {
+        let configured = || {
+            self.data_dir
+                .clone()
+                .or_else(|| data_dir_in(self.config.as_deref()?))
+        };
+        configured().unwrap_or_else(|| Config::default().data_dir)
+    }
+
     /// Nothing but this configuration file.
     pub fn file(path: PathBuf) -> Flags {
         Flags {
@@ -90,6 +99,12 @@ impl Flags {
             ..Flags::default()
         }
     }
+}
+
+/// The setting `data_dir` of a server's or an agent's configuration file.
+pub fn data_dir_in(file: &Path) -> Option<PathBuf> {
+    let settings: toml::Table = toml::from_str(&text_of(file).ok()?).ok()?;
+    settings.get("data_dir")?.as_str().map(PathBuf::from)
 }
 
 /// An initial member of the cluster.
@@ -454,7 +469,7 @@ impl Config {
         self.etcd.check().map_err(Error::msg)?;
         self.netbox.check().map_err(Error::msg)?;
         self.acme.check().map_err(Error::msg)?;
-        self.upgrade.check()?;
+        self.upgrade.check().map_err(Error::msg)?;
         self.sso.check().map_err(Error::msg)?;
         let silent_s = self.boot.silent_after_s;
         ensure!(

@@ -46,6 +46,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
             "settings",
             "verify",
             "restore",
+            "bundle",
         ],
     ),
     (

@@ -25,7 +25,7 @@ pub struct Arguments {
     #[arg(long, value_name = "NAME")]
     api_name: Vec<String>,
     #[command(flatten)]
-    place: ServerPaths,
+    pub place: ServerPaths,
 }
 
 /// The default data directory of a server.

@@ -39,7 +39,7 @@ pub struct Arguments {
     #[arg(long, value_name = "IP")]
     address: Option<IpAddr>,
     #[command(flatten)]
-    place: ServerPaths,
+    pub place: ServerPaths,
 }
 
 /// The result of `onward join`, as machine-readable output.

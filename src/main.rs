@@ -5,6 +5,7 @@
 
 mod access;
 mod agent;
+mod bundle;
 mod certificate;
 mod config;
 mod dev;
@@ -13,6 +14,7 @@ mod help;
 mod http;
 mod init;
 mod join;
+mod launcher;
 mod man;
 mod manager;
 mod members;
@@ -33,7 +35,8 @@ mod verify;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use onward_appliers_deployments as deployments;
 use onward_raft::StartError;
-use std::path::Path;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing_subscriber::EnvFilter;
@@ -103,6 +106,12 @@ enum Command {
     /// Check the integrity of a backup or a stopped server's data directory
     #[command(after_help = VERIFY_EXAMPLES)]
     Verify(verify::Arguments),
+    /// Create a release directory for `onward cluster upgrade`
+    ///
+    /// Run this command with the binary of the new version. It copies the files and writes `release.json`, which you then
+    /// sign with minisign.
+    #[command(after_help = BUNDLE_EXAMPLES)]
+    Bundle(bundle::Arguments),
     /// Generate man pages for all commands
     #[command(after_help = MAN_EXAMPLES)]
     Man(man::Arguments),
@@ -110,8 +119,41 @@ enum Command {
     Client(onward_cli::Command),
 }
 
+impl Command {
+    /// The default of `ONWARD_LOG`, for the commands that log.
+    fn log_filter(&self) -> Option<String> {
+        match self {
+            Command::Serve(_) | Command::Init(_) | Command::Join(_) => {
+                Some(format!("info,{}", onward_raft::LOG_DIRECTIVE))
+            }
+            Command::Agent(_) => Some("info".to_owned()),
+            Command::Dev(_) | Command::Restore(_) | Command::Verify(_) => Some("warn".to_owned()),
+            _ => None,
+        }
+    }
+
+    /// The data directory of the existing node that this command runs.
+    fn node_data_dir(&self) -> Option<PathBuf> {
+        match self {
+            Command::Serve(flags) => Some(flags.data_dir()),
+            Command::Agent(arguments) => arguments.data_dir(),
+            _ => None,
+        }
+    }
+
+    /// The arguments that run the same node again. `init --serve` and `join --serve` must not set it up twice.
+    fn restart_arguments(&self) -> Vec<OsString> {
+        match self {
+            Command::Init(init::Arguments { place, .. }) | Command::Join(join::Arguments { place, .. }) => {
+                vec!["serve".into(), "--config".into(), place.config.clone().into()]
+            }
+            _ => std::env::args_os().skip(1).collect(),
+        }
+    }
+}
+
 /// The client options that each non-client command honours.
-const HEEDING: [(&str, &[&str]); 10] = [
+const HEEDING: [(&str, &[&str]); 11] = [
     ("serve", &[]),
     ("init", &["output"]),
     ("join", &["output", "timeout"]),
@@ -121,6 +163,7 @@ const HEEDING: [(&str, &[&str]); 10] = [
     ("dev", &[]),
     ("restore", &["output", "quiet"]),
     ("verify", &["output", "quiet"]),
+    ("bundle", &["output"]),
     ("man", &[]),
 ];
 
@@ -175,6 +218,12 @@ const VERIFY_EXAMPLES: &str = "Examples:
   onward verify north.backup              exit with 0 if the backup is intact, or 1 if not
   onward verify /var/lib/onward -o json   check a stopped server and print JSON";
 
+const BUNDLE_EXAMPLES: &str = "Examples:
+  onward bundle release                                     then run `minisign -Sm release/release.json`
+  onward bundle release --manifest site.yaml                also apply a manifest after the upgrade
+  onward bundle release --asset debian/13.2=vmlinuz         also release a boot asset
+  onward bundle release --binary aarch64=./onward-aarch64   add a binary for another architecture";
+
 const MAN_EXAMPLES: &str = "Examples:
   onward man /usr/local/share/man/man1   install the pages, then try `man onward-kv-put`";
 
@@ -186,8 +235,18 @@ fn main() -> ExitCode {
     let mut program = program();
     let parsed = Arguments::from_arg_matches(&program.get_matches_mut());
     let Arguments { global, command } = parsed.unwrap_or_else(|error| error.format(&mut program).exit());
-    if !matches!(command, Command::Client(_) | Command::Man(_)) {
+    if !matches!(command, Command::Client(_) | Command::Bundle(_) | Command::Man(_)) {
         private::begin();
+    }
+    if let Some(filter) = command.log_filter() {
+        start_logging(&filter);
+    }
+    let restart_arguments = command.restart_arguments();
+    if let Some(data_dir) = command.node_data_dir()
+        && let Err(error) = launcher::launch(&data_dir, &restart_arguments)
+    {
+        report_error(&error.to_string());
+        return ExitCode::FAILURE;
     }
     let inherited = match command {
         Command::Serve(_) => manager::InheritedSockets::take(),
@@ -200,50 +259,33 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let serving = format!("info,{}", onward_raft::LOG_DIRECTIVE);
     runtime.block_on(async {
         let result = match command {
             Command::Client(command) => return onward_cli::run(global, command, self::program).await,
-            Command::Serve(flags) => {
-                start_logging(&serving);
-                match inherited {
-                    Ok(inherited) => serve::run(*flags, inherited).await,
-                    Err(error) => Err(error),
-                }
-            }
-            Command::Init(arguments) => {
-                start_logging(&serving);
-                init::run(&global, arguments).await
-            }
-            Command::Join(arguments) => {
-                start_logging(&serving);
-                join::run(&global, arguments).await
-            }
-            Command::Agent(arguments) => {
-                start_logging("info");
-                agent::run(&global, arguments).await
-            }
+            Command::Serve(flags) => match inherited {
+                Ok(inherited) => serve::run(*flags, inherited).await,
+                Err(error) => Err(error),
+            },
+            Command::Init(arguments) => init::run(&global, arguments).await,
+            Command::Join(arguments) => join::run(&global, arguments).await,
+            Command::Agent(arguments) => agent::run(&global, arguments).await,
             Command::Secure(arguments) => secure::run(&global, arguments).await,
             Command::Certificate(arguments) => certificate::run(&global, arguments),
-            Command::Dev(flags) => {
-                start_logging("warn");
-                dev::run(flags).await
-            }
-            Command::Restore(arguments) => {
-                start_logging("warn");
-                restore::run(&global, &arguments)
-            }
-            Command::Verify(arguments) => {
-                start_logging("warn");
-                match verify::run(&global, &arguments) {
-                    Ok(false) => return ExitCode::FAILURE,
-                    verified => verified.map(|_| ()),
-                }
-            }
+            Command::Dev(flags) => dev::run(flags).await,
+            Command::Restore(arguments) => restore::run(&global, &arguments),
+            Command::Verify(arguments) => match verify::run(&global, &arguments) {
+                Ok(false) => return ExitCode::FAILURE,
+                verified => verified.map(|_| ()),
+            },
+            Command::Bundle(arguments) => bundle::run(&global, &arguments),
             Command::Man(arguments) => man::run(&arguments, self::program()),
         };
+        let result = match result {
+            Err(error) if error.is::<onward_upgrade::Restart>() => launcher::restart(&restart_arguments),
+            result => result.map(|()| ExitCode::SUCCESS),
+        };
         match result {
-            Ok(()) => ExitCode::SUCCESS,
+            Ok(code) => code,
             Err(error) => {
                 report_error(&format!("{error:#}"));
                 match error.downcast_ref() {

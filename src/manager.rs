@@ -126,12 +126,16 @@ pub fn tell(states: &[NotifyState<'_>]) {
     }
 }
 
+/// Whether this is the main process of a systemd service.
+pub fn is_systemd_service() -> bool {
+    std::env::var("SYSTEMD_EXEC_PID").is_ok_and(|pid| pid == std::process::id().to_string())
+}
+
 /// Warns where systemd would end the apps of this node together with it: they live on in its control group, all of which is
 /// killed unless its unit says otherwise (`systemd.kill(5)`).
 pub async fn warn_of_kill_mode() {
-    let is_main = std::env::var("SYSTEMD_EXEC_PID").is_ok_and(|pid| pid == std::process::id().to_string());
     let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let Some((unit, of_user)) = is_main.then(|| unit_of(&groups)).flatten() else {
+    let Some((unit, of_user)) = is_systemd_service().then(|| unit_of(&groups)).flatten() else {
         return;
     };
     let mut ask = tokio::process::Command::new("systemctl");

@@ -18,6 +18,7 @@ use onward_node::{Live, NodeContext, Secrets, Task, Tasks};
 use onward_raft::{InitialMember, Join, Node, PeerTls, SnapshotPolicy, StartError, Timings};
 use onward_servers_ingress::Drain;
 use onward_statemachine::{NodeId, View};
+use onward_upgrade::{Installation, Restart};
 use sd_notify::NotifyState;
 use std::num::NonZeroU64;
 use std::path::Path;
@@ -31,7 +32,7 @@ const APP_GRACE: Duration = Duration::from_secs(10);
 /// How long a node that is asked to stop while it starts may take to end in order.
 const START_GRACE: Duration = Duration::from_secs(1);
 
-/// Runs a node until SIGINT or SIGTERM, or until its cluster removes it.
+/// Runs a node until SIGINT or SIGTERM, until its cluster removes it, or until it must [`Restart`].
 pub async fn run(flags: Flags, inherited: InheritedSockets) -> anyhow::Result<()> {
     let mut signals = crate::signals()?;
     if flags.exit_with_parent {
@@ -79,7 +80,12 @@ pub async fn run(flags: Flags, inherited: InheritedSockets) -> anyhow::Result<()
     tokio::select! {
         () = signals.recv() => {
             tracing::info!("received a shutdown signal");
+            Installation::new(&data_dir).record_stable();
             server.stop().await;
+        }
+        () = server.restart.cancelled() => {
+            server.stop().await;
+            return Err(Restart.into());
         }
         // The node has logged its removal.
         _ = server.node.removed() => {
@@ -108,6 +114,7 @@ struct Server {
     node: Node,
     ingress: Drain,
     stop: CancellationToken,
+    restart: CancellationToken,
     running: TaskTracker,
     /// The part of the node that answers its peers.
     _peers: Task,
@@ -154,9 +161,15 @@ impl Server {
             required,
             running: TaskTracker::new(),
             stop: CancellationToken::new(),
+            restart: CancellationToken::new(),
         };
         let started = bound.start(&starting);
-        let servers::Node { running, stop, .. } = starting;
+        let servers::Node {
+            running,
+            stop,
+            restart,
+            ..
+        } = starting;
         let ingress = match started {
             Ok(ingress) => ingress,
             Err(error) => {
@@ -172,6 +185,7 @@ impl Server {
             node,
             ingress,
             stop,
+            restart,
             running,
             _peers: peers,
         })

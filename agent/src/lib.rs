@@ -15,6 +15,7 @@ mod peers;
 mod routes;
 mod run;
 mod sources;
+mod upgrade;
 
 pub use config::Config;
 pub use identity::{is_joined, node_of};

@@ -10,6 +10,7 @@ use crate::instructions::Instructions;
 use crate::peers::Peers;
 use crate::routes::AgentRoutes;
 use crate::sources::{Mirrors, credentials};
+use crate::upgrade::UpgradeLink;
 use anyhow::{Context, anyhow};
 use onward_agent_protocol::services::Services;
 use onward_agent_protocol::tls::{self, Dialer};
@@ -22,6 +23,7 @@ use onward_runner_host::data;
 use onward_servers_ingress::Drain;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::agents::Registration;
+use onward_upgrade::{Installation, Process, Updater};
 use rustls::sign::SingleCertAndKey;
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
@@ -49,7 +51,7 @@ pub struct Removed;
 /// An agent that has its files and its port.
 pub struct Agent {
     config: Config,
-    version: &'static str,
+    process: Process,
     /// The address of this machine for the ingress and for TCP apps.
     address: IpAddr,
     store: Store,
@@ -61,7 +63,8 @@ pub struct Agent {
 }
 
 impl Agent {
-    pub fn open(config: Config, version: &'static str) -> anyhow::Result<Self> {
+    pub fn open(config: Config, process: Process) -> anyhow::Result<Self> {
+        let version = process.version;
         let store = Store::new(&config.data_dir);
         let (enrollment, key) = store.enrollment()?.zip(store.key()?).with_context(|| {
             format!(
@@ -106,7 +109,7 @@ impl Agent {
             listener: Arc::new(listener),
             _lock: lock,
             config,
-            version,
+            process,
             address,
             store,
             hello,
@@ -114,7 +117,8 @@ impl Agent {
         })
     }
 
-    /// Runs until `shutdown`, after which apps keep running, or until the agent is [`Removed`].
+    /// Runs until `shutdown` or a [`Restart`](onward_upgrade::Restart), after which apps keep running, or until the agent is
+    /// [`Removed`].
     pub async fn run(self, shutdown: impl Future<Output = ()>) -> anyhow::Result<()> {
         let (sender, instructions) = mpsc::unbounded_channel();
         let enrollment = self.connection.enrollment.get();
@@ -220,16 +224,29 @@ impl Agent {
                 run_apps,
             )
         };
-        let drained = async {
-            shutdown.await;
-            drain.finished().await;
+        let updater = Updater {
+            link: UpgradeLink(Arc::clone(connection)),
+            files: files.clone(),
+            installation: Installation::new(&data_dir),
+            process: self.process.clone(),
+            keys: None,
+            status: tasks.add("updater", Vec::new()),
         };
-        tokio::select! {
-            _ = work => {}
-            () = drained => {}
-        }
+        let drained = async {
+            let restart = tokio::select! {
+                () = shutdown => None,
+                restart = updater.run() => Some(restart),
+            };
+            drain.finished().await;
+            restart
+        };
+        let restart = tokio::select! {
+            _ = work => None,
+            restart = drained => restart,
+        };
         stop.cancel();
-        Ok(ingress.await?)
+        ingress.await?;
+        restart.map_or(Ok(()), |restart| Err(restart.into()))
     }
 
     async fn follow_settings(&self, host: &AppHost, listeners: &[Listener<TcpListener>; 2], task: Task) {
@@ -275,7 +292,7 @@ impl Agent {
     async fn save(&self, task: Task) {
         let mut saved = self.store.enrollment().ok().flatten();
         loop {
-            let (store, version) = (self.store.clone(), self.version);
+            let (store, version) = (self.store.clone(), self.process.version);
             let (state, enrollment) = (self.connection.state.get(), self.connection.enrollment.get());
             let changed = (saved.as_ref() != Some(&enrollment)).then(|| Arc::clone(&enrollment));
             let copy = Arc::clone(&state);

@@ -104,6 +104,7 @@ pub(crate) fn routes() -> Routes {
         cluster::backups::routes,
         cluster::members::routes,
         cluster::status::routes,
+        cluster::upgrades::routes,
         document::routes,
         deployments::addons::routes,
         deployments::addresses::routes,

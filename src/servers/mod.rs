@@ -8,6 +8,7 @@ mod etcd;
 mod listeners;
 mod parts;
 mod service_ports;
+mod upgrades;
 
 use crate::config::Config;
 use crate::http::local::Socket;
@@ -71,6 +72,8 @@ pub struct Node {
     pub running: TaskTracker,
     /// Ends all that was started.
     pub stop: CancellationToken,
+    /// Requests a restart of the process.
+    pub restart: CancellationToken,
 }
 
 /// The servers of a node, bound to their ports but not serving yet.
@@ -290,13 +293,14 @@ impl Bound {
             names: Some(Arc::new(queries.clone())),
             programs: Some(programs),
             etcd_metrics: Some(Arc::new(move || etcd.metrics())),
-            files: Some(files),
+            files: Some(files.clone()),
             certificates,
             required: node.required.clone(),
             cluster_name: own.cluster.clone(),
             host_names: http::names::names(own),
             keys: node.keys.clone(),
             renewal,
+            releases: node.start_upgrades(files)?,
             check: check_content,
             check_settings: settings::check,
             try_boot_template: boot::try_template,

@@ -79,6 +79,8 @@ areas! {
     ServiceAddresses: services::addresses;
     /// Groups of cloud machines that join as agents.
     Pools: deployments::pools;
+    /// The rollout of a release of Onward itself.
+    Upgrades: upgrades;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

@@ -279,3 +279,10 @@ pub const KUBERNETES_CLUSTERS: u8 = 0x80;
 pub const NODE_POOLS: u8 = 0x81;
 /// The machines of node pools, by (pool, name).
 pub const POOL_MACHINES: u8 = 0x82;
+
+/// The last upgrade, one row.
+pub const UPGRADE: u8 = 0x83;
+/// The release of the last upgrade, one row.
+pub const UPGRADE_RELEASE: u8 = 0x84;
+/// The steps of the last upgrade, by node.
+pub const UPGRADE_STEPS: u8 = 0x85;

@@ -42,6 +42,7 @@ pub mod settings;
 pub mod teams;
 #[cfg(feature = "testing")]
 pub mod testing;
+pub mod upgrades;
 
 pub use crate::areas::{Command, Event, Refusal, Reply};
 pub use crate::core::{

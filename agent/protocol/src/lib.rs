@@ -5,7 +5,8 @@
 //! [`Instruction`] of a server has a stream of its own. App traffic and builds use separate connections between the nodes, so
 //! that they do not depend on a server.
 //!
-//! Messages are encoded like the log's values. A change to any type in them requires a new ALPN protocol.
+//! Messages are encoded like the log's values. A change to any type in them requires a new ALPN protocol. Servers
+//! are upgraded before their agents, so they must also keep accepting the protocol of the previous release.
 
 pub mod commands;
 pub mod frame;

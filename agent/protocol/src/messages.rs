@@ -4,10 +4,10 @@ use crate::state::Site;
 use onward_node::{AppCommand, AppFigures, AppLoads, Output, Start};
 use onward_runner::{AssignedRelease, Report};
 use onward_runner_drivers::InstanceId;
-use onward_statemachine::NodeId;
 use onward_statemachine::deployments::agents::Registration;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::files::Digest;
+use onward_statemachine::{NodeId, Revision};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -118,6 +118,13 @@ pub enum Request {
     },
     /// Returns a sample of the `Active` replicas of an app whose routes are partial.
     Replicas(Name),
+    /// Returns the agent's `upgrades::Order`, and allows it to download the release.
+    UpgradeOrder,
+    /// Returns `()`.
+    UpgradeReport {
+        ordered: Revision,
+        problem: Option<String>,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

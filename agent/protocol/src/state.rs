@@ -22,6 +22,8 @@ pub struct State {
     /// All agents that have connected at least once.
     pub peers: Arc<BTreeMap<NodeId, Peer>>,
     pub site: Arc<Site>,
+    /// Changes whenever the response to [`Request::UpgradeOrder`](crate::Request::UpgradeOrder) calls for action.
+    pub upgrade: Revision,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -144,12 +146,16 @@ struct Head {
     never_builds: bool,
     own_data: BTreeMap<Name, DataLocation>,
     roles: Roles,
+    upgrade: Revision,
 }
 
 impl Head {
     fn of(
         State {
-            assignment, roles, ..
+            assignment,
+            roles,
+            upgrade,
+            ..
         }: &State,
     ) -> Self {
         Head {
@@ -159,6 +165,7 @@ impl Head {
             never_builds: assignment.never_builds,
             own_data: assignment.own_data.clone(),
             roles: *roles,
+            upgrade: *upgrade,
         }
     }
 }
@@ -211,6 +218,7 @@ impl Update {
                 is_kubernetes: false,
             }),
             roles: head.roles,
+            upgrade: head.upgrade,
             routes: changed(&old.routes, self.routes),
             peers: changed(&old.peers, self.peers),
             site: self.site.unwrap_or_else(|| Arc::clone(&old.site)),

@@ -72,6 +72,12 @@ declare! {
     CLUSTER_REPLACE = POST "/v1/cluster/members/{node}/replace";
     CLUSTER_REMOVE = DELETE "/v1/cluster/members/{node}";
     CLUSTER_TRANSFER = POST "/v1/cluster/transfer";
+    UPGRADE_GET = GET "/v1/cluster/upgrade";
+    UPGRADE_START = POST "/v1/cluster/upgrade";
+    UPGRADE_CHECK = POST "/v1/cluster/upgrade/check";
+    UPGRADE_RESUME = POST "/v1/cluster/upgrade/resume";
+    UPGRADE_CONFIRM = POST "/v1/cluster/upgrade/confirm";
+    UPGRADE_ROLLBACK = POST "/v1/cluster/upgrade/rollback";
 
     CLUSTER = GET "/v1/cluster";
     CLUSTER_HASH = GET "/v1/cluster/hash";

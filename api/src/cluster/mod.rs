@@ -5,4 +5,5 @@ pub(crate) mod certificates;
 pub(crate) mod lagging;
 pub(crate) mod members;
 pub(crate) mod status;
+pub(crate) mod upgrades;
 pub(crate) mod view;

@@ -97,6 +97,8 @@ pub struct Dependencies {
     pub keys: Option<KeyRing>,
     /// Renews the keys.
     pub renewal: Option<Arc<Renewal>>,
+    /// The releases that this server accepts.
+    pub releases: onward_upgrade::Policy,
     /// Validates a command beyond the state machine's checks: rules that need more than state, such as that a template
     /// parses. The text says which object breaks which rule.
     pub check: fn(&Command) -> Result<(), String>,
@@ -151,6 +153,7 @@ impl Dependencies {
             host_names: Vec::new(),
             keys: None,
             renewal: None,
+            releases: onward_upgrade::Policy::default(),
             check: |_| Ok(()),
             check_settings: |_| Ok(()),
             try_boot_template: |_, _| Ok(None),

@@ -96,7 +96,7 @@ macro_rules! refusals {
 refusals! {
     System, Kv, Catalog, Registry, Ipam, Netboot, Objects, Apps, AppData, Nodes, Jobs, Addons, Builds, Releases,
     Instances, Access, Secrets, Boots, Files, Leases, Progress, Power, Reboots, Assets, Zones, Settings,
-    Certificates, Pushes, Agents, Teams, Networks, ServiceAddresses, Pools
+    Certificates, Pushes, Agents, Teams, Networks, ServiceAddresses, Pools, Upgrades
 }
 
 /// Every code that the API answers with, those of the edge first.
@@ -120,6 +120,8 @@ edge_codes! {
     SETTINGS_INVALID = 400 "settings_invalid";
     /// The change may stop DNS from resolving the host name that the client is connected to.
     SETTINGS_CUT_OFF = 409 "settings_cut_off";
+    /// The release has no trusted signature, has expired, or is older than the running version.
+    RELEASE_REJECTED = 400 "upgrade_release_rejected";
     /// A query parameter is unknown or invalid.
     QUERY_INVALID = 400 "query_invalid";
     /// A path segment is invalid.

@@ -38,6 +38,18 @@ const RESERVED: &[(&str, &str)] = &[
     ("ServiceAddresses.Delete", "an operator, on a route of its own"),
     ("ServiceAddresses.SetHolder", "the leader; the holder"),
     ("ServiceAddresses.Report", "each server"),
+    ("Upgrades.Start", "an operator, on a route of its own; the leader"),
+    ("Upgrades.Resume", "an operator, on a route of its own"),
+    (
+        "Upgrades.Confirm",
+        "an operator, on a route of its own; the leader",
+    ),
+    ("Upgrades.RollBack", "an operator, on a route of its own"),
+    ("Upgrades.Order", "the leader"),
+    ("Upgrades.Wait", "the leader"),
+    ("Upgrades.Finish", "the leader"),
+    ("Upgrades.Report", "each node; the leader"),
+    ("Upgrades.ReportContent", "the leader"),
     (
         "Catalog.SetCheck",
         "a client, on a route of its own or in a manifest",

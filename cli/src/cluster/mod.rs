@@ -4,6 +4,7 @@ mod backup;
 pub(crate) mod invite;
 mod member;
 mod status;
+mod upgrade;
 mod wait;
 
 use crate::shell::{commands, examples};
@@ -42,6 +43,18 @@ Exit codes:
         /// Transfer leadership to another voter; clients retry, so no requests are lost
         #[command(after_help = examples!["cluster transfer", "cluster transfer --to 2"])]
         Transfer(member::Transfer) => member::transfer,
+        /// Upgrade all servers and agents to a signed release, without downtime
+        ///
+        /// Restarts one follower, waits, and then restarts the other servers, the leader, and the agents rack by rack.
+        /// Stops at the first failure. You can roll back until you confirm the upgrade.
+        #[command(after_help = examples![
+            "cluster upgrade ./release",
+            "cluster upgrade https://releases.example/onward/ --canary 10m",
+            "cluster upgrade status",
+            "cluster upgrade confirm",
+            "cluster upgrade rollback",
+        ])]
+        Upgrade(upgrade::Arguments) => upgrade::run,
         /// Write a consistent backup of the cluster's state to a file, without downtime
         #[command(after_help = examples![
             "cluster backup north.backup",

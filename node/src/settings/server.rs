@@ -127,6 +127,8 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     "apps.hooks_dir": Text = "/etc/onward/hooks";
     /// File with HTTPS credentials for private Git repositories. An alternative to `git.credentials_secret`.
     "git.credentials_file": Text;
+    /// The minisign public keys that may sign a release for [`onward cluster upgrade`](../guides/upgrade.md).
+    "upgrade.keys": List = "[]", or "no release is accepted";
     /// Disk space to keep free, in MiB. If less is free, the [disk counts as nearly full](../guides/troubleshooting.md)
     /// and writes that add data are rejected. 0 disables the check. The reserve must cover a database flush (500 MiB)
     /// plus temporary space for a compaction (550 MiB). Set it explicitly on disks smaller than 5 GiB, where the

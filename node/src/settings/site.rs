@@ -277,4 +277,16 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// Highest feature level that the cluster may reach. Set it before an upgrade so that you can
     /// [roll back to the previous version](../guides/upgrade.md).
     "upgrade.feature_level": Number, or "the highest level that all servers support";
+    /// How long the first server runs a new release before the others follow, in seconds.
+    "upgrade.canary_s": Number = "120";
+    /// URL of a release directory to poll for [automatic upgrades](../guides/upgrade.md#automatic-upgrades).
+    "upgrade.url": Text, or "no automatic upgrades";
+    /// Interval between polls of `upgrade.url`, in seconds.
+    "upgrade.poll_interval_s": Number = "3600";
+    /// Maintenance window for automatic upgrades, as `[DAYS] HH:MM-HH:MM [TIME_ZONE]`, such as
+    /// `Sat,Sun 02:00-05:00 Europe/Berlin`. The default time zone is UTC.
+    "upgrade.window": Text, or "any time";
+    /// Delay before an automatic upgrade is confirmed, in seconds. Until then, you can roll it back. With 0, you must
+    /// confirm it yourself.
+    "upgrade.confirm_after_s": Number = "86400";
 };

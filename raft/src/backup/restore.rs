@@ -283,11 +283,11 @@ impl Restoring<'_> {
     }
 
     fn check_header(&self, header: &Header) -> Result<(), RestoreError> {
-        if header.feature_level > system::FEATURE_LEVEL_MAX {
+        if header.feature_level > system::supported_level() {
             return Err(RestoreError::Newer {
                 file: self.options.file.clone(),
                 found: header.feature_level,
-                known: system::FEATURE_LEVEL_MAX,
+                known: system::supported_level(),
                 release: header.release.clone(),
             });
         }

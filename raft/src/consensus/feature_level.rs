@@ -2,13 +2,14 @@
 //!
 //! A release cannot decode commands that came after it, and a node stops at an entry that it cannot decode. The
 //! feature level in force is one that all members know: the leader raises it once each of them has reported, unless
-//! the setting `upgrade.feature_level` holds it so that the site can still return to the earlier release.
+//! an unconfirmed upgrade or the setting `upgrade.feature_level` holds it so that the site can still return to the earlier
+//! release.
 
 use super::read::NodeReader;
 use crate::node::core::NodeCore;
 use crate::node::reports::Report;
 use onward_node::{Freshness, ProposeError, Reader};
-use onward_statemachine::{Command, settings, system};
+use onward_statemachine::{Command, settings, system, upgrades};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +44,8 @@ impl NodeCore {
     pub(crate) async fn next_feature_level(self: &Arc<Self>, reports: &BTreeMap<u64, Report>) -> Option<u32> {
         let known = self.known_feature_level(reports)?;
         let next = || {
-            let allowed = self.feature_level_hold().map_or(known, |hold| hold.min(known));
+            let holds = [self.feature_level_hold(), self.state.read(upgrades::held_level)];
+            let allowed = holds.into_iter().flatten().fold(known, u32::min);
             (allowed > self.feature_level()).then_some(allowed)
         };
         next()?;

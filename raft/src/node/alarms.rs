@@ -3,6 +3,7 @@
 use crate::node::core::NodeCore;
 use crate::node::reports::FRESH;
 use onward_node::{ClusterStatus, Member, Role};
+use onward_statemachine::upgrades;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// A member that has not answered the leader for this long is an alarm.
@@ -28,6 +29,14 @@ pub(crate) fn of(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
 pub(crate) fn notes(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
     if status.role != Role::Leader {
         return Vec::new();
+    }
+    if let Some(upgrade) = core.state.read(upgrades::get)
+        && !upgrade.phase.is_final()
+    {
+        return vec![format!(
+            "the upgrade to {} {}, and holds the feature level at {}; see `onward cluster upgrade status`",
+            upgrade.version, upgrade.phase, upgrade.held_level
+        )];
     }
     // A new leader has yet to hear the reports of its members.
     let heard_out = core.last_contact.for_how_long(status.term, core.id()) > FRESH;

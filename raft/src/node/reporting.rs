@@ -5,7 +5,7 @@ use crate::node::core::NodeCore;
 use crate::peer::frame::Lane;
 use crate::peer::wire::{self, kind};
 use onward_statemachine::codec;
-use onward_statemachine::system::FEATURE_LEVEL_MAX;
+use onward_statemachine::system;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -19,7 +19,7 @@ impl NodeCore {
     /// The report of this node.
     fn own_report(&self) -> Report {
         Report {
-            feature_level_max: FEATURE_LEVEL_MAX,
+            feature_level_max: system::supported_level(),
             mark: self.state.last_mark(),
             disk_space: self.disk_space.own(),
         }

@@ -73,7 +73,7 @@ impl Cluster for NodeCluster {
             healthy,
             under_way: under_way(core, &metrics),
             feature_level: gate.feature_level,
-            feature_level_max: system::FEATURE_LEVEL_MAX,
+            feature_level_max: system::supported_level(),
         };
         status.alarms = alarms::of(core, &status);
         status.notes = alarms::notes(core, &status);

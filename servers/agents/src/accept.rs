@@ -3,7 +3,7 @@
 use crate::Gateway;
 use crate::calls::Calls;
 use crate::session::Session;
-use crate::site::{Directory, read_site};
+use crate::site::{Directory, UpgradeCues, read_site};
 use futures::future::join_all;
 use onward_access::{CertificateError, KeyRing, SiteCertificates};
 use onward_agent_protocol::frame::{self, HELLO_BYTES_MAX};
@@ -62,6 +62,7 @@ pub struct Acceptor {
     pub(crate) files: Arc<dyn FileStore>,
     pub(crate) certificates: Arc<SiteCertificates>,
     pub(crate) site: Live<Site>,
+    pub(crate) upgrade: Live<UpgradeCues>,
     /// Notifies the sessions that the site or the deployments have changed.
     pub(crate) changes: watch::Sender<()>,
     keys: KeyRing,
@@ -91,6 +92,7 @@ impl Acceptor {
         Ok(Arc::new(Acceptor {
             site: Live::new(read_site(&context, &keys, &deployments.config().get())),
             tls: tls::server_config(Arc::clone(&keys.member_tls()?.server.cert_resolver)),
+            upgrade: Live::default(),
             changes: watch::Sender::new(()),
             directory: Mutex::default(),
             routes: deployments.host.ingress.reach().routes(),
@@ -153,6 +155,10 @@ impl Acceptor {
                 self.deployments.host.ingress.trust(site.visitors.clone());
                 if site != *self.site.get() {
                     self.site.set(site);
+                    self.changes.send_replace(());
+                }
+                if let Some(cues) = reader.read(|view| self.upgrade.get().refreshed(view)) {
+                    self.upgrade.set(cues);
                     self.changes.send_replace(());
                 }
                 sleep(SITE_INTERVAL).await;

@@ -15,6 +15,9 @@ use onward_runner_git::{Login, MirrorContents};
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{Name, Source, pushed_to};
 use onward_statemachine::files::Digest;
+use onward_statemachine::upgrades::Order;
+use onward_upgrade::{Link as _, ServerLink, digest_of};
+use onward_upgrade_release::Manifest;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io;
@@ -62,6 +65,7 @@ impl Calls {
             routes: Arc::clone(routes),
             peers: Arc::clone(&directory.peers),
             site: self.acceptor.site.get(),
+            upgrade: self.acceptor.upgrade.get().of(self.session.node),
         })
     }
 
@@ -154,6 +158,11 @@ impl Calls {
             }
             Request::Keep { digest, size } => respond(stream, self.keep(digest, size).await).await,
             Request::Certificate { host } => respond(stream, self.certificate(&host).await).await,
+            Request::UpgradeOrder => respond(stream, self.upgrade_order().await).await,
+            Request::UpgradeReport { ordered, problem } => {
+                let reported = self.upgrade_link().report(ordered, problem).await;
+                respond(stream, reported.map_err(CallError::transient)).await
+            }
             Request::Challenge { host } => {
                 respond(stream, Ok(self.acceptor.certificates.challenge(&host).await)).await
             }
@@ -366,6 +375,25 @@ impl Calls {
             .keep(digest, size)
             .await
             .map_err(CallError::transient)
+    }
+
+    fn upgrade_link(&self) -> ServerLink {
+        ServerLink {
+            context: self.acceptor.context.clone(),
+            node: self.session.node,
+        }
+    }
+
+    async fn upgrade_order(&self) -> Result<Order, CallError> {
+        let order = self.upgrade_link().order().await.map_err(CallError::transient)?;
+        // Only the binaries: the release's manifest may contain what agents must not read.
+        if let Some(task) = &order.task
+            && let Ok(manifest) = Manifest::parse(&task.release.manifest)
+        {
+            self.session
+                .grant_files(manifest.binaries.values().map(digest_of));
+        }
+        Ok(order)
     }
 
     async fn certificate(&self, host: &str) -> Result<Option<Leaf>, CallError> {

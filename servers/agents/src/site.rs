@@ -10,7 +10,7 @@ use onward_node::settings::Setting;
 use onward_statemachine::deployments::agents::Agent;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::AppRoutes;
-use onward_statemachine::{NodeId, access, certificates, settings};
+use onward_statemachine::{Fault, NodeId, Revision, View, access, certificates, settings, upgrades};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -57,6 +57,35 @@ impl Directory {
         let private = private.collect();
         replace_if_changed(&mut self.private_routes, private);
         self.routes = routes;
+    }
+}
+
+/// When the upgrade last changed for each agent. An order to one rack does not wake the others.
+#[derive(Default)]
+pub(crate) struct UpgradeCues {
+    modified: Revision,
+    phase: Revision,
+    ordered: BTreeMap<NodeId, Revision>,
+}
+
+impl UpgradeCues {
+    /// `None` if nothing has changed.
+    pub(crate) fn refreshed(&self, view: &dyn View) -> Result<Option<Self>, Fault> {
+        let Some(upgrade) = upgrades::get(view)?.filter(|upgrade| upgrade.modified != self.modified) else {
+            return Ok(None);
+        };
+        let steps = upgrades::steps(view)?.into_iter();
+        Ok(Some(UpgradeCues {
+            modified: upgrade.modified,
+            phase: upgrade.phase_revision,
+            ordered: steps.map(|(node, step)| (node, step.ordered)).collect(),
+        }))
+    }
+
+    pub(crate) fn of(&self, agent: NodeId) -> Revision {
+        self.ordered
+            .get(&agent)
+            .map_or(self.phase, |ordered| self.phase.max(*ordered))
     }
 }
 

@@ -18,6 +18,17 @@ use serde::{Deserialize, Serialize};
 /// all nodes of a cluster with mixed versions decide alike.
 pub const FEATURE_LEVEL_MAX: u32 = 11;
 
+/// The highest feature level at which this binary runs.
+///
+/// The upgrade tests need a release with a higher level. To save a second compilation, they copy a debug build and
+/// change the last character of the marker below. Release builds do not contain the marker.
+pub fn supported_level() -> u32 {
+    if cfg!(debug_assertions) && std::hint::black_box("onward-extra-feature-levels=0").ends_with('1') {
+        return FEATURE_LEVEL_MAX + 1;
+    }
+    FEATURE_LEVEL_MAX
+}
+
 /// The level that the first release knew: every member of a cluster knows it, whatever release it runs.
 pub const FEATURE_LEVEL_OLDEST: u32 = 3;
 
@@ -120,7 +131,7 @@ pub fn gate(view: &dyn View) -> Result<Gate, Fault> {
 /// That, or where the level cannot be read.
 pub fn check_level(view: &dyn View) -> Result<(), Fault> {
     match gate(view)?.feature_level {
-        level if level > FEATURE_LEVEL_MAX => Err(unknown_level(level)),
+        level if level > supported_level() => Err(unknown_level(level)),
         _ => Ok(()),
     }
 }
@@ -128,7 +139,7 @@ pub fn check_level(view: &dyn View) -> Result<(), Fault> {
 fn unknown_level(level: u32) -> Fault {
     Fault::Newer {
         level,
-        max: FEATURE_LEVEL_MAX,
+        max: supported_level(),
     }
 }
 
@@ -413,7 +424,7 @@ fn needs(gate: &Gate, needed: u32) -> Result<(), Stop<Refusal>> {
 pub(crate) fn evolve(txn: &mut Txn<'_>, _ctx: &Context, event: &Event) -> Result<(), Fault> {
     let mut gate = gate(txn)?;
     match *event {
-        Event::FeatureLevelRaised { level } if level > FEATURE_LEVEL_MAX => {
+        Event::FeatureLevelRaised { level } if level > supported_level() => {
             return Err(unknown_level(level));
         }
         Event::FeatureLevelRaised { level } => {

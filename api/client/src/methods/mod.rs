@@ -42,4 +42,5 @@ pub(crate) mod storages;
 mod summary;
 mod system;
 mod teams;
+mod upgrades;
 mod zones;

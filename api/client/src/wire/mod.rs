@@ -58,6 +58,7 @@ pub mod system;
 pub mod teams;
 mod text;
 pub mod timeline;
+pub mod upgrades;
 pub mod zones;
 
 pub use batch::*;

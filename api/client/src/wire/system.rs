@@ -94,4 +94,35 @@ pub enum SystemEvent {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<u64>,
     },
+    /// An upgrade was started.
+    UpgradeStarted {
+        /// The version of the release.
+        version: String,
+    },
+    /// The upgrade entered another phase.
+    UpgradePhaseChanged {
+        /// The new phase.
+        phase: String,
+    },
+    /// Nodes were ordered to restart with another version.
+    UpgradeOrdered {
+        /// The node IDs.
+        nodes: Vec<u64>,
+    },
+    /// The upgrade is waiting.
+    UpgradeWaiting {
+        /// What it is waiting for.
+        reason: String,
+    },
+    /// A step of the upgrade has a result, or will be retried.
+    UpgradeReported {
+        /// The node. Omitted for the release's manifest and boot assets.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<u64>,
+        /// `pending`, `done` or `failed`.
+        result: String,
+        /// Why the step failed.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        error: Option<String>,
+    },
 }

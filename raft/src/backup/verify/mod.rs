@@ -176,8 +176,8 @@ impl Look<'_> {
     fn is_of(&mut self, header: &Header) {
         self.verdict.cluster = Some((header.cluster_id, header.cluster_name.clone()));
         self.verdict.node = Some(header.node);
-        if header.feature_level > system::FEATURE_LEVEL_MAX {
-            let (level, known) = (header.feature_level, system::FEATURE_LEVEL_MAX);
+        if header.feature_level > system::supported_level() {
+            let (level, known) = (header.feature_level, system::supported_level());
             let what = format!(
                 "the backup requires feature level {level}, but this version of Onward supports up to \
                  {known}; verify it with version {} or later",
