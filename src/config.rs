@@ -68,6 +68,9 @@ pub struct Flags {
     /// The ID of the member that this node replaces; that member is removed. Requires --join or the `join` setting
     #[arg(long, value_name = "ID")]
     replaces: Option<u64>,
+    /// Join as an observer, which never votes and belongs to the standby site. Requires --join or the `join` setting
+    #[arg(long, conflicts_with = "replaces")]
+    observer: bool,
     /// Create a new single-node cluster if the data directory is empty
     #[arg(long = "bootstrap", alias = "found", conflicts_with = "join")]
     pub found: bool,
@@ -151,6 +154,9 @@ pub struct Config {
     pub join: Option<String>,
     /// The id of the member that this node replaces when it joins.
     pub replaces: Option<u64>,
+    /// Whether this node joins as an observer.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub observer: bool,
     /// The address at which this server has the ports of the site.
     pub address: Option<IpAddr>,
     /// Whether settings of the site that the file has at their defaults are left to the site.
@@ -289,6 +295,7 @@ impl Default for Config {
             data_dir: PathBuf::from("onward-data"),
             join: None,
             replaces: None,
+            observer: false,
             address: None,
             lists_defaults: false,
             http: Http::default(),
@@ -369,6 +376,8 @@ impl Config {
             true => Admission::of_newcomer(&config.data_dir)?,
             false => None,
         };
+        // The invitation takes precedence over a file that is left from the server's earlier life.
+        config.observer = flags.observer || admission.as_ref().map_or(config.observer, |it| it.observer);
         let admitted = admission.map(|admission| (admission.join, admission.replaces));
         if let Some((join, replaces)) = flags.join.clone().map(|join| (join, None)).or(admitted) {
             config.join = Some(join);
@@ -423,6 +432,10 @@ impl Config {
         ensure!(
             self.replaces.is_none() || self.join.is_some(),
             "replaces: requires `join`"
+        );
+        ensure!(
+            !self.observer || (self.join.is_some() && self.replaces.is_none()),
+            "observer: requires `join`, and cannot be combined with `replaces`"
         );
         ensure!(
             (10..=10_000).contains(&self.peer.heartbeat_ms),

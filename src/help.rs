@@ -41,6 +41,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
             "join",
             "agent",
             "cluster",
+            "standby",
             "node",
             "kubernetes",
             "settings",

@@ -34,6 +34,9 @@ pub struct Arguments {
     /// member is removed
     #[arg(long, value_name = "ID")]
     replaces: Option<u64>,
+    /// Join as an observer, which never votes and belongs to the standby site
+    #[arg(long, conflicts_with = "replaces")]
+    observer: bool,
     /// The IP address to listen on; clients and other servers must be able to reach it. Defaults to the local address
     /// used to connect to URL
     #[arg(long, value_name = "IP")]
@@ -70,6 +73,8 @@ pub struct Admission {
     pub join: String,
     /// The member that the server replaces.
     pub replaces: Option<u64>,
+    #[serde(default)]
+    pub observer: bool,
 }
 
 impl Admission {
@@ -220,6 +225,7 @@ async fn join(
             cluster: config.cluster.clone(),
             join,
             replaces: config.replaces,
+            observer: config.observer,
         }),
         (before, _) => before,
     };
@@ -231,10 +237,12 @@ async fn join(
                 cluster: joined.cluster,
                 join: joined.peer_address,
                 replaces: None,
+                observer: false,
             }
         }
     };
     admission.replaces = arguments.replaces.or(admission.replaces);
+    admission.observer |= arguments.observer;
     admission.save(&data_dir)?;
     let changed = match existing {
         Some(config) => take_over(&place.config, &config, &admission, address)?,

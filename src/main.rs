@@ -289,9 +289,9 @@ fn main() -> ExitCode {
             Err(error) => {
                 report_error(&format!("{error:#}"));
                 match error.downcast_ref() {
-                    Some(StartError::Diverged { .. } | StartError::OldCopy(_)) => {
-                        ExitCode::from(onward_raft::DIVERGED_EXIT_CODE)
-                    }
+                    Some(
+                        StartError::Diverged { .. } | StartError::OldCopy(_) | StartError::Superseded(_),
+                    ) => ExitCode::from(onward_raft::DIVERGED_EXIT_CODE),
                     _ if error.is::<onward_agent::Removed>() => ExitCode::from(agent::REMOVED_EXIT_CODE),
                     _ => ExitCode::FAILURE,
                 }

@@ -58,7 +58,7 @@ impl Applier for ServerSecrets {
         if pass.status.feature_level < SERVERS_FEATURE_LEVEL {
             return Ok(next);
         }
-        let members = pass.status.members.iter().map(|member| member.id).collect();
+        let members = pass.status.servers().map(|member| member.id).collect();
         let changes = plan(
             pass.read(of_servers).named,
             (pass.status.node, &self.0),

@@ -15,7 +15,7 @@ use anyhow::Context;
 use onward_access::{KeyRing, Opener, Required};
 use onward_appliers_deployments::stop_instances;
 use onward_node::{Live, NodeContext, Secrets, Task, Tasks};
-use onward_raft::{InitialMember, Join, Node, PeerTls, SnapshotPolicy, StartError, Timings};
+use onward_raft::{InitialMember, Join, Node, PeerTls, SnapshotPolicy, StartError, Takeover, Timings};
 use onward_servers_ingress::Drain;
 use onward_statemachine::{NodeId, View};
 use onward_upgrade::{Installation, Restart};
@@ -69,7 +69,10 @@ pub async fn run(flags: Flags, inherited: InheritedSockets) -> anyhow::Result<()
     let server = match started {
         Ok(server) => server,
         Err(error) => {
-            if matches!(error.downcast_ref(), Some(StartError::Removed { .. })) {
+            if matches!(
+                error.downcast_ref(),
+                Some(StartError::Removed { .. } | StartError::Superseded(_))
+            ) {
                 stop_apps(&data_dir).await;
             }
             return Err(error);
@@ -86,6 +89,15 @@ pub async fn run(flags: Flags, inherited: InheritedSockets) -> anyhow::Result<()
         () = server.restart.cancelled() => {
             server.stop().await;
             return Err(Restart.into());
+        }
+        takeover = server.node.taken_over() => {
+            server.stop().await;
+            // Each app is started again by the new cluster.
+            stop_apps(&data_dir).await;
+            return Err(match takeover {
+                Takeover::Superseded(reason) => StartError::Superseded(reason).into(),
+                Takeover::Activate(_) | Takeover::Follow => Restart.into(),
+            });
         }
         // The node has logged its removal.
         _ = server.node.removed() => {
@@ -207,7 +219,7 @@ impl Server {
 fn warn_of_changed_address(config: &Config, context: &NodeContext) {
     let status = context.cluster.status();
     let configured = config.peer_advertise();
-    let Some(own) = status.members.iter().find(|member| member.id == status.node) else {
+    let Some(own) = status.own() else {
         return;
     };
     let is_listed = config
@@ -252,6 +264,7 @@ fn raft_config(config: &Config, peers: std::net::TcpListener) -> onward_raft::Co
     raft.join = config.join.clone().map(|peer_address| Join {
         peer_address,
         replaces: config.replaces.map(NodeId),
+        is_observer: config.observer,
     });
     raft.peer_listen = config.peer.listen.to_string();
     raft.peer_listener = Some(peers);

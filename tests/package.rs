@@ -1,6 +1,7 @@
 //! The Debian package, with a folder as the whole machine: installed, started on what an earlier release stored, upgraded,
 //! removed.
 
+use crate::self_update::releases::Key;
 use crate::support::alone::{onward, text};
 use crate::support::{ONWARD, Process, TIMEOUT, free_ports, signal};
 use nix::sys::signal::Signal;
@@ -18,15 +19,16 @@ fn run(command: &mut Command) -> String {
     said
 }
 
-/// The package and the tarball of the binary under test.
-fn make(into: &Path) -> [PathBuf; 2] {
+/// The package, the tarball and the release of the binary under test.
+fn make(into: &Path, signing_key: &Path) -> [PathBuf; 3] {
     let said = run(Command::new("scripts/package")
         .arg(into)
         .env("ONWARD_BINARY", ONWARD)
+        .env("ONWARD_SIGNING_KEY", signing_key)
         .env("DPKG_DEB_COMPRESSOR_TYPE", "gzip")
         .env("DPKG_DEB_COMPRESSOR_LEVEL", "1"));
     let files: Vec<PathBuf> = said.lines().map(PathBuf::from).collect();
-    files.try_into().expect("two files")
+    files.try_into().expect("three paths")
 }
 
 /// A folder that dpkg takes for a machine, on which nothing is installed yet.
@@ -128,7 +130,15 @@ fn assert_manual(dir: &Path) {
 #[test]
 fn the_package_installs_upgrades_and_leaves_the_data() {
     let made = tempfile::tempdir().expect("a directory");
-    let [package, tarball] = make(made.path());
+    let key = Key::generate(made.path(), "key");
+    let [package, tarball, release] = make(made.path(), &key.secret);
+    let read = |name: &str| std::fs::read_to_string(release.join(name)).expect("a file of the release");
+    let verified = onward_upgrade_release::verify(
+        &[key.public],
+        &read("release.json"),
+        &read("release.json.minisig"),
+    );
+    assert_eq!(verified, Ok(()));
     let machine = Machine::new();
     // The data directory of a release of feature level 3 is already there.
     let data = machine.path("var/lib/onward");

@@ -97,7 +97,7 @@ impl Renewal {
         if without == Some(status.node) {
             return Err(RenewalError::Own(status.node));
         }
-        let members = status.members.iter().map(|member| member.id);
+        let members = status.servers().map(|member| member.id);
         let others: Vec<NodeId> = members
             .filter(|id| *id != status.node && Some(*id) != without)
             .collect();

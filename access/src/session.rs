@@ -8,6 +8,7 @@ use onward_statemachine::access::{
     Grants, Hash, Kind, Objects, Refusal, Verb, allows_keys, built_in, is_required, missing, reading,
 };
 use onward_statemachine::services::kv::retention::Logged;
+use onward_statemachine::standby;
 use onward_statemachine::system::{self, Clock};
 use onward_statemachine::{
     Command, Fault, Millis, Order, Outcome, Revision, ValueVisitor, View, Visit, history,
@@ -374,6 +375,13 @@ impl Session {
         read: impl FnOnce(&AuthorizedView<'_>) -> Result<T, Fault> + Send,
     ) -> Result<ReadResult<T>, Denied> {
         let stamp = self.node.reader.barrier(freshness).await?;
+        if let Freshness::AtLeast(revision) = freshness {
+            let checked = self
+                .node
+                .reader
+                .read(|view| standby::check_revision(view, revision));
+            checked.map_err(PastError::Lost)?;
+        }
         if let Some(at) = at {
             let value = self.read_at(at, read).await?;
             // Past state is reconstructed from the present state.

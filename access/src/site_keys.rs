@@ -217,7 +217,7 @@ impl SiteKeys {
         };
         let status = self.0.context.cluster.status();
         let mut silent = None;
-        for member in status.members.iter().filter(|member| member.id != status.node) {
+        for member in status.servers().filter(|member| member.id != status.node) {
             match tokio::time::timeout(DEADLINE, self.ask(member.id))
                 .await
                 .ok()

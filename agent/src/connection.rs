@@ -121,9 +121,9 @@ impl Connection {
         })
     }
 
-    /// Keeps a session open, and returns only when a server confirms that the agent was removed. The servers' requests go to
+    /// Keeps a session open, and returns only when a server confirms that the agent was removed or its cluster superseded. The servers' requests go to
     /// `instructions`.
-    pub(crate) async fn run(&self, hello: &Hello, instructions: &mpsc::UnboundedSender<Stream>) {
+    pub(crate) async fn run(&self, hello: &Hello, instructions: &mpsc::UnboundedSender<Stream>) -> Rejection {
         let mut jitter = JITTER_MIN;
         let mut last_used = None;
         let mut logged_at: Option<Instant> = None;
@@ -142,7 +142,7 @@ impl Connection {
                         failures.clear();
                         break;
                     }
-                    Err(Rejection::Removed) => return,
+                    Err(ended @ (Rejection::Removed | Rejection::Superseded { .. })) => return ended,
                     Err(why) => failures.push(format!("{server}: {why}")),
                 }
             }

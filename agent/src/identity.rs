@@ -182,6 +182,12 @@ impl Store {
         self.write(STATE, &codec::encode(&(version, state)))
     }
 
+    /// Keeps the key, and discards the state of the former cluster.
+    pub(crate) fn change_cluster(&self, enrollment: &Enrollment) -> anyhow::Result<()> {
+        self.remove(STATE)?;
+        self.save_enrollment(enrollment)
+    }
+
     /// Replaces the identity. Until the pending key is deleted at the end, the join can be repeated.
     pub(crate) fn enroll(&self, key: &Leaf, enrollment: &Enrollment) -> anyhow::Result<()> {
         self.remove(STATE)?;

@@ -128,13 +128,22 @@ impl Agent {
             let (connection, hello) = (Arc::clone(&self.connection), self.hello.clone());
             async move { connection.run(&hello, &sender).await }
         });
-        tokio::select! {
+        let ended = tokio::select! {
             served = Box::pin(self.serve(instructions, shutdown)) => return served,
             ended = AbortOnDropHandle::new(session) => ended?,
-        }
+        };
         let stopped = onward_apphost::stop_instances(&self.config.data_dir, APP_GRACE).await;
-        stopped.context("this agent was removed from the cluster, but its apps could not be stopped")?;
-        Err(Removed.into())
+        stopped.context("this agent has left its cluster, but its apps could not be stopped")?;
+        let Rejection::Superseded { cluster } = ended else {
+            return Err(Removed.into());
+        };
+        tracing::warn!("{ended}; restarting to join it");
+        let enrollment = Enrollment::clone(&self.connection.enrollment.get());
+        self.store.change_cluster(&Enrollment {
+            cluster,
+            ..enrollment
+        })?;
+        Err(onward_upgrade::Restart.into())
     }
 
     fn settings(&self, site: &Site) -> anyhow::Result<onward_apphost::Config> {

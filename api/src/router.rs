@@ -103,6 +103,7 @@ pub(crate) fn routes() -> Routes {
         deployments::pushes::routes,
         cluster::backups::routes,
         cluster::members::routes,
+        cluster::standby::routes,
         cluster::status::routes,
         cluster::upgrades::routes,
         document::routes,

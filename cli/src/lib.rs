@@ -64,6 +64,9 @@ commands! {
         /// Show cluster status and manage members, leadership and backups
         #[command(subcommand, after_help = examples!["cluster status", "cluster add 10.0.0.4:7401", "cluster backup north.backup"])]
         Cluster(cluster::Command) => cluster::run,
+        /// Show the standby site's lag, and switch to that site
+        #[command(subcommand, after_help = examples!["standby status", "standby activate", "standby activate --force"])]
+        Standby(cluster::standby::Command) => cluster::standby::run,
         /// Register and list machines and manage their lifecycle
         #[command(subcommand, visible_alias = "machines", after_help = examples![
             "machine list -l zone=east --field role=worker",

@@ -1,3 +1,4 @@
+use crate::membership::{Activation, ChangeRefusal};
 use crate::{BoxFuture, Change, ChangeError, Changed, Metric, UnderWay};
 use onward_statemachine::{Millis, NodeId, Revision};
 use std::net::IpAddr;
@@ -85,8 +86,10 @@ pub struct ClusterStatus {
     pub first_log: Revision,
     /// Log time as of the last applied entry.
     pub log_time: Millis,
-    /// All members.
+    /// The voters, and a learner that is about to vote.
     pub members: Vec<Member>,
+    /// The members that never vote, which form the standby site.
+    pub observers: Vec<Member>,
     /// Whether a majority answered lately (on the leader) or a leader is known (elsewhere).
     pub healthy: bool,
     /// The membership change that is not finished.
@@ -107,6 +110,18 @@ pub struct ClusterStatus {
     pub feature_level_max: u32,
 }
 
+impl ClusterStatus {
+    /// The members and the observers.
+    pub fn servers(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().chain(&self.observers)
+    }
+
+    /// The node that was asked, once it knows that it is a member or an observer.
+    pub fn own(&self) -> Option<&Member> {
+        self.servers().find(|member| member.id == self.node)
+    }
+}
+
 /// Shows the cluster as this node sees it, and changes its membership.
 pub trait Cluster: Send + Sync + 'static {
     fn status(&self) -> ClusterStatus;
@@ -114,4 +129,19 @@ pub trait Cluster: Send + Sync + 'static {
     fn metrics(&self) -> Vec<Metric>;
     /// Asks the leader for a membership change, from any node.
     fn change(&self, change: Change, deadline_ms: u64) -> BoxFuture<'_, Result<Changed, ChangeError>>;
+
+    /// Whether this node is an observer. Cheap enough for every write.
+    fn is_observer(&self) -> bool {
+        false
+    }
+
+    /// Makes the standby site the active one.
+    fn activate(&self, _activation: Activation, _deadline_ms: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async {
+            Err(ChangeRefusal::NotTheStandbySite {
+                observers: Vec::new(),
+            }
+            .into())
+        })
+    }
 }

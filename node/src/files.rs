@@ -2,8 +2,8 @@
 
 use crate::{BoxFuture, Metric};
 use bytes::Bytes;
-use onward_statemachine::NodeId;
 use onward_statemachine::files::Digest;
+use onward_statemachine::{NodeId, Revision};
 use std::path::{Path, PathBuf};
 
 /// Why content could not be fetched or stored.
@@ -84,6 +84,19 @@ pub trait FileStore: Files {
     fn read(&self, digest: Digest, from: u64) -> BoxFuture<'_, Result<Box<dyn FilePieces>, FilesError>>;
 
     fn metrics(&self) -> Vec<Metric>;
+
+    /// How far the replication of content to this node has come.
+    fn replicated(&self) -> Replicated {
+        Replicated::default()
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Replicated {
+    /// This node has all content that the log referred to at this revision.
+    pub revision: Revision,
+    /// How many files it still has to fetch.
+    pub missing: u64,
 }
 
 /// An upload under way. Dropping it aborts it; the received part of announced content stays for a day.

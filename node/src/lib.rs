@@ -39,7 +39,7 @@ pub use commands::{
 };
 pub use controllers::{Controllers, Hardware, Sensor};
 pub use error::CallError;
-pub use files::{FilePieces, FileStore, Files, FilesError, Upload, UploadHeader};
+pub use files::{FilePieces, FileStore, Files, FilesError, Replicated, Upload, UploadHeader};
 pub use inventory::{InventorySource, SyncChange, SyncPlan};
 pub use kubernetes::{
     ImagePublisher, KubernetesClusters, KubernetesLogin, KubernetesRule, ServiceAccount, VerifiedLogin,
@@ -75,4 +75,18 @@ pub struct NodeContext {
     pub tasks: Arc<Tasks>,
     /// `None` on a node without keys.
     pub secrets: Option<Arc<dyn Secrets>>,
+}
+
+impl NodeContext {
+    /// The context for serving clients, whose writes an observer rejects.
+    pub fn for_clients(&self) -> NodeContext {
+        let proposer = propose::UnlessObserver {
+            proposer: self.proposer.clone(),
+            cluster: self.cluster.clone(),
+        };
+        NodeContext {
+            proposer: Arc::new(proposer),
+            ..self.clone()
+        }
+    }
 }

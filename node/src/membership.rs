@@ -2,9 +2,12 @@
 //!
 //! Nothing here enters the log: the engine has entries of its own for it. Serialized values travel between nodes only.
 
-use onward_statemachine::NodeId;
 pub use onward_statemachine::membership::Change;
+use onward_statemachine::standby::OBSERVERS_MAX;
+use onward_statemachine::{Actor, NodeId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use uuid::Uuid;
 
 /// The result of a membership change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +24,19 @@ pub enum Changed {
     Removed { id: NodeId },
     /// This node leads.
     Leads { id: NodeId },
+}
+
+/// A request to make the standby site the active one. Repeating it is harmless.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Activation {
+    /// These observers, which must be all of them, swap roles with the voters.
+    Planned { nodes: BTreeSet<NodeId>, actor: Actor },
+    /// This observer of `cluster` restarts as the first voter of a new cluster. The result does not wait for that.
+    Forced {
+        node: NodeId,
+        cluster: Uuid,
+        actor: Actor,
+    },
 }
 
 /// Why a change was not made, though there is a leader. Nothing was changed.
@@ -103,6 +119,23 @@ pub enum ChangeRefusal {
         /// Voters that do not answer the leader.
         silent: Vec<NodeId>,
     },
+    #[error("too many observers (maximum {OBSERVERS_MAX}); remove one with `onward cluster remove ID`")]
+    TooManyObservers,
+    #[error(
+        "node {id} is an observer, which cannot lead, vote or be replaced; remove it with `onward cluster remove \
+         {id}`, or activate its site with `onward standby activate`"
+    )]
+    IsObserver { id: NodeId },
+    #[error(
+        "the request does not match the standby site (observers: {}); see `onward standby status`",
+        if .observers.is_empty() { "none".to_owned() } else { listed(.observers) }
+    )]
+    NotTheStandbySite { observers: Vec<NodeId> },
+    #[error(
+        "node {id} is still in contact with the active site's leader, so the switch can be made without losing \
+         data; run `onward standby activate` without --force"
+    )]
+    ActiveSiteReachable { id: NodeId },
 }
 
 /// Why a change has no result.

@@ -1,5 +1,7 @@
 use crate::BoxFuture;
+use crate::Cluster;
 use onward_statemachine::{Actor, Command, CommandId, Millis, NodeId, Outcome};
+use std::sync::Arc;
 
 /// A command on its way to the log. The leader adds the time.
 #[derive(Debug, Clone)]
@@ -76,6 +78,9 @@ pub enum ProposeError {
     /// This node is going down. Nothing was done.
     #[error("this node is shutting down")]
     ShuttingDown,
+    /// Nothing was done. Another node may accept the write.
+    #[error("this server is an observer and accepts no writes; use a server of the active site")]
+    Observer,
 }
 
 /// Puts commands into the log, from any node.
@@ -86,4 +91,23 @@ pub trait Proposer: Send + Sync + 'static {
     /// The clock that proposals are stamped with, which log time follows. Callers that wait for a deadline of the log
     /// use it instead of the machine's own clock, which may be wrong.
     fn now(&self) -> Millis;
+}
+
+/// Rejects writes while this node is an observer.
+pub(crate) struct UnlessObserver {
+    pub(crate) proposer: Arc<dyn Proposer>,
+    pub(crate) cluster: Arc<dyn Cluster>,
+}
+
+impl Proposer for UnlessObserver {
+    fn propose(&self, proposal: Proposal, deadline_ms: u64) -> BoxFuture<'_, Result<Outcome, ProposeError>> {
+        if self.cluster.is_observer() {
+            return Box::pin(async { Err(ProposeError::Observer) });
+        }
+        self.proposer.propose(proposal, deadline_ms)
+    }
+
+    fn now(&self) -> Millis {
+        self.proposer.now()
+    }
 }

@@ -49,7 +49,7 @@ mod types;
 pub use backup::restore::{Fit, Restore, RestoreError, Restored, restore};
 pub use backup::take::SealCa;
 pub use backup::verify::{Finding, Looked, Verdict, VerifyError, verify};
-pub use membership::Removal;
+pub use membership::{Removal, Takeover};
 pub use node::config::{Config, InitialMember, Join, Limits, SnapshotPolicy, Timings};
 pub use node::identity::{cluster_of, node_of};
 pub use node::{Node, StartError};

@@ -35,6 +35,7 @@ fn joining(machine: &Machine, through: &Machine, replaces: Option<u64>) -> Confi
     let mut config = Config::new("/data", "simulated");
     config.peer_listen = machine.address();
     config.join = Some(Join {
+        is_observer: false,
         peer_address: through.address(),
         replaces: replaces.map(NodeId),
     });

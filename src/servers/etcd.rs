@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 impl Node {
     pub(super) fn start_etcd(&self, listener: Listener<TcpListener>, tls: Option<ApiTls>) -> Arc<Server> {
         let server = Server::new(etcd::Dependencies {
-            context: self.context.clone(),
+            context: self.context.for_clients(),
             members: self.members.clone(),
             required: self.required.clone(),
             keys: self.keys.clone(),

@@ -59,6 +59,9 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+/// How often a node checks whether it has become an observer or a voter.
+const ROLE_INTERVAL: Duration = Duration::from_millis(500);
+
 /// A node whose log runs, and on which servers and appliers are started.
 pub struct Node {
     pub layers: Layers,
@@ -132,7 +135,7 @@ impl Bound {
         node.open_ports(&mut self.listeners, &site.values)?;
         let files_config = Live::new(own.files.clone());
         let files = node.start_files(&files_config)?;
-        let queries = dns::Queries::new(&own.dns, context())?;
+        let queries = dns::Queries::new(&own.dns, node.context.for_clients())?;
         onward_access::use_ring();
         let controllers = Arc::new(power::Controllers::new(own.bmc.clone(), context()));
         let apps_config = own.deployments();
@@ -273,7 +276,7 @@ impl Bound {
         }
 
         let api = Dependencies {
-            proposer: context().proposer,
+            proposer: node.context.for_clients().proposer,
             reader: context().reader,
             cluster: context().cluster,
             tasks: Some(context().tasks),
@@ -309,7 +312,7 @@ impl Bound {
             limits: onward_api::Limits::default(),
             shutdown: node.stop.clone(),
         };
-        let open = http::open::router(&node.context, &api, node.config.clone(), queries);
+        let open = http::open::router(&node.context.for_clients(), &api, node.config.clone(), queries);
         let https = self.https.map(|tls| Https {
             tls,
             agents: acceptor,
@@ -356,6 +359,32 @@ impl Node {
         self.spawn(async move { config.follow(part, |part| work(part, context.clone())).await });
     }
 
+    /// As [`Node::follow`], but not while this node is an observer.
+    fn follow_unless_observer<P, F>(
+        &self,
+        part: fn(&Config) -> Option<P>,
+        work: impl Fn(P, NodeContext) -> F + Send + Sync + 'static,
+    ) where
+        P: Clone + PartialEq + Send + Sync + 'static,
+        F: Future<Output = ()> + Send,
+    {
+        let (config, context) = (self.config.clone(), self.context.clone());
+        self.spawn(async move {
+            let until_observer_is = async |wanted: bool| {
+                while context.cluster.is_observer() != wanted {
+                    tokio::time::sleep(ROLE_INTERVAL).await;
+                }
+            };
+            loop {
+                until_observer_is(false).await;
+                tokio::select! {
+                    () = config.follow(part, |part| work(part, context.clone())) => {}
+                    () = until_observer_is(true) => {}
+                }
+            }
+        });
+    }
+
     /// Takes the ports that are left. The server starts without one that the site chose, so that this can be mended.
     fn open_ports(&self, listeners: &mut Listeners, site: &Values) -> anyhow::Result<()> {
         let in_force = self
@@ -389,15 +418,15 @@ impl Node {
         files: Arc<dyn FileStore>,
     ) {
         let http_port = self.layers.own.http.listen.port();
-        self.follow(
+        self.follow_unless_observer(
             |config| Some((config.dhcp.clone(), config.boot.loaders.clone())),
             move |settings, context| dhcp::serve(dhcp.clone(), settings, http_port, context),
         );
-        self.follow(
+        self.follow_unless_observer(
             |config| config.dhcp.ipv6.then(|| config.dhcp.clone()),
             move |settings, context| dhcp::v6::serve(dhcp6.clone(), settings, context),
         );
-        self.follow(
+        self.follow_unless_observer(
             |config| Some(config.boot.networks.clone()),
             move |networks, context| tftp::serve(tftp.clone(), networks, files.clone(), context),
         );
@@ -479,8 +508,8 @@ impl Node {
     fn hosts(&self) -> Hosts {
         let cluster = self.context.cluster.clone();
         let urls = move || {
-            let members = cluster.status().members.into_iter();
-            members.map(|member| member.http_url).collect()
+            let status = cluster.status();
+            status.servers().map(|member| member.http_url.clone()).collect()
         };
         Hosts::new(
             &http::names::names(&self.layers.own),

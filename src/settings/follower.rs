@@ -114,7 +114,7 @@ impl Applier for Follower {
         let own =
             (reports.remove(&node).as_ref() != Some(&self.report)).then(|| (node, Some(self.report.clone())));
         let has_left =
-            |node: &NodeId| pass.leads() && !pass.status.members.iter().any(|member| member.id == *node);
+            |node: &NodeId| pass.leads() && !pass.status.servers().any(|member| member.id == *node);
         let left = reports.into_keys().filter(has_left).map(|node| (node, None));
         for (node, report) in own.into_iter().chain(left) {
             pass.propose(AnyCommand::Settings(Command::Report { node, report }))

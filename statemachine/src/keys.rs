@@ -286,3 +286,8 @@ pub const UPGRADE: u8 = 0x83;
 pub const UPGRADE_RELEASE: u8 = 0x84;
 /// The steps of the last upgrade, by node.
 pub const UPGRADE_STEPS: u8 = 0x85;
+
+/// The observers and the last planned switch, one row.
+pub const STANDBY: u8 = 0x86;
+/// Forced activations of a standby site, by revision.
+pub const FORKS: u8 = 0x87;

@@ -52,6 +52,6 @@ pub use crate::core::{
 };
 pub use crate::log::{
     Envelope, Outcome, backup_checksum, history, idempotency, journal, membership, replica_hash, retention,
-    system,
+    standby, system,
 };
 pub use onward_formats::backup;

@@ -30,12 +30,20 @@ pub struct Written {
 impl Load {
     /// Starts to write below `load/`.
     pub fn start(cluster: &Cluster, writers: usize) -> Load {
+        Load::on(
+            cluster,
+            &Vec::from_iter(cluster.nodes.iter().map(|node| node.http.clone())),
+            writers,
+        )
+    }
+
+    /// As [`Load::start`], through the servers at these URLs.
+    pub fn on(cluster: &Cluster, urls: &[String], writers: usize) -> Load {
         let stop = Arc::new(AtomicBool::new(false));
         let acknowledged_at = Arc::new(Mutex::new(Vec::new()));
-        let urls: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
         let writers = (0..writers)
             .map(|writer| {
-                let (stop, urls, http) = (Arc::clone(&stop), urls.clone(), cluster.http.clone());
+                let (stop, urls, http) = (Arc::clone(&stop), urls.to_vec(), cluster.http.clone());
                 let times = Arc::clone(&acknowledged_at);
                 std::thread::spawn(move || write(writer, &stop, &urls, &http, &times))
             })

@@ -73,7 +73,7 @@ impl Coordinator {
         Ok(Site {
             upgrade,
             steps,
-            servers: pass.status.members.iter().map(server).collect(),
+            servers: pass.status.servers().map(server).collect(),
             agents: read_agents(view, &upgrade.version)?,
             now,
             leader_since: Millis(

@@ -39,7 +39,7 @@ pub trait Link: Send + Sync {
 
 /// The node must stop and then start again through the packaged binary.
 #[derive(Debug, thiserror::Error)]
-#[error("the node must restart to switch to another release")]
+#[error("the node must restart")]
 pub struct Restart;
 
 pub struct Updater<L> {

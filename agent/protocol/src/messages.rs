@@ -41,6 +41,9 @@ pub enum Rejection {
     /// Another server or a later attempt may succeed.
     #[error("{0}")]
     Unavailable(String),
+    /// The agent must discard its state, and continue in this cluster.
+    #[error("the standby site was activated by force, and is now cluster {cluster}")]
+    Superseded { cluster: Uuid },
 }
 
 #[derive(Debug, Serialize, Deserialize)]

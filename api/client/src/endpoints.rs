@@ -72,6 +72,8 @@ declare! {
     CLUSTER_REPLACE = POST "/v1/cluster/members/{node}/replace";
     CLUSTER_REMOVE = DELETE "/v1/cluster/members/{node}";
     CLUSTER_TRANSFER = POST "/v1/cluster/transfer";
+    STANDBY_GET = GET "/v1/standby";
+    STANDBY_ACTIVATE = POST "/v1/standby/activate";
     UPGRADE_GET = GET "/v1/cluster/upgrade";
     UPGRADE_START = POST "/v1/cluster/upgrade";
     UPGRADE_CHECK = POST "/v1/cluster/upgrade/check";

@@ -37,7 +37,7 @@ fn own(app: &App) -> Result<(Keys, Member), Problem> {
         return Err(NO_KEYS.because("the cluster keys are being renewed; retry in a few seconds"));
     }
     let status = app.dependencies.cluster.status();
-    let own = status.members.into_iter().find(|member| member.id == status.node);
+    let own = status.own().cloned();
     let own = own.ok_or_else(|| NO_KEYS.because("this server is not a member of the cluster yet"))?;
     Ok((keys.shown(), own))
 }

@@ -67,8 +67,8 @@ async fn lagging(app: App, Params(target): Params<Target>) -> Answer {
     let revision = target.revision.map_or(status.applied, Revision);
     let servers = join_all(
         status
-            .members
-            .into_iter()
+            .servers()
+            .cloned()
             .map(|member| wait_for(&app, member, revision)),
     )
     .await;

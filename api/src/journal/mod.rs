@@ -133,6 +133,7 @@ async fn list(app: App, Params(query): Params<Reading>) -> Answer {
     if query.page.cursor.is_some() {
         return Err(QUERY_INVALID.because("the event log does not support `cursor`; paginate with `after`"));
     }
+    stream::check_position(&app, query.after)?;
     let (limit, newest) = (query.page.limit, query.newest.unwrap_or(false));
     let before = query.before.unwrap_or(Revision(u64::MAX));
     let since = query.since.map(millis);

@@ -15,8 +15,10 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures::stream;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
+use onward_node::PastError;
 use onward_statemachine::journal::{self, Compacted, Page, Record};
 use onward_statemachine::mutant::{self, Mutant};
+use onward_statemachine::standby;
 use onward_statemachine::{Event, Fault, Revision, View};
 use serde::Serialize;
 use std::convert::Infallible;
@@ -79,6 +81,7 @@ pub(crate) fn follow<L: Lens>(
     lens: L,
 ) -> Result<Response, Problem> {
     let position = last_event_id(headers)?.or(after);
+    check_position(app, position)?;
     let position = position.unwrap_or_else(|| app.dependencies.reader.stamp().applied);
     let first = app
         .dependencies
@@ -110,6 +113,18 @@ pub(crate) fn follow<L: Lens>(
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(problem::REVISION, HeaderValue::from(position.0));
     Ok(response)
+}
+
+/// A reader must not continue from a revision of another history.
+pub(crate) fn check_position(app: &App, after: Option<Revision>) -> Result<(), Problem> {
+    let Some(after) = after else {
+        return Ok(());
+    };
+    let checked = app
+        .dependencies
+        .reader
+        .read(|view| standby::check_revision(view, after));
+    Ok(checked.map_err(PastError::Lost)?)
 }
 
 pub(crate) fn compacted(Compacted { floor, after }: Compacted) -> Problem {

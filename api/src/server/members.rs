@@ -60,8 +60,8 @@ impl Members {
         path: &str,
         query: &[(&str, String)],
     ) -> Result<(reqwest::RequestBuilder, String), String> {
-        let members = cluster.status().members;
-        let Some(member) = members.into_iter().find(|member| member.id == node) else {
+        let status = cluster.status();
+        let Some(member) = status.servers().find(|member| member.id == node) else {
             return Err(format!("node {node} is no longer a member of the cluster"));
         };
         let url = member.http_url.trim_end_matches('/').to_owned();

@@ -168,6 +168,10 @@ edge_codes! {
     OBJECTS_OTHER = 409 "objects_other";
     /// The requested history is no longer retained.
     COMPACTED = 410 "compacted";
+    /// The revision was lost in a forced activation of the standby site.
+    REVISION_LOST = 410 "revision_lost";
+    /// The server is an observer and accepts no writes.
+    OBSERVER_READ_ONLY = 503 "observer_read_only";
     /// The state at this revision is no longer retained.
     REVISION_COMPACTED = 410 "revision_compacted";
     /// The revision does not exist yet.
@@ -358,6 +362,7 @@ pub(crate) fn not_proposed(error: &ProposeError) -> Problem {
         }
         ProposeError::Rejected(_) => COMMAND_POISONOUS.because(detail),
         ProposeError::ShuttingDown => SHUTTING_DOWN.because(detail),
+        ProposeError::Observer => OBSERVER_READ_ONLY.because(detail),
         ProposeError::Unknown(id) => OUTCOME_UNKNOWN
             .because(format!(
                 "the outcome of command {id} is unknown: it may have been applied, or may be applied \
@@ -406,6 +411,7 @@ impl From<PastError> for Problem {
                 HISTORY_NOT_READY.because(detail).retry_after(retry_after_ms)
             }
             PastError::ShuttingDown => SHUTTING_DOWN.because(detail),
+            PastError::Lost(lost) => REVISION_LOST.because(detail).at(lost.shared),
         }
     }
 }

@@ -4,7 +4,8 @@ use crate::convert::{Convert, ConvertFrom, TryConvertFrom};
 use crate::wire::Invalid;
 use crate::wire::system::{Compact, Retention, SystemEvent};
 use onward_node::membership::Change;
-use onward_statemachine::{Revision, retention, system};
+use onward_statemachine::{NodeId, Revision, retention, system};
+use std::collections::BTreeSet;
 
 impl ConvertFrom<Retention> for retention::Retention {
     fn convert_from(wire: Retention) -> Self {
@@ -41,6 +42,10 @@ impl TryConvertFrom<Compact> for system::Command {
     }
 }
 
+fn numbers(nodes: &BTreeSet<NodeId>) -> Vec<u64> {
+    nodes.iter().map(|node| node.0).collect()
+}
+
 impl ConvertFrom<system::Event> for SystemEvent {
     fn convert_from(event: system::Event) -> Self {
         match event {
@@ -50,6 +55,17 @@ impl ConvertFrom<system::Event> for SystemEvent {
             system::Event::RetentionSet { retention } => SystemEvent::RetentionSet {
                 age_ms: retention.age_ms,
                 bytes: retention.bytes,
+            },
+            system::Event::ObserversSet { nodes } => SystemEvent::ObserversSet {
+                nodes: numbers(&nodes),
+            },
+            system::Event::SwitchBegun { switch } => SystemEvent::SiteDemoted {
+                from: numbers(&switch.from),
+                to: numbers(&switch.to),
+            },
+            system::Event::Forked { fork } => SystemEvent::StandbyForced {
+                after: fork.shared.0,
+                former_cluster: fork.former_cluster,
             },
             system::Event::MembersChangeAsked { change } => match change {
                 Change::Add {

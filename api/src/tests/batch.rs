@@ -38,6 +38,9 @@ const RESERVED: &[(&str, &str)] = &[
     ("ServiceAddresses.Delete", "an operator, on a route of its own"),
     ("ServiceAddresses.SetHolder", "the leader; the holder"),
     ("ServiceAddresses.Report", "each server"),
+    ("System.SetObservers", "the leader"),
+    ("System.BeginSwitch", "the leader"),
+    ("System.Fork", "a forced activation"),
     ("Upgrades.Start", "an operator, on a route of its own; the leader"),
     ("Upgrades.Resume", "an operator, on a route of its own"),
     (

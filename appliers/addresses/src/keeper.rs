@@ -50,7 +50,7 @@ struct Shared(Arc<Mutex<Keeper>>);
 impl Applier for Shared {
     const NAME: &'static str = "service addresses";
     const ACTOR: &'static str = "applier:addresses@{node}";
-    const SCOPE: Scope = Scope::EveryNode;
+    const SCOPE: Scope = Scope::ActiveSite;
     const INTERVAL: Duration = INTERVAL;
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

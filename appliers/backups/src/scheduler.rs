@@ -57,7 +57,7 @@ impl Scheduler {
 impl Applier for Scheduler {
     const NAME: &'static str = "backups";
     const ACTOR: &'static str = "applier:backups@{node}";
-    const SCOPE: Scope = Scope::EveryNode;
+    const SCOPE: Scope = Scope::ActiveSite;
     const INTERVAL: Duration = Duration::from_millis(500);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

@@ -6,8 +6,8 @@ use crate::incoming::{blocking, failed};
 use futures::{StreamExt, stream};
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_node::{FilesError, Freshness};
-use onward_statemachine::Revision;
 use onward_statemachine::files::{self, Digest, Total};
+use onward_statemachine::{Revision, standby};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -56,6 +56,10 @@ impl Applier for Replication {
             let left = fetch_missing(&self.content, pass).await;
             self.fetch_at = Instant::now() + if left { RETRY } else { LOOK_INTERVAL };
         }
+        if self.content.missing.load(Relaxed) == 0 {
+            self.content.complete_at.store(pass.status.applied.0, Relaxed);
+        }
+        update_alarm(&self.content, pass);
         if Instant::now() >= self.remove_at {
             if let Err(error) = remove_unneeded(&self.content).await {
                 pass.failed(format_args!(
@@ -79,9 +83,22 @@ async fn fetch_missing(content: &Arc<Content>, pass: &Pass) -> bool {
             Ok(()) => drop(content.missing.fetch_sub(1, Relaxed)),
             Err(error) => pass.failed(error),
         }
+        update_alarm(content, pass);
     });
     fetches.await;
     content.missing.load(Relaxed) > 0
+}
+
+/// Files that an observer lacks would be lost with the active site.
+fn update_alarm(content: &Content, pass: &Pass) {
+    let missing = content.missing.load(Relaxed);
+    let complete_at = Revision(content.complete_at.load(Relaxed));
+    let is_behind = missing > 0
+        && pass.context.cluster.is_observer()
+        && pass.read(|view| standby::lag_ms(view, complete_at, pass.now())) > standby::LAG_ALARM_MS;
+    let alarm =
+        is_behind.then(|| format!("this observer has not received all files yet ({missing} missing)"));
+    pass.set_alarms("members", alarm.into_iter());
 }
 
 /// The content that the log refers to and that is not here, with its sizes.

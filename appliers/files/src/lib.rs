@@ -69,6 +69,8 @@ pub struct Content {
     config: Live<Config>,
     /// The number of files whose content is not here yet.
     missing: AtomicU64,
+    /// The last revision at which no content was missing.
+    complete_at: AtomicU64,
     /// A reference to this value, for the uploads and readers that it hands out.
     itself: std::sync::Weak<Content>,
 }
@@ -96,6 +98,7 @@ pub fn open(
         cluster: Arc::clone(&context.cluster),
         config: config.clone(),
         missing: AtomicU64::new(0),
+        complete_at: AtomicU64::new(0),
         itself: itself.clone(),
     });
     members::serve(&content);
@@ -114,6 +117,16 @@ impl Content {
         others.sort_unstable();
         let place = others.iter().position(|id| *id == status.node);
         others.rotate_left(place.unwrap_or_default());
+        // The other site is asked after this node's own.
+        let own_site = if self.cluster.is_observer() {
+            others.len()
+        } else {
+            0
+        };
+        others.splice(
+            own_site..own_site,
+            status.observers.iter().map(|observer| observer.id),
+        );
         others.retain(|id| *id != status.node);
         others
     }
@@ -234,6 +247,13 @@ impl Files for Content {
 }
 
 impl FileStore for Content {
+    fn replicated(&self) -> onward_node::Replicated {
+        onward_node::Replicated {
+            revision: onward_statemachine::Revision(self.complete_at.load(Relaxed)),
+            missing: self.missing.load(Relaxed),
+        }
+    }
+
     fn received(&self, digest: Digest) -> BoxFuture<'_, u64> {
         Box::pin(async move {
             // Knowing a digest does not prove having the content: content that others have put must be sent in full.

@@ -48,8 +48,7 @@ impl Room {
         let space = nix::sys::statvfs::statvfs(&self.dir).ok()?;
         let free_bytes = space.blocks_available() * space.fragment_size();
         let status = self.cluster.status();
-        let own = status.members.iter().find(|member| member.id == status.node);
-        let disk = own.and_then(|member| member.disk);
+        let disk = status.own().and_then(|member| member.disk);
         Some((free_bytes, disk.map_or(0, |disk| disk.reserve_bytes)))
     }
 }

@@ -16,6 +16,9 @@ pub struct Invite {
     /// The ID of the member that the new server replaces, for example after a disk failure or a hardware change
     #[arg(long, value_name = "ID")]
     replaces: Option<u64>,
+    /// Invite an observer, which never votes and belongs to the standby site
+    #[arg(long, conflicts_with = "replaces")]
+    observer: bool,
 }
 
 /// The invitation, as structured output.
@@ -27,6 +30,8 @@ pub(crate) struct InviteOutput {
     valid_ms: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     replaces: Option<u64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    observer: bool,
     revision: u64,
 }
 
@@ -41,8 +46,9 @@ impl InviteOutput {
             ..
         } = self;
         let replaces = replaces.map(|id| format!(" --replaces {id}")).unwrap_or_default();
+        let observer = if self.observer { " --observer" } else { "" };
         // The new server may run an earlier release, which does not accept `--ca-fingerprint`.
-        format!("echo {secret} | sudo onward join {url} --authority {authority}{replaces}")
+        format!("echo {secret} | sudo onward join {url} --authority {authority}{replaces}{observer}")
     }
 }
 
@@ -69,12 +75,20 @@ pub(crate) async fn make(
         secret,
         valid_ms: invitation.valid_ms,
         replaces,
+        observer: false,
         revision: invited.revision,
     })
 }
 
 /// Creates an invitation for one server, and prints the command to join with.
-pub(crate) async fn invite(session: &mut Session<'_>, Invite { valid, replaces }: Invite) -> Result {
+pub(crate) async fn invite(
+    session: &mut Session<'_>,
+    Invite {
+        valid,
+        replaces,
+        observer,
+    }: Invite,
+) -> Result {
     if let Some(id) = replaces {
         let members = session.client.cluster().await?.value.members;
         if !members.iter().any(|member| member.id == id) {
@@ -86,7 +100,10 @@ pub(crate) async fn invite(session: &mut Session<'_>, Invite { valid, replaces }
             return Err(Failure::Refused(why));
         }
     }
-    let made = make(&session.client, valid, replaces).await?;
+    let made = InviteOutput {
+        observer,
+        ..make(&session.client, valid, replaces).await?
+    };
     if !session.output.structured() {
         session.output.message(
             "run this command on the new server (it works only once; append `--serve` to also start \

@@ -3,6 +3,7 @@
 mod backup;
 pub(crate) mod invite;
 mod member;
+pub(crate) mod standby;
 mod status;
 mod upgrade;
 mod wait;
@@ -32,7 +33,7 @@ Exit codes:
         #[command(after_help = examples!["cluster add 10.0.0.4:7401", "cluster add 10.0.0.4:7401 --no-wait -o json"])]
         Add(member::Add) => member::add,
         /// Invite a server to a secured cluster and print the command to run on that server
-        #[command(after_help = examples!["cluster invite", "cluster invite --replaces 2", "cluster invite --expires 10m -o json"])]
+        #[command(after_help = examples!["cluster invite", "cluster invite --replaces 2", "cluster invite --observer", "cluster invite --expires 10m -o json"])]
         Invite(invite::Invite) => invite::invite,
         /// Replace a member with a new node in one step
         #[command(after_help = examples!["cluster replace 3 10.0.0.4:7401", "cluster replace 3", "cluster replace 3 --stolen"])]

@@ -297,6 +297,7 @@ fn members(status: &Status) -> Table {
         let role = match (status.leader == Some(member.id), member.voter) {
             (true, _) => Cell::toned("leader", Tone::Good),
             (false, true) => Cell::from("voter"),
+            (false, false) if status.is_observer(member) => Cell::from("observer"),
             (false, false) => Cell::toned("learner", Tone::Dim),
         };
         table.push(vec![

@@ -89,7 +89,7 @@ fn lacking(status: &Status, target: u64) -> Vec<String> {
     let mut lacking: Vec<String> = status
         .members
         .iter()
-        .filter_map(|member| lacks(member, target))
+        .filter_map(|member| lacks(status, member, target))
         .collect();
     if let Some(UnderWay::Voting { .. }) = status.under_way {
         lacking.push("a membership change is in progress".to_owned());
@@ -97,7 +97,7 @@ fn lacking(status: &Status, target: u64) -> Vec<String> {
     lacking
 }
 
-fn lacks(member: &Member, target: u64) -> Option<String> {
+fn lacks(status: &Status, member: &Member, target: u64) -> Option<String> {
     let id = member.id;
     if member.http_url.is_empty() {
         return Some(format!(
@@ -116,7 +116,7 @@ fn lacks(member: &Member, target: u64) -> Option<String> {
     if behind > 0 {
         return Some(format!("node {id} is {} behind", count(behind, "revision")));
     }
-    (!member.voter).then(|| format!("node {id} is not a voter yet"))
+    (!member.voter && !status.is_observer(member)).then(|| format!("node {id} is not a voter yet"))
 }
 
 fn draw(session: &mut Session<'_>, seen: &Observation, elapsed: Duration) {

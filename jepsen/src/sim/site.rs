@@ -163,6 +163,7 @@ impl Site {
         let join = Join {
             peer_address: member.machine.address(),
             replaces: Some(gone),
+            is_observer: false,
         };
         self.seat(self.world.machine(id), Some(join))
     }

@@ -23,6 +23,9 @@ pub fn drive<A: Applier>(mut applier: A, context: NodeContext) -> impl Future<Ou
             pass.led_for = leadership.observe(Instant::now(), term);
             let next = match A::SCOPE {
                 Scope::Leader if !pass.leads() => Next::new("idle: this task runs only on the leader"),
+                Scope::ActiveSite if pass.context.cluster.is_observer() => {
+                    Next::new("idle: this node is an observer")
+                }
                 _ => applier.run_once(&pass).await.unwrap_or_else(|error| {
                     pass.failed(error);
                     Next::new("waiting to retry")

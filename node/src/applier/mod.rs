@@ -40,6 +40,8 @@ pub trait Applier: Send + 'static {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
     Leader,
+    /// Every node except the observers.
+    ActiveSite,
     EveryNode,
 }
 

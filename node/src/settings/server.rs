@@ -17,6 +17,9 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     "join": Text;
     /// ID of the member that this server replaces. Requires `join`.
     "replaces": Number;
+    /// Join as an [observer](../guides/standby-site.md), which never votes. Requires `join`, and has no effect once the
+    /// server has joined.
+    "observer": Boolean = "false";
     /// IP address on which this server opens the ports configured in site settings, such as `dns.port`. If set, DNS and
     /// the ingress listen on this address instead of loopback even when they use their default ports.
     "address": Text, or "the IP address of `http.listen`";

@@ -282,6 +282,7 @@ impl Cluster for SingleNode {
                 feature_level_max: Some(system::FEATURE_LEVEL_MAX),
             }],
             healthy: state.unreadable.is_none(),
+            observers: Vec::new(),
             under_way: None,
             agreed: Revision(0),
             oldest: Revision(0),

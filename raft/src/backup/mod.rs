@@ -6,6 +6,7 @@
 //!
 //! The format is [`onward_statemachine::backup`].
 
+pub(crate) mod fork;
 pub(crate) mod restore;
 mod restore_fixups;
 pub(crate) mod take;

@@ -15,8 +15,8 @@
 //! Until the last step a file `restoring` keeps a node from starting in the directory, and if anything fails, all of
 //! it is deleted.
 
-use super::restore_fixups::Settling;
-use super::{LoadError, load};
+use super::restore_fixups::{Origin, Settling};
+use super::{LoadError, applied_of, load};
 use crate::counters::Counters;
 use crate::log::disk::{LogDisk, Write};
 use crate::log::watermark::Watermark;
@@ -25,8 +25,11 @@ use crate::node::environment::Environment;
 use crate::node::identity::{self, Identity, RESTORING};
 use crate::state::database::StateDisk;
 use crate::state::{State, point_at};
+use crate::types::{LogId, PeerNode, Vote};
 use onward_statemachine::backup::{Header, Summary};
-use onward_statemachine::{Command, Fault, NodeId, Refusal, Revision, View, backup_checksum, check, system};
+use onward_statemachine::{
+    Actor, Command, Fault, NodeId, Refusal, Revision, View, backup_checksum, check, system,
+};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -215,6 +218,29 @@ pub(super) fn unwritable(path: &Path) -> impl Fn(io::Error) -> RestoreError {
     }
 }
 
+/// Creates an empty log that continues after the state's last entry, and a snapshot for the members that join.
+pub(super) fn begin_log(environment: &Environment, dir: &Path, last: LogId, vote: Vote) -> io::Result<()> {
+    let log = LogDisk::open(&environment.files, &dir.join("log"), environment.log)?;
+    log.write(
+        &[
+            Write::Purge(last),
+            Write::Committed(Some(last)),
+            Write::Vote(vote),
+        ],
+        true,
+    )?;
+    drop(log);
+    Watermark::open(&*environment.files, &dir.join("watermark"))?;
+    let counters = Arc::new(Counters::default());
+    State::open(
+        dir,
+        environment.files.clone(),
+        environment.stores.clone(),
+        counters,
+    )?
+    .cover(None)
+}
+
 /// A restore in progress.
 struct Restoring<'a> {
     environment: &'a Environment,
@@ -244,33 +270,10 @@ impl Restoring<'_> {
             progress,
         )?;
         self.check(&*disk, &summary)?;
-        let now = self.environment.clock.now();
-        let mut settling = Settling::new(self.options, &*disk, now, &summary.header)?;
-        let restored = settling.run(fit, summary)?;
+        let (restored, last, vote) = self.settle(&*disk, fit, summary)?;
         disk.flush().map_err(&at_dir)?;
-        let (last, vote) = (settling.last, settling.vote());
         drop(disk);
-
-        let log = LogDisk::open(&self.environment.files, &dir.join("log"), self.environment.log)
-            .map_err(&at_dir)?;
-        let begin = [
-            Write::Purge(last),
-            Write::Committed(Some(last)),
-            Write::Vote(vote),
-        ];
-        log.write(&begin, true).map_err(&at_dir)?;
-        drop(log);
-        Watermark::open(files, &dir.join("watermark")).map_err(&at_dir)?;
-        // The log begins after the state, so a member that joins is sent a snapshot.
-        let state = State::open(
-            dir,
-            self.environment.files.clone(),
-            self.environment.stores.clone(),
-            Arc::new(Counters::default()),
-        )
-        .map_err(&at_dir)?;
-        state.cover(None).map_err(&at_dir)?;
-        drop(state);
+        begin_log(self.environment, dir, last, vote).map_err(&at_dir)?;
         let identity = Identity {
             cluster_id: restored.cluster_id,
             cluster_name: restored.cluster_name.clone(),
@@ -280,6 +283,52 @@ impl Restoring<'_> {
         files.remove_file(&note).map_err(&at_dir)?;
         files.sync_dir(dir).map_err(&at_dir)?;
         Ok(restored)
+    }
+
+    /// Adapts the state to the new cluster. Also returns its last entry and its vote.
+    fn settle(
+        &self,
+        disk: &dyn StateDisk,
+        fit: Fit<'_>,
+        backup: Summary,
+    ) -> Result<(Restored, LogId, Vote), RestoreError> {
+        let (options, header) = (self.options, &backup.header);
+        let origin = Origin {
+            actor: Actor::new(&format!("restore:{}@{}", header.cluster_name, header.revision)),
+            reason: "the cluster was restored from a backup",
+            last: applied_of(header),
+        };
+        let now = self.environment.clock.now();
+        let mut settling = Settling::new(&options.data_dir, disk, now, origin, NodeId(header.node_max))?;
+        settling.allocate_node()?;
+        for command in disk.read(|view| Ok(fit(view)))?.map_err(RestoreError::Unfit)? {
+            settling.land(command)?;
+        }
+        let adapted = settling.adapt()?;
+        let apps_stopped = if options.stop_apps {
+            settling.stop_apps()?
+        } else {
+            0
+        };
+        let node = PeerNode {
+            peer: options.peer_address.clone(),
+            http: options.http_url.clone(),
+        };
+        settling.become_member([(settling.node.0, node)].into())?;
+        let restored = Restored {
+            cluster_id: Uuid::new_v4(),
+            cluster_name: options
+                .cluster_name
+                .clone()
+                .unwrap_or_else(|| header.cluster_name.clone()),
+            backup,
+            node: settling.node,
+            revision: Revision(settling.last.index),
+            instances_ended: adapted.instances_ended,
+            services_renewed: adapted.services_renewed,
+            apps_stopped,
+        };
+        Ok((restored, settling.last, settling.vote()))
     }
 
     fn check_header(&self, header: &Header) -> Result<(), RestoreError> {

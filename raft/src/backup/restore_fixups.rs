@@ -1,11 +1,9 @@
-//! The commands by which a restore adapts the state: they allocate the member's id and end what only the old cluster
-//! ran.
+//! The commands that adapt a state to a new cluster, after a restore or a forced activation. They end what only the old
+//! cluster ran.
 
-use super::applied_of;
-use super::restore::{Fit, Restore, RestoreError, Restored, unwritable};
+use super::restore::{RestoreError, unwritable};
 use crate::state::database::{Batch, StateDisk};
 use crate::types::{LeaderId, LogId, Membership, PeerNode, StoredMembership, Vote};
-use onward_statemachine::backup::{Header, Summary};
 use onward_statemachine::deployments::instances::{self, Ending};
 use onward_statemachine::deployments::{agents, apps, pools, releases};
 use onward_statemachine::services::catalog;
@@ -15,6 +13,7 @@ use onward_statemachine::{
     apply, system,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use uuid::Uuid;
 
 /// The most commands in one entry.
@@ -22,80 +21,80 @@ const COMMANDS_MAX: usize = 1000;
 /// The rows that are read at once.
 const PAGE_ROWS: usize = 1000;
 
-/// Entries after the last one of the backup, in a term of their own.
+/// Where the state comes from.
+pub(super) struct Origin {
+    pub(super) actor: Actor,
+    /// The reason that is recorded for the instances that end.
+    pub(super) reason: &'static str,
+    /// The last entry of the old cluster.
+    pub(super) last: LogId,
+}
+
+/// How many instances of apps were ended, and how many of services were renewed.
+pub(super) struct Adapted {
+    pub(super) instances_ended: usize,
+    pub(super) services_renewed: usize,
+}
+
+/// Entries after the last one of the old cluster, in a term of their own.
 pub(super) struct Settling<'a> {
-    options: &'a Restore,
-    disk: &'a dyn StateDisk,
+    data_dir: &'a Path,
+    pub(super) disk: &'a dyn StateDisk,
     actor: Actor,
+    reason: &'static str,
     now: Millis,
-    /// One term above that of the backup, so that no entry of the new cluster equals one of the old.
+    /// One term above the old cluster's, so that no entry of the new cluster equals one of the old.
     term: u64,
-    /// The new member, once its id was given out.
-    node: NodeId,
+    /// The first member.
+    pub(super) node: NodeId,
     pub(super) last: LogId,
 }
 
 impl<'a> Settling<'a> {
     pub(super) fn new(
-        options: &'a Restore,
+        data_dir: &'a Path,
         disk: &'a dyn StateDisk,
         now: Millis,
-        header: &Header,
+        origin: Origin,
+        node: NodeId,
     ) -> Result<Self, RestoreError> {
-        let clock = disk.read(system::clock)?;
-        let mut settling = Settling {
-            options,
+        Ok(Settling {
+            data_dir,
             disk,
-            actor: Actor::new(&format!("restore:{}@{}", header.cluster_name, header.revision)),
-            now: now.max(clock.now),
-            term: header.term + 1,
-            node: NodeId(header.node_max),
-            last: applied_of(header),
-        };
-        let above = NodeId(header.node_max);
-        let reply = settling.land(Command::System(system::Command::AllocateNodeId { above }))?;
+            actor: origin.actor,
+            reason: origin.reason,
+            now: now.max(disk.read(system::clock)?.now),
+            term: origin.last.leader_id.term + 1,
+            node,
+            last: origin.last,
+        })
+    }
+
+    /// Gives the first member an ID above its present one.
+    pub(super) fn allocate_node(&mut self) -> Result<(), RestoreError> {
+        let reply = self.land(Command::System(system::Command::AllocateNodeId {
+            above: self.node,
+        }))?;
         let Reply::System(system::Reply::NodeId(node)) = reply else {
             return Err(Fault::invariant("no node ID was assigned to the restored server").into());
         };
-        settling.node = node;
-        Ok(settling)
+        self.node = node;
+        Ok(())
     }
 
     pub(super) fn vote(&self) -> Vote {
         Vote::new(self.term, self.node.0)
     }
 
-    pub(super) fn run(&mut self, fit: Fit<'_>, backup: Summary) -> Result<Restored, RestoreError> {
-        let commands = self
-            .disk
-            .read(|view| Ok(fit(view)))?
-            .map_err(RestoreError::Unfit)?;
-        for command in commands {
-            self.land(command)?;
-        }
+    pub(super) fn adapt(&mut self) -> Result<Adapted, RestoreError> {
         let services_renewed = self.renew_services()?;
         let instances_ended = self.end_instances()?;
         self.lose_agents()?;
         self.pause_pools()?;
         self.advance_etcd_revision()?;
-        let apps_stopped = match self.options.stop_apps {
-            true => self.stop_apps()?,
-            false => 0,
-        };
-        self.become_member()?;
-        let options = self.options;
-        Ok(Restored {
-            cluster_id: Uuid::new_v4(),
-            cluster_name: options
-                .cluster_name
-                .clone()
-                .unwrap_or_else(|| backup.header.cluster_name.clone()),
-            backup,
-            node: self.node,
-            revision: Revision(self.last.index),
+        Ok(Adapted {
             instances_ended,
             services_renewed,
-            apps_stopped,
         })
     }
 
@@ -105,7 +104,7 @@ impl<'a> Settling<'a> {
     }
 
     /// Applies one command as the next entry.
-    fn land(&mut self, command: Command) -> Result<Reply, RestoreError> {
+    pub(super) fn land(&mut self, command: Command) -> Result<Reply, RestoreError> {
         let log_id = self.next();
         let random = Uuid::new_v4().into_bytes();
         let random = random.first_chunk().expect("a UUID has 16 bytes");
@@ -150,7 +149,7 @@ impl<'a> Settling<'a> {
             kept: None,
         };
         let written = self.disk.write(batch);
-        written.map_err(unwritable(&self.options.data_dir))?;
+        written.map_err(unwritable(self.data_dir))?;
         self.last = applied;
         Ok(())
     }
@@ -184,7 +183,13 @@ impl<'a> Settling<'a> {
                     for (release, ordinal) in serving.live {
                         if let Some(instance) = instances::instance(view, &app, release, ordinal)? {
                             let app = app.clone();
-                            some.push(ended(app, release, ordinal, &instance, &self.actor));
+                            some.push(ended(
+                                app,
+                                release,
+                                ordinal,
+                                &instance,
+                                format!("{} ({})", self.reason, self.actor),
+                            ));
                         }
                     }
                 }
@@ -229,7 +234,7 @@ impl<'a> Settling<'a> {
         Ok(())
     }
 
-    fn stop_apps(&mut self) -> Result<usize, RestoreError> {
+    pub(super) fn stop_apps(&mut self) -> Result<usize, RestoreError> {
         let mut commands = Vec::new();
         let mut after = None;
         loop {
@@ -249,17 +254,12 @@ impl<'a> Settling<'a> {
         }
     }
 
-    /// The new member, alone.
-    fn become_member(&mut self) -> Result<(), RestoreError> {
+    /// The first member is the only voter among these nodes.
+    pub(super) fn become_member(&mut self, nodes: BTreeMap<u64, PeerNode>) -> Result<(), RestoreError> {
         let log_id = self.next();
-        let options = self.options;
-        let node = PeerNode {
-            peer: options.peer_address.clone(),
-            http: options.http_url.clone(),
-        };
         let voters = vec![BTreeSet::from([self.node.0])];
-        let membership = Membership::new(voters, BTreeMap::from([(self.node.0, node)]))
-            .map_err(|error| Fault::invariant(error.to_string()))?;
+        let membership =
+            Membership::new(voters, nodes).map_err(|error| Fault::invariant(error.to_string()))?;
         let stored = StoredMembership::new(Some(log_id), membership);
         self.write(Changes::new(), log_id, Some(stored))
     }
@@ -271,7 +271,7 @@ fn ended(
     release: releases::Number,
     ordinal: instances::Ordinal,
     instance: &instances::Instance,
-    actor: &Actor,
+    reason: String,
 ) -> Command {
     Command::Instances(instances::Command::ReportEnded {
         app,
@@ -283,6 +283,6 @@ fn ended(
             instances::State::Active => Ending::Stopped,
             _ => Ending::Lost,
         },
-        reason: format!("the cluster was restored from a backup ({actor})"),
+        reason,
     })
 }

@@ -20,6 +20,13 @@ const NEW_ENOUGH: u64 = 10;
 /// How long a joining node waits for a newer snapshot.
 const RENEWAL_DEADLINE: Duration = Duration::from_secs(5);
 
+/// What a joining node is going to be.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Seat {
+    Voter { replaces: Option<NodeId> },
+    Observer,
+}
+
 impl NodeCore {
     /// Reserves a place for a node that will run at this address.
     pub(super) async fn admit(
@@ -73,21 +80,27 @@ impl NodeCore {
         self: &Arc<Self>,
         reserved: &Reservation,
         node: PeerNode,
-        replaces: Option<NodeId>,
+        seat: Seat,
     ) -> Step<MemberAnswer> {
         if reserved.cluster != self.cluster_id() {
             return Ok(MemberAnswer::Outdated);
         }
         let (id, peer) = (reserved.id.0, node.peer.clone());
-        let judged =
-            |member_list: &MemberList| member_list.entry(reserved, &peer, replaces.map(|gone| gone.0));
+        let judged = |member_list: &MemberList| match seat {
+            Seat::Voter { replaces } => member_list.entry(reserved, &peer, replaces.map(|gone| gone.0)),
+            Seat::Observer => member_list.observer_entry(reserved, &peer),
+        };
         // A node that has to wait for its turn asks again, and needs no snapshot yet.
         if matches!(judged(&self.member_list()), Ok(Entry::Claim | Entry::New { .. })) {
             self.renew_snapshot().await;
         }
         let _alone = self.changing.lock().await;
         let member_list = self.settled_member_list()?;
-        match judged(&member_list)? {
+        let entry = judged(&member_list)?;
+        if matches!((seat, entry), (Seat::Observer, Entry::Claim | Entry::New { .. })) {
+            self.add_observer(id).await?;
+        }
+        match entry {
             Entry::Outdated => return Ok(MemberAnswer::Outdated),
             Entry::Standing => {}
             Entry::Claim => {
@@ -161,7 +174,7 @@ impl NodeCore {
     }
 
     /// The members, if the last change of the membership is committed: a change that is not may never take effect.
-    fn settled_member_list(&self) -> Step<MemberList> {
+    pub(super) fn settled_member_list(&self) -> Step<MemberList> {
         let member_list = self.member_list();
         match self.state.membership() {
             Ok(applied) if revision_of(applied.log_id().as_ref()).0 == member_list.revision => {

@@ -220,6 +220,7 @@ async fn ask_to_join(
                     through: join.peer_address.clone(),
                     admitted: revision,
                     replaces: join.replaces.or(replaces),
+                    is_observer: join.is_observer,
                 };
                 return Ok((identity, joining));
             }
@@ -261,6 +262,7 @@ fn request_to_join(
 ) -> MemberRequest {
     let PeerNode { peer, http } = node.clone();
     match reserved.cloned() {
+        Some(reserved) if join.is_observer => MemberRequest::EnterAsObserver { reserved, peer, http },
         Some(reserved) => MemberRequest::Enter {
             reserved,
             peer,
@@ -308,7 +310,14 @@ async fn ask_member(
 pub(crate) async fn form_or_join(core: &Arc<NodeCore>) -> Result<(), StartError> {
     if let Some(joining) = core.standing.joining.clone() {
         let token = core.token().clone();
-        let asking = ask_for_vote(core.clone(), joining);
+        let node = core.clone();
+        let asking = async move {
+            if joining.is_observer {
+                await_observing(&node).await;
+            } else {
+                ask_for_vote(node, joining).await;
+            }
+        };
         core.tasks()
             .spawn(async move { token.run_until_cancelled_owned(asking).await });
         return Ok(());
@@ -327,6 +336,20 @@ pub(crate) async fn form_or_join(core: &Arc<NodeCore>) -> Result<(), StartError>
              and was started without --join");
     }
     Ok(())
+}
+
+/// Waits until this node's own state shows it as a member.
+async fn await_observing(core: &NodeCore) {
+    while !matches!(
+        core.standing_of(core.identity.node),
+        MemberAnswer::Standing { member: true, .. }
+    ) {
+        tokio::time::sleep(JOIN_PAUSE).await;
+    }
+    if let Err(error) = core.standing.joined() {
+        tracing::warn!(%error, "cannot record on disk that this node has joined");
+    }
+    tracing::info!(node = core.id(), "this node is now an observer");
 }
 
 /// Asks to become a voter until this node is one.

@@ -6,13 +6,69 @@ use crate::peer::wire::Reservation;
 use crate::platform::files::Files;
 use crate::platform::marker_file;
 use crate::platform::runtime::watch;
-use onward_statemachine::{NodeId, Revision};
+use onward_statemachine::{Actor, NodeId, Revision};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use uuid::Uuid;
 
 /// This file keeps a node that was removed from starting again.
 pub(super) const REMOVED: &str = "removed";
+
+/// This file keeps a node from starting again after a forced activation has replaced its cluster. It has the message.
+pub(super) const SUPERSEDED: &str = "superseded";
+
+/// Why a node must stop after a forced activation of the standby site.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Takeover {
+    /// At its next start, it becomes the first voter of a new cluster.
+    Activate(Actor),
+    /// At its next start, it discards its state and joins that cluster.
+    Follow,
+    /// It must not start again, for this reason.
+    Superseded(String),
+}
+
+/// The cluster that a node joins at its next start, in place of its own.
+pub(crate) struct Following {
+    pub(crate) cluster: Uuid,
+    pub(crate) through: String,
+    pub(crate) admitted: Revision,
+}
+
+impl Following {
+    pub(crate) const NOTE: &str = "following";
+
+    pub(super) fn write(&self, files: &dyn Files, dir: &Path) -> io::Result<()> {
+        let Following {
+            cluster,
+            through,
+            admitted,
+        } = self;
+        let text = format!("cluster_id = {cluster}\nthrough = {through}\nadmitted = {admitted}\n");
+        files.replace(&dir.join(Self::NOTE), text.as_bytes())
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let field = |name: &str| marker_file::field(text, name);
+        Some(Following {
+            cluster: field("cluster_id")?.parse().ok()?,
+            through: field("through")?.to_owned(),
+            admitted: Revision(field("admitted")?.parse().ok()?),
+        })
+    }
+
+    /// Has the node ask for a vote once it has caught up.
+    pub(crate) fn begin_joining(self, files: &dyn Files, dir: &Path) -> io::Result<()> {
+        let joining = Joining {
+            through: self.through,
+            admitted: self.admitted,
+            replaces: None,
+            is_observer: false,
+        };
+        joining.write(files, dir)
+    }
+}
 
 /// The removal of a node from its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,11 +79,12 @@ pub struct Removal {
 
 /// A node's knowledge of its own membership.
 pub(crate) struct OwnMembership {
-    pub(super) dir: PathBuf,
-    pub(super) files: Arc<dyn Files>,
+    pub(crate) dir: PathBuf,
+    pub(crate) files: Arc<dyn Files>,
     /// How it joined, until it is a voter.
     pub(super) joining: Option<Joining>,
     pub(super) removal: watch::Sender<Option<Removal>>,
+    takeover: watch::Sender<Option<Takeover>>,
 }
 
 impl OwnMembership {
@@ -38,12 +95,35 @@ impl OwnMembership {
             dir: dir.to_owned(),
             files,
             removal: watch::Sender::default(),
+            takeover: watch::Sender::default(),
         })
     }
 
     /// Whether the node has joined and is not a voter yet.
     pub(crate) fn joins(&self) -> bool {
         self.joining.is_some()
+    }
+
+    pub(super) fn joins_as_observer(&self) -> bool {
+        self.joining.as_ref().is_some_and(|joining| joining.is_observer)
+    }
+
+    pub(super) fn begin(&self, takeover: Takeover) {
+        self.takeover.send_replace(Some(takeover));
+    }
+
+    pub(crate) fn takeover(&self) -> Option<Takeover> {
+        self.takeover.borrow().clone()
+    }
+
+    pub(crate) async fn taken_over(&self) -> Takeover {
+        let mut takeover = self.takeover.subscribe();
+        let found = takeover
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|found| found.clone());
+        found.expect("the sender lives as long as `self`")
     }
 
     /// Deletes the files about joining: the node is a voter.
@@ -53,12 +133,15 @@ impl OwnMembership {
     }
 }
 
-/// Refuses to start a node that was removed.
+/// Refuses to start a node that was removed or superseded.
 pub(crate) fn stopped_as_removed(
     files: &dyn Files,
     dir: &Path,
     identity: &Identity,
 ) -> Result<(), StartError> {
+    if let Ok(Some(text)) = files.read_text(&dir.join(SUPERSEDED)) {
+        return Err(StartError::Superseded(text));
+    }
     let path = dir.join(REMOVED);
     match files.read_text(&path) {
         Ok(None) => Ok(()),
@@ -79,6 +162,7 @@ pub(crate) struct Joining {
     /// A revision at which the node was a member.
     pub(super) admitted: Revision,
     pub(super) replaces: Option<NodeId>,
+    pub(super) is_observer: bool,
 }
 
 impl Joining {
@@ -95,6 +179,7 @@ impl Joining {
                 through: field("through")?.to_owned(),
                 admitted: Revision(number("admitted")?),
                 replaces: number("replaces").map(NodeId),
+                is_observer: field("observer").is_some(),
             })
         };
         let damaged = || {
@@ -111,10 +196,14 @@ impl Joining {
             through,
             admitted,
             replaces,
+            is_observer,
         } = self;
         let mut text = format!("through = {through}\nadmitted = {admitted}\n");
         if let Some(gone) = replaces {
             text.push_str(&format!("replaces = {gone}\n"));
+        }
+        if *is_observer {
+            text.push_str("observer = true\n");
         }
         files.replace(&dir.join(Self::NOTE), text.as_bytes())
     }
@@ -139,6 +228,7 @@ mod tests {
                 through: "10.0.0.1:7401".to_owned(),
                 admitted: Revision(17),
                 replaces,
+                is_observer: replaces.is_none(),
             };
             joining.write(&Disk, dir.path()).expect("writes");
             assert_eq!(Joining::read(&Disk, dir.path()).expect("reads"), Some(joining));

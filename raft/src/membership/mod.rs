@@ -7,6 +7,9 @@
 //! that is started with `join` does all of that by itself. An operator may reserve a place for it before, by its
 //! address ([`MemberRequest::Admit`]); the first node that asks from there takes that place.
 //!
+//! An observer is let in the same way, but never asks to vote. See [`standby`] and [`forced`] for how the observers
+//! become the active site.
+//!
 //! # What keeps changes safe
 //! - The leader remembers nothing about a change: each request is one bounded step from the present membership, and
 //!   may be repeated. If the leader or the client dies in the middle, asking again goes on from there.
@@ -17,15 +20,17 @@
 
 mod admit;
 pub(crate) mod bootstrap;
+mod forced;
 mod join;
 pub(crate) mod markers;
 mod removal;
 mod reservation;
 mod rules;
+pub(crate) mod standby;
 mod steps;
 
 pub(crate) use join::{establish, form_or_join};
-pub use markers::Removal;
+pub use markers::{Removal, Takeover};
 
 use crate::node::core::NodeCore;
 use crate::peer::channel::CallError;

@@ -4,6 +4,7 @@ use crate::peer::wire::Reservation;
 use crate::types::PeerNode;
 use onward_node::membership::ChangeRefusal;
 use onward_statemachine::NodeId;
+use onward_statemachine::standby::OBSERVERS_MAX;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +19,10 @@ pub(super) struct MemberList {
     pub(super) nodes: BTreeMap<u64, PeerNode>,
     /// The voters; two sets during a change, the new one last.
     pub(super) voters: Vec<BTreeSet<u64>>,
+    /// The learners that never vote.
+    pub(super) observers: BTreeSet<u64>,
+    /// The observers that have become voters in a planned switch that is not finished.
+    pub(super) switching_to: Option<BTreeSet<u64>>,
     /// The members that answered the leader lately, the leader included.
     pub(super) answering: BTreeSet<u64>,
     /// How much of the log each member is known to have.
@@ -64,7 +69,10 @@ impl MemberList {
 
     /// The learner that is about to become a voter.
     pub(super) fn learner(&self) -> Option<u64> {
-        self.nodes.keys().copied().find(|id| !self.votes(*id))
+        self.nodes
+            .keys()
+            .copied()
+            .find(|id| !self.votes(*id) && !self.observers.contains(id))
     }
 
     /// The refusal for an unknown member.
@@ -83,8 +91,12 @@ impl MemberList {
             self.not_taken(peer, replaces)?;
         }
         if let Some(id) = self.learner_at(peer) {
+            if self.observers.contains(&id) {
+                return Err(ChangeRefusal::IsObserver { id: NodeId(id) });
+            }
             return Ok(MemberSlot::Kept(id));
         }
+        self.not_an_observer(replaces)?;
         // A reserved place does not need the voter to be replaced any more; and an operator may mistype the id.
         if let Some(gone) = replaces.filter(|gone| !self.nodes.contains_key(gone)) {
             return Err(self.not_member(gone));
@@ -112,12 +124,46 @@ impl MemberList {
             return Ok(Entry::Outdated);
         }
         self.not_taken(peer, replaces)?;
+        self.not_an_observer(replaces)?;
         let former = self.learner_at(peer);
         // The learner's data are gone, or no node would have reserved another id at its address.
-        if former.is_none() {
+        if former.is_none_or(|former| self.observers.contains(&former)) {
             self.nothing_under_way()?;
         }
         Ok(Entry::New { former })
+    }
+
+    /// As [`MemberList::entry`] for an observer, which does not wait for a node that is about to vote.
+    pub(super) fn observer_entry(&self, reserved: &Reservation, peer: &str) -> Result<Entry, ChangeRefusal> {
+        let former = self.learner_at(peer);
+        let entry = match self.entry(reserved, peer, None) {
+            Err(ChangeRefusal::Joining { .. }) => Entry::New { former },
+            entry => entry?,
+        };
+        let others = self.observers.iter().filter(|id| Some(**id) != former);
+        if others.count() >= OBSERVERS_MAX {
+            return Err(ChangeRefusal::TooManyObservers);
+        }
+        Ok(entry)
+    }
+
+    /// Judges whether these observers may swap roles with the voters, and returns the voters.
+    pub(super) fn switch_to(&self, nodes: &BTreeSet<u64>) -> Result<BTreeSet<u64>, ChangeRefusal> {
+        self.nothing_under_way()?;
+        if nodes.is_empty() || *nodes != self.observers {
+            let observers = self.observers.iter().copied().map(NodeId).collect();
+            return Err(ChangeRefusal::NotTheStandbySite { observers });
+        }
+        self.majority_of(nodes.clone())?;
+        self.majority_of(self.last_voters())
+    }
+
+    /// An observer has no vote to hand over.
+    fn not_an_observer(&self, replaced: Option<u64>) -> Result<(), ChangeRefusal> {
+        match replaced.filter(|id| self.observers.contains(id)) {
+            Some(id) => Err(ChangeRefusal::IsObserver { id: NodeId(id) }),
+            None => Ok(()),
+        }
     }
 
     /// The learner at an address.
@@ -155,7 +201,7 @@ impl MemberList {
 
     /// Members change one at a time.
     fn nothing_under_way(&self) -> Result<(), ChangeRefusal> {
-        if self.is_joint() {
+        if self.is_joint() || self.switching_to.is_some() {
             return Err(ChangeRefusal::Voting);
         }
         match self.learner() {
@@ -189,13 +235,13 @@ impl MemberList {
         member_list.majority_of(voters)
     }
 
-    fn last_voters(&self) -> BTreeSet<u64> {
+    pub(super) fn last_voters(&self) -> BTreeSet<u64> {
         self.voters.last().cloned().unwrap_or_default()
     }
 
     /// Whether a majority of these voters answers and has caught up. As soon as the change is in the log, it needs
     /// their majority and cannot be taken back: a voter that lags would block all writes.
-    fn majority_of(&self, voters: BTreeSet<u64>) -> Result<BTreeSet<u64>, ChangeRefusal> {
+    pub(super) fn majority_of(&self, voters: BTreeSet<u64>) -> Result<BTreeSet<u64>, ChangeRefusal> {
         let is_majority_without = |missing: usize| (voters.len() - missing) * 2 > voters.len();
         let silent: Vec<NodeId> = voters.difference(&self.answering).copied().map(NodeId).collect();
         if !is_majority_without(silent.len()) {
@@ -255,6 +301,9 @@ impl MemberList {
         if !self.nodes.contains_key(&id) {
             return Err(self.not_member(id));
         }
+        if self.observers.contains(&id) {
+            return Err(ChangeRefusal::IsObserver { id: NodeId(id) });
+        }
         if !self.votes(id) {
             return Err(ChangeRefusal::NotVoter { id: NodeId(id) });
         }
@@ -292,7 +341,37 @@ mod tests {
             answering: set(answering),
             matched: voters.iter().map(|id| (*id, Some(20))).collect(),
             target: 20,
+            ..MemberList::default()
         }
+    }
+
+    #[test]
+    fn observers_block_no_change_and_switch_only_together_and_caught_up() {
+        let mut list = MemberList {
+            observers: set(&[4, 5, 6]),
+            ..member_list(&[1, 2, 3], &[4, 5, 6], &[1, 2, 3, 4, 5])
+        };
+        assert_eq!(list.without(3), Ok(set(&[1, 2])));
+        assert_eq!(list.place("10.0.0.7:7401", None), Ok(MemberSlot::New));
+        assert_eq!(
+            list.transfer_target(Some(4)),
+            Err(ChangeRefusal::IsObserver { id: NodeId(4) })
+        );
+        assert!(matches!(
+            list.switch_to(&set(&[4, 5])),
+            Err(ChangeRefusal::NotTheStandbySite { .. })
+        ));
+        assert!(matches!(
+            list.switch_to(&set(&[4, 5, 6])),
+            Err(ChangeRefusal::Behind { .. })
+        ));
+        list.matched.extend([(4, Some(20)), (5, Some(20))]);
+        assert_eq!(list.switch_to(&set(&[4, 5, 6])), Ok(set(&[1, 2, 3])));
+
+        // Node 6 is about to vote.
+        list.observers.remove(&6);
+        let entry = list.observer_entry(&reserved(7, 20), "10.0.0.7:7401");
+        assert_eq!(entry, Ok(Entry::New { former: None }));
     }
 
     fn reserved(id: u64, as_of: u64) -> Reservation {

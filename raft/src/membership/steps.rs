@@ -1,11 +1,12 @@
 //! The leader's handling of each request: one bounded step from the present membership.
 
 use super::RETRY_PAUSE;
+use super::admit::Seat;
 use super::rules::MemberList;
 use crate::node::core::{Leadership, NodeCore};
 use crate::peer::wire::{MemberAnswer, MemberRequest};
 use crate::types::{PeerNode, TypeConfig, revision_of};
-use onward_node::membership::ChangeRefusal;
+use onward_node::membership::{Activation, ChangeRefusal};
 use onward_statemachine::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -59,7 +60,18 @@ impl NodeCore {
                 peer,
                 http,
                 replaces,
-            } => self.enter(&reserved, PeerNode { peer, http }, replaces).await,
+            } => {
+                self.enter(&reserved, PeerNode { peer, http }, Seat::Voter { replaces })
+                    .await
+            }
+            MemberRequest::EnterAsObserver { reserved, peer, http } => {
+                self.enter(&reserved, PeerNode { peer, http }, Seat::Observer)
+                    .await
+            }
+            MemberRequest::Activate(Activation::Planned { nodes, actor }) => self.switch(nodes, actor).await,
+            MemberRequest::Activate(Activation::Forced { .. }) | MemberRequest::Supersede(_) => Err(
+                MemberAnswer::Failed("this request is not for the leader".to_owned()),
+            ),
             MemberRequest::Promote { cluster, .. } if cluster != self.cluster_id() => {
                 Err(self.stranger(cluster))
             }
@@ -298,7 +310,10 @@ impl NodeCore {
             let known = metrics.replication.as_ref().and_then(|known| *known.get(id)?);
             known.map(|matched| matched.index)
         };
+        let roles = self.roles(membership);
         MemberList {
+            observers: roles.observers,
+            switching_to: roles.switch.map(|(_, to)| to),
             me: self.id(),
             revision: revision_of(metrics.membership_config.log_id().as_ref()).0,
             nodes: membership.nodes().map(|(id, node)| (*id, node.clone())).collect(),
@@ -316,7 +331,7 @@ impl NodeCore {
     /// Judges by the rules, with the answers that arrive from now on: an earlier answer says little about a node that
     /// has just died, and a change that needs this node would block all writes. So would a change that needs a lagging
     /// node; a node that is about to catch up is waited for briefly.
-    async fn judged<T>(&self, judge: impl Fn(&MemberList) -> Result<T, ChangeRefusal>) -> Step<T> {
+    pub(super) async fn judged<T>(&self, judge: impl Fn(&MemberList) -> Result<T, ChangeRefusal>) -> Step<T> {
         let began = Instant::now();
         let until = began + self.timings.lease() * 3;
         // Later entries do not count: under load some are always in flight.
@@ -351,9 +366,10 @@ impl NodeCore {
         }
     }
 
-    /// Changes the membership; returns once it is committed.
+    /// Changes the membership; returns once it is committed. Voters that leave in a planned switch stay as observers.
     pub(super) async fn change(&self, changes: Changes) -> Step<()> {
-        let change = self.raft.change_membership(changes, false);
+        let retain = self.member_list().switching_to.is_some();
+        let change = self.raft.change_membership(changes, retain);
         match tokio::time::timeout(COMMIT_DEADLINE, change).await {
             Ok(changed) => committed(changed),
             Err(_) => Err(MemberAnswer::Unknown),
@@ -365,7 +381,12 @@ impl NodeCore {
     pub(crate) async fn settle_voters(self: Arc<Self>) {
         let waits = || tokio::time::sleep(SETTLE_INTERVAL);
         while self.token().run_until_cancelled(waits()).await.is_some() {
-            if !self.leads() || !self.member_list().is_joint() {
+            // Whether the change belongs to a planned switch is recorded in an earlier entry.
+            if !self.leads() || self.state.applied().0 < self.member_list().revision {
+                continue;
+            }
+            if !self.member_list().is_joint() {
+                self.settle_observers().await;
                 continue;
             }
             // A change that is under way on this leader is not one of those.

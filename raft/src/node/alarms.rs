@@ -3,7 +3,7 @@
 use crate::node::core::NodeCore;
 use crate::node::reports::FRESH;
 use onward_node::{ClusterStatus, Member, Role};
-use onward_statemachine::upgrades;
+use onward_statemachine::{standby, upgrades};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// A member that has not answered the leader for this long is an alarm.
@@ -12,7 +12,12 @@ const SILENT_MS: u64 = 5_000;
 /// All alarms, the worst first.
 pub(crate) fn of(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
     let mut alarms = Vec::new();
-    if !status.healthy {
+    if !status.healthy && core.is_observer() {
+        alarms.push(format!(
+            "this observer has no contact with the active site's leader, and serves the data as of revision {}",
+            status.applied
+        ));
+    } else if !status.healthy {
         alarms.push("no quorum: writes fail until a majority of the members is reachable".to_owned());
     }
     if core.counters.hash_disputed.load(Relaxed) > 0 {
@@ -21,8 +26,29 @@ pub(crate) fn of(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
     if core.disk_space.shortage().is_some() {
         alarms.push("writes are rejected because disk space is low; deletes are still allowed".to_owned());
     }
-    alarms.extend(status.members.iter().flat_map(of_member));
+    alarms.extend(status.servers().flat_map(of_member));
+    alarms.extend(
+        status
+            .observers
+            .iter()
+            .filter_map(|observer| lagging(core, status, observer)),
+    );
     alarms
+}
+
+/// Only the leader knows how far an observer is.
+fn lagging(core: &NodeCore, status: &ClusterStatus, observer: &Member) -> Option<String> {
+    let matched = observer.matched.filter(|_| status.role == Role::Leader)?;
+    let lag_ms = core
+        .state
+        .read(|view| standby::lag_ms(view, matched, status.log_time));
+    (lag_ms > standby::LAG_ALARM_MS).then(|| {
+        format!(
+            "observer {} is {} s behind; a forced activation of the standby site could lose these writes",
+            observer.id,
+            lag_ms / 1000
+        )
+    })
 }
 
 /// All notes. In the middle of an upgrade, members know different levels, and nothing is wrong.
@@ -44,7 +70,7 @@ pub(crate) fn notes(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
     let by_setting = core
         .feature_level_hold()
         .and_then(|hold| held_by_setting(level, max, hold));
-    let by_members = held_down(level, max, &status.members, heard_out);
+    let by_members = held_down(level, max, &Vec::from_iter(status.servers().cloned()), heard_out);
     by_setting.into_iter().chain(by_members).collect()
 }
 

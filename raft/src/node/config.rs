@@ -83,6 +83,8 @@ pub struct Join {
     pub peer_address: String,
     /// The member that this node replaces, and that is removed: a wiped node comes back under a new id.
     pub replaces: Option<NodeId>,
+    /// Whether the node joins as an observer, which never asks to vote.
+    pub is_observer: bool,
 }
 
 /// Heartbeats and elections.

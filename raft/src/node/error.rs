@@ -85,6 +85,12 @@ pub enum StartError {
         node: NodeId,
         cluster: String,
     },
+    /// A forced activation has replaced the node's cluster.
+    #[error("{0}")]
+    Superseded(String),
+    /// The conversion of the data directory after a forced activation failed. The next start retries it.
+    #[error("cannot complete the activation of the standby site: {0}")]
+    Activation(String),
     /// The cluster could not be joined.
     #[error("cannot join the cluster through {address}: {reason}")]
     Join {

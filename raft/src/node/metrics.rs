@@ -316,7 +316,7 @@ fn timed(core: &NodeCore) -> Vec<Metric> {
 
 /// The leader's metrics about the members.
 fn peers(status: &ClusterStatus) -> Vec<Metric> {
-    let lag = status.members.iter().filter_map(|member| {
+    let lag = status.servers().filter_map(|member| {
         let matched = member.matched?;
         let lag = Metric::new(
             "onward_raft_peer_lag_entries",
@@ -326,7 +326,7 @@ fn peers(status: &ClusterStatus) -> Vec<Metric> {
         );
         Some(lag.labelled("node", &member.id))
     });
-    let contact = status.members.iter().filter_map(|member| {
+    let contact = status.servers().filter_map(|member| {
         let contact = Metric::new(
             "onward_raft_peer_last_contact_ms",
             "Time since a member last responded to the leader, in milliseconds. If it has never responded, \

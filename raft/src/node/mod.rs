@@ -16,6 +16,7 @@ mod status;
 
 pub use error::StartError;
 
+use crate::backup::fork;
 use crate::backup::take::{NodeBackups, SealCa};
 use crate::consensus::cluster_clock::ClusterClock;
 use crate::consensus::propose::NodeProposer;
@@ -27,7 +28,7 @@ use crate::integrity::log_loss::LogLoss;
 use crate::integrity::state_hash;
 use crate::log::{LogStore, OpenError};
 use crate::membership::markers::OwnMembership;
-use crate::membership::{Removal, establish, form_or_join};
+use crate::membership::{Removal, Takeover, establish, form_or_join};
 use crate::node::config::{Config, raft_config};
 use crate::node::core::{NodeCore, Parts, Raft};
 use crate::node::environment::Environment;
@@ -124,6 +125,7 @@ impl Node {
                 .unwrap_or_else(|| peer_address.to_string()),
             http: config.http_url.clone(),
         };
+        fork::complete(&config.data_dir, &environment).await?;
         let identity = establish(&config, &environment, &node).await?;
         let unreadable = |error| StartError::Io {
             path: config.data_dir.clone(),
@@ -197,7 +199,16 @@ impl Node {
         tasks.spawn(core.clone().keep_history());
         tasks.spawn(core.clone().keep_retention());
         tasks.spawn(core.clone().keep_tables_listed());
-        core.directory_checked().await.map_err(StartError::OldCopy)?;
+        tasks.spawn(core.clone().notify_former_members());
+        // Until the check has passed, such a node takes no entries and does not vote.
+        if !core.may_be_activated() {
+            tokio::select! {
+                biased;
+                checked = core.directory_checked() => checked.map_err(StartError::OldCopy)?,
+                // The caller learns of it from `Node::taken_over`.
+                _ = core.standing.taken_over() => {}
+            }
+        }
         form_or_join(&core).await?;
         Ok(Node {
             core,
@@ -256,6 +267,11 @@ impl Node {
         self.core.removed().await
     }
 
+    /// Returns once a forced activation of the standby site requires the node to be shut down, and never otherwise.
+    pub async fn taken_over(&self) -> Takeover {
+        self.core.standing.taken_over().await
+    }
+
     /// Takes a snapshot. It may be in place only some time after this returns.
     ///
     /// # Errors
@@ -269,6 +285,9 @@ impl Node {
     /// restart replays nothing.
     pub async fn shutdown(self) {
         self.core.closing.cancel();
+        if self.core.standing.takeover().is_some() {
+            return self.stop().await;
+        }
         for transfer_target in self.core.transfer_targets() {
             match self.core.transfer_to(transfer_target).await {
                 Ok(()) => {
@@ -315,7 +334,15 @@ impl Node {
         }
         let core = self.core.clone();
         match blocking(move || core.state.flush()).await {
-            Ok(Ok(())) => tracing::info!(node = self.core.id(), "node stopped"),
+            Ok(Ok(())) => {
+                // Only now is the revision that the operator was shown durable in the state.
+                if let Some(Takeover::Activate(actor)) = self.core.standing.takeover()
+                    && let Err(error) = fork::request(&self.core.standing, &actor)
+                {
+                    tracing::error!(%error, "cannot activate the standby site");
+                }
+                tracing::info!(node = self.core.id(), "node stopped");
+            }
             Ok(Err(error)) => {
                 tracing::error!(%error, "cannot flush the database to disk; the node will replay the Raft log when it next \
                      starts");

@@ -1,10 +1,11 @@
 //! The status that a node reports about itself and the cluster.
 
+use crate::membership::standby::Roles;
 use crate::node::core::NodeCore;
 use crate::node::disk_space::{Measured, Stage};
 use crate::node::{alarms, metrics};
 use crate::types::{PeerNode, TypeConfig, revision_of};
-use onward_node::membership::{Change, ChangeError, Changed, JoinStep, UnderWay};
+use onward_node::membership::{Activation, Change, ChangeError, Changed, JoinStep, UnderWay};
 use onward_node::{BoxFuture, Cluster, ClusterStatus, Disk, Member, Metric, Role};
 use onward_statemachine::{NodeId, Revision, history, retention, system};
 use openraft::async_runtime::watch::WatchReceiver;
@@ -36,13 +37,10 @@ impl Cluster for NodeCluster {
             ServerState::Learner => Role::Learner,
             ServerState::Follower | ServerState::Shutdown => Role::Follower,
         };
-        let acked = metrics
-            .last_quorum_acked
-            .map(|acked| acked.into_inner().elapsed());
-        let healthy = match role {
-            Role::Leader => voters.len() == 1 || acked.is_some_and(|age| age < core.timings.lease() * 2),
-            _ => core.leader().is_some() && core.age_ms() < core.timings.election_max_ms * 2,
-        };
+        let roles = core.roles(membership);
+        let (observers, members) = members(core, &metrics, &voters)
+            .into_iter()
+            .partition(|member| roles.observers.contains(&member.id.0));
         let (log_time, gate, oldest, journal) = core.state.read(|view| {
             let now = system::clock(view)?.now;
             Ok((
@@ -69,9 +67,10 @@ impl Cluster for NodeCluster {
             log_time,
             oldest,
             journal_bytes: journal.map(|size| size.kept()),
-            members: members(core, &metrics, &voters),
-            healthy,
-            under_way: under_way(core, &metrics),
+            members,
+            observers,
+            healthy: is_healthy(core, &metrics),
+            under_way: under_way(core, &metrics, &roles),
             feature_level: gate.feature_level,
             feature_level_max: system::supported_level(),
         };
@@ -84,9 +83,36 @@ impl Cluster for NodeCluster {
         Box::pin(self.0.make_change(change, deadline_ms))
     }
 
+    fn is_observer(&self) -> bool {
+        self.0.is_observer()
+    }
+
+    fn activate(&self, activation: Activation, deadline_ms: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(self.0.activate(activation, deadline_ms))
+    }
+
     fn metrics(&self) -> Vec<Metric> {
         metrics::of(&self.0, &self.status())
     }
+}
+
+impl NodeCore {
+    pub(crate) fn has_leader(&self) -> bool {
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        is_healthy(self, &metrics)
+    }
+}
+
+/// See [`ClusterStatus::healthy`].
+fn is_healthy(core: &NodeCore, metrics: &RaftMetrics<TypeConfig>) -> bool {
+    if metrics.state != ServerState::Leader {
+        return core.leader().is_some() && core.age_ms() < core.timings.election_max_ms * 2;
+    }
+    let acked = metrics
+        .last_quorum_acked
+        .map(|acked| acked.into_inner().elapsed());
+    let mut voters = metrics.membership_config.membership().voter_ids();
+    voters.all(|id| id == core.id()) || acked.is_some_and(|age| age < core.timings.lease() * 2)
 }
 
 /// All members as far as this node knows. Only the leader knows how far the others are.
@@ -163,16 +189,25 @@ fn disk(measured: Measured) -> Disk {
 }
 
 /// The change of the membership that is under way, as far as this node knows.
-fn under_way(core: &NodeCore, metrics: &RaftMetrics<TypeConfig>) -> Option<UnderWay> {
+fn under_way(core: &NodeCore, metrics: &RaftMetrics<TypeConfig>, roles: &Roles) -> Option<UnderWay> {
     let membership = metrics.membership_config.membership();
     let ids = |voters: &BTreeSet<u64>| voters.iter().copied().map(NodeId).collect();
+    if let Some((from, to)) = &roles.switch {
+        return Some(UnderWay::Voting {
+            from: ids(from),
+            to: ids(to),
+        });
+    }
     if let [from, .., to] = membership.get_joint_config().as_slice() {
         return Some(UnderWay::Voting {
             from: ids(from),
             to: ids(to),
         });
     }
-    let id = membership.learner_ids().min()?;
+    let id = membership
+        .learner_ids()
+        .filter(|id| !roles.observers.contains(id))
+        .min()?;
     let awaited = membership.get_node(&id).is_some_and(|node| node.http.is_empty());
     let step = match core.peers.transfer_to(id) {
         _ if awaited => JoinStep::Awaited,

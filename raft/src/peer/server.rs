@@ -11,6 +11,7 @@ use crate::node::core::NodeCore;
 use crate::platform::net::{Listen, ReadHalf, WriteHalf};
 use crate::types::TypeConfig;
 use futures::{FutureExt, StreamExt, stream};
+use onward_node::membership::Activation;
 use onward_statemachine::{Envelope, Revision, codec};
 use openraft::raft::VoteRequest;
 use openraft::storage::Snapshot;
@@ -444,6 +445,10 @@ async fn member_anywhere(core: Arc<NodeCore>, frame: Frame) -> Result<Vec<u8>, S
         // The node that asks this does not wait for an election.
         MemberRequest::Known { .. } => core.change_members_here(request).await,
         MemberRequest::Standing { id, cluster } => core.tell_standing(id, cluster),
+        MemberRequest::Activate(Activation::Forced { node, cluster, actor }) => {
+            core.force(node, cluster, actor)
+        }
+        MemberRequest::Supersede(succession) => core.supersede(succession).await,
         request => {
             core.change_members(request, Instant::now() + FORWARD_TIMEOUT)
                 .await

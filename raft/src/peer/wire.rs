@@ -6,12 +6,14 @@ use crate::log::record;
 use crate::state::snapshot::Manifest;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 use bytes::{Buf, Bytes};
+use onward_node::membership::Activation;
 use onward_node::membership::ChangeRefusal;
 use onward_statemachine::codec::{self, DecodeError};
 use onward_statemachine::{NodeId, Outcome, Revision};
 use openraft::raft::AppendEntriesRequest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::io;
 use uuid::Uuid;
 
@@ -118,6 +120,30 @@ pub(crate) enum MemberRequest {
         http: String,
         replaces: Option<NodeId>,
     },
+    /// Like `Enter`, for an observer.
+    EnterAsObserver {
+        reserved: Reservation,
+        peer: String,
+        http: String,
+    },
+    /// For the leader if it is planned, and for the observer if it is forced.
+    Activate(Activation),
+    /// For every member of the former cluster.
+    Supersede(Succession),
+}
+
+/// The news that a forced activation has replaced a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Succession {
+    pub(crate) former: Uuid,
+    pub(crate) cluster: Uuid,
+    /// The last revision that both clusters share.
+    pub(crate) shared: Revision,
+    /// The peer address of the new leader.
+    pub(crate) through: String,
+    /// The members of the new cluster, as of the revision `as_of`.
+    pub(crate) members: BTreeSet<NodeId>,
+    pub(crate) as_of: Revision,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

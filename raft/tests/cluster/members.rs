@@ -39,6 +39,7 @@ async fn a_wiped_follower_joins_again_by_snapshot_under_a_new_id() {
     config.snapshots = site.snapshots;
     // Any member will do, also one that does not lead.
     config.join = Some(Join {
+        is_observer: false,
         peer_address: nodes[1].peer_address().to_string(),
         replaces: Some(old_id),
     });
@@ -109,6 +110,7 @@ async fn a_member_that_is_slower_than_the_writes_is_sent_one_snapshot() {
     config.peer_listener = Some(listener());
     config.snapshots = site.snapshots;
     config.join = Some(Join {
+        is_observer: false,
         peer_address: node.peer_address().to_string(),
         replaces: None,
     });

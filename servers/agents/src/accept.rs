@@ -16,7 +16,7 @@ use onward_servers_ingress::routes::Routes;
 use onward_statemachine::apply::rehearse;
 use onward_statemachine::deployments::agents::{self, Agent, Registration};
 use onward_statemachine::mutant::{self, Mutant};
-use onward_statemachine::{Actor, Command, NodeId, Outcome, Stop, deployments};
+use onward_statemachine::{Actor, Command, NodeId, Outcome, Stop, deployments, standby};
 use rustls::ServerConfig;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -313,8 +313,14 @@ impl Acceptor {
         cluster: Uuid,
         registration: Registration,
     ) -> Result<NodeId, Rejection> {
+        if self.context.cluster.is_observer() {
+            return Err(unavailable("the server is an observer"));
+        }
         let own = self.context.cluster.status().cluster_id;
         if cluster != own {
+            if self.has_replaced(own, cluster) {
+                return Err(Rejection::Superseded { cluster: own });
+            }
             return Err(Rejection::Refused(format!(
                 "the agent belongs to cluster {cluster}, but the server belongs to cluster {own}; if the cluster was restored from a backup, join it again with `onward agent join --force`"
             )));
@@ -339,6 +345,17 @@ impl Acceptor {
                 .await?;
         }
         Ok(node)
+    }
+
+    /// Whether the cluster `own` descends from `former` through forced activations of a standby site.
+    fn has_replaced(&self, own: Uuid, former: Uuid) -> bool {
+        let forks = self.context.reader.read(standby::forks);
+        forks
+            .last()
+            .is_some_and(|(_, fork)| fork.cluster == own.to_string())
+            && forks
+                .iter()
+                .any(|(_, fork)| fork.former_cluster == former.to_string())
     }
 
     fn lost_after(&self) -> Duration {

@@ -96,9 +96,11 @@ fn replace_if_changed<T: Eq>(shared: &mut Arc<T>, new: T) {
 }
 
 pub(crate) fn read_site(context: &NodeContext, keys: &KeyRing, config: &Config) -> Site {
-    let members = context.cluster.status().members.into_iter();
-    let servers =
-        members.filter_map(|member| Some((member.id, onward_agent_protocol::address_of(&member.http_url)?)));
+    // Agents must find the standby site after it is activated.
+    let status = context.cluster.status();
+    let servers = status
+        .servers()
+        .filter_map(|member| Some((member.id, onward_agent_protocol::address_of(&member.http_url)?)));
     context.reader.read(|view| {
         let values = settings::site(view)?.values;
         let port = |name: &str| {

@@ -93,7 +93,7 @@ impl Refusal {
             | Refusal::UnknownMachine { .. }
             | Refusal::NoTemplate { .. }
             | Refusal::Past(PastError::Future { .. }) => StatusCode::NOT_FOUND,
-            Refusal::Past(PastError::Compacted { .. }) => StatusCode::GONE,
+            Refusal::Past(PastError::Compacted { .. } | PastError::Lost(_)) => StatusCode::GONE,
             Refusal::Read(ReadError::Overloaded { .. }) | Refusal::Often { .. } => {
                 StatusCode::TOO_MANY_REQUESTS
             }

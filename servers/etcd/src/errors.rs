@@ -162,6 +162,7 @@ impl From<NotProposed> for Error {
             ProposeError::TooLarge { .. } => REQUEST_TOO_LARGE,
             ProposeError::Unknown(_) => TIMEOUT,
             ProposeError::ShuttingDown => STOPPED,
+            ProposeError::Observer => return Error::new(Code::Unavailable, error),
             ProposeError::TooNew { .. } | ProposeError::Rejected(_) => {
                 return Error::new(Code::FailedPrecondition, error);
             }

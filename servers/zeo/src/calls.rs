@@ -8,8 +8,8 @@ use crate::session::{Answer, BlobOf, Call, Session};
 use crate::storages::{OpenStorage, count};
 use crate::transaction::Transaction;
 use crate::{history, log, packing};
-use onward_node::Freshness;
 use onward_statemachine::objects::{self, Load, Metadata, Oid, Op, Payload, Restored, Tid};
+use onward_statemachine::standby;
 use onward_zodb::{Value, pickle, records};
 use std::sync::Arc;
 
@@ -188,10 +188,10 @@ impl Session {
             }
             "lastTransaction" => tid_value(storage.last()),
             "ping" => {
-                let reader = self.server.context.reader.clone();
+                let server = Arc::clone(&self.server);
                 self.next(id, async move {
                     // A commit that was acknowledged to others must be announced here before the answer.
-                    let fresh = reader.barrier(Freshness::Linearizable).await;
+                    let fresh = server.catch_up().await;
                     fresh.map_err(|error| PythonException::storage_error(error.to_string()))?;
                     Ok(Value::None)
                 });
@@ -268,11 +268,10 @@ impl Session {
         let (server, actor) = (Arc::clone(&self.server), self.actor.clone());
         self.open_storage(id, async move {
             // A client that was elsewhere before may know more than this node has applied.
-            let fresh = server.context.reader.barrier(Freshness::Linearizable).await;
+            let fresh = server.catch_up().await;
             fresh.map_err(|error| PythonException::storage_error(error.to_string()))?;
-            let storage = server
-                .storages
-                .open(&server.context, &actor, &name, server.config.get().create);
+            let create = server.config.get().create && !*server.is_observer.get();
+            let storage = server.storages.open(&server.context, &actor, &name, create);
             match storage.await {
                 Ok(Some(storage)) => Ok(storage),
                 Ok(None) => Err(PythonException::value_error(format!("unknown storage: {name}"))),
@@ -383,6 +382,14 @@ impl Session {
 
     /// The cache invalidations for a client that saw everything up to `tid`; none can be given if that is too long ago.
     fn stale_after(&self, storage: &OpenStorage, tid: Tid) -> Value {
+        // The cache may hold transactions that were lost in a forced activation of the standby site.
+        let is_lost = self.server.context.reader.read(|view| {
+            Ok(objects::transaction(view, storage.feed.storage, tid)?.is_none()
+                && !standby::forks(view)?.is_empty())
+        });
+        if is_lost {
+            return Value::None;
+        }
         let most = self
             .server
             .config

@@ -39,6 +39,7 @@ pub struct Server {
     pub live: Arc<Live>,
     pub files: Arc<dyn FileStore>,
     pub connected: Connected,
+    pub is_observer: onward_node::Live<bool>,
     /// When it started, as C's `ctime` writes it.
     pub started: String,
     tls: Option<Tls>,
@@ -91,6 +92,7 @@ impl Setup {
         let server = Arc::new(Server {
             config: self.config,
             node: context.cluster.status().node,
+            is_observer: onward_node::Live::new(context.cluster.is_observer()),
             context,
             storages: Storages::default(),
             live: Arc::default(),
@@ -245,10 +247,22 @@ impl Server {
         let mut seen = self.context.reader.stamp().applied;
         loop {
             seen = self.context.reader.changed(seen).await;
+            let is_observer = self.context.cluster.is_observer();
+            if is_observer != *self.is_observer.get() {
+                self.is_observer.set(is_observer);
+            }
             for storage in self.storages.in_use() {
                 storage.last();
             }
         }
+    }
+
+    /// Waits for all acknowledged commits. An observer does not, because it must serve reads without the active site.
+    pub async fn catch_up(&self) -> Result<(), onward_node::ReadError> {
+        if !*self.is_observer.get() {
+            self.context.reader.barrier(Freshness::Linearizable).await?;
+        }
+        Ok(())
     }
 
     /// Aborts this node's transactions that no connection owns: those from before a restart, and those whose end did

@@ -18,6 +18,7 @@
 use crate::core::{
     Changes, Fault, MemoryStore, Order, Revision, Txn, ValueVisitor, View, Visit, after_prefix,
 };
+use crate::log::standby;
 use crate::log::{journal, system};
 use crate::{apply, keys};
 use std::ops::ControlFlow;
@@ -59,6 +60,8 @@ pub enum PastError {
     /// This node is going down.
     #[error("this node is shutting down")]
     ShuttingDown,
+    #[error(transparent)]
+    Lost(standby::Lost),
 }
 
 /// The base below a state, as a view of its own.
@@ -111,7 +114,7 @@ pub fn check(view: &dyn View, at: Revision, head: Revision) -> Result<Result<(),
     } else if at > head {
         Err(PastError::Future { at, head })
     } else {
-        Ok(())
+        standby::check_revision(view, at)?.map_err(PastError::Lost)
     })
 }
 

@@ -8,6 +8,7 @@ pub mod journal;
 pub mod membership;
 pub mod replica_hash;
 pub mod retention;
+pub mod standby;
 pub mod system;
 
 pub use envelope::{Envelope, Outcome};

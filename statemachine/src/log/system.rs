@@ -11,8 +11,10 @@ use crate::keys;
 use crate::log::membership::Change;
 use crate::log::replica_hash::HashValue;
 use crate::log::retention::{self, Retention};
+use crate::log::standby::{self, Fork, Switch};
 use crate::log::{idempotency, journal};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// The highest feature level that this build can apply. New behaviour of a `decide` rides on a higher level, so that
 /// all nodes of a cluster with mixed versions decide alike.
@@ -99,7 +101,14 @@ impl Describe for Rows {
     }
 }
 
-pub(crate) const TABLES: Tables = &[&Rows, &journal::JOURNAL, &idempotency::REPLIES, &retention::MARKS];
+pub(crate) const TABLES: Tables = &[
+    &Rows,
+    &journal::JOURNAL,
+    &idempotency::REPLIES,
+    &retention::MARKS,
+    &standby::STANDBY,
+    &standby::FORKS,
+];
 
 pub(crate) fn clock_key() -> Vec<u8> {
     CLOCK.key(&CLOCK_KEY)
@@ -184,6 +193,15 @@ pub enum Command {
     /// Changes nothing: notes who asks for a change of the members, which the engine then makes. From level
     /// [`MEMBERS_FEATURE_LEVEL`] on.
     NoteMembers { change: Change },
+    /// Set the observers. Changes nothing if the standby row was modified after the revision `after`.
+    SetObservers {
+        nodes: BTreeSet<NodeId>,
+        after: Revision,
+    },
+    /// Record the demotion of the voters, which Raft then carries out.
+    BeginSwitch { switch: Switch },
+    /// The first entry of a cluster that was created by a forced activation.
+    Fork { fork: Fork },
 }
 
 /// From this level on, the log knows who asked for a change of the members.
@@ -204,6 +222,9 @@ impl Properties for Command {
             | Command::SetRetention { .. }
             | Command::Retain { .. } => FEATURE_LEVEL_OLDEST,
             Command::NoteMembers { .. } => MEMBERS_FEATURE_LEVEL,
+            Command::SetObservers { .. } | Command::BeginSwitch { .. } | Command::Fork { .. } => {
+                standby::FEATURE_LEVEL
+            }
         }
     }
 
@@ -223,6 +244,9 @@ impl Needs for Command {
             | Command::AllocateNodeId { .. }
             | Command::MarkState { .. }
             | Command::Retain { .. }
+            | Command::SetObservers { .. }
+            | Command::BeginSwitch { .. }
+            | Command::Fork { .. }
             | Command::NoteMembers { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
         }
     }
@@ -257,14 +281,27 @@ pub enum Event {
         below: Revision,
     },
     /// A node id was given out.
-    NodeIdAllocated { id: NodeId },
+    NodeIdAllocated {
+        id: NodeId,
+    },
     /// The retention of the journal was set.
     RetentionSet {
         /// All of the settings.
         retention: Retention,
     },
     /// A membership change was requested.
-    MembersChangeAsked { change: Change },
+    MembersChangeAsked {
+        change: Change,
+    },
+    ObserversSet {
+        nodes: BTreeSet<NodeId>,
+    },
+    SwitchBegun {
+        switch: Switch,
+    },
+    Forked {
+        fork: Fork,
+    },
 }
 
 /// Why a command is refused before its area sees it, or by the machinery itself.
@@ -381,6 +418,16 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             let change = change.clone();
             Ok(Accepted::event(Event::MembersChangeAsked { change }))
         }
+        Command::SetObservers { ref nodes, after } => {
+            if standby::get(view)?.modified != after {
+                return Ok(Accepted::unchanged());
+            }
+            Ok(Accepted::event(Event::ObserversSet { nodes: nodes.clone() }))
+        }
+        Command::BeginSwitch { ref switch } => Ok(Accepted::event(Event::SwitchBegun {
+            switch: switch.clone(),
+        })),
+        Command::Fork { ref fork } => Ok(Accepted::event(Event::Forked { fork: fork.clone() })),
         Command::SetRetention { retention } => {
             needs(&gate, retention::FEATURE_LEVEL)?;
             retention::check(&retention).map_err(Stop::Refuse)?;
@@ -421,7 +468,7 @@ fn needs(gate: &Gate, needed: u32) -> Result<(), Stop<Refusal>> {
     Ok(())
 }
 
-pub(crate) fn evolve(txn: &mut Txn<'_>, _ctx: &Context, event: &Event) -> Result<(), Fault> {
+pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
     let mut gate = gate(txn)?;
     match *event {
         Event::FeatureLevelRaised { level } if level > supported_level() => {
@@ -446,6 +493,13 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, _ctx: &Context, event: &Event) -> Result
             return Ok(());
         }
         Event::MembersChangeAsked { .. } => return Ok(()),
+        Event::ObserversSet { ref nodes } => {
+            return standby::update(txn, ctx, |it| it.observers.clone_from(nodes));
+        }
+        Event::SwitchBegun { ref switch } => {
+            return standby::update(txn, ctx, |it| standby::begin_switch(it, switch));
+        }
+        Event::Forked { ref fork } => return standby::record_fork(txn, ctx, fork),
     }
     GATE.put(txn, &GATE_KEY, &gate);
     Ok(())

@@ -41,7 +41,7 @@ pub fn verify(keys: &[String], manifest: &str, signature: &str) -> Result<(), Er
             Ok(()) => return Ok(()),
             Err(Failure::UnexpectedKeyId) => {}
             Err(_) => {
-                problem = format!("invalid signature: {MANIFEST_FILE} was modified after it was signed")
+                problem = format!("invalid signature: {MANIFEST_FILE} was modified after it was signed");
             }
         }
     }

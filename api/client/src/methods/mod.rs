@@ -38,6 +38,7 @@ mod search;
 mod secrets;
 mod settings;
 mod sso;
+mod standby;
 pub(crate) mod storages;
 mod summary;
 mod system;

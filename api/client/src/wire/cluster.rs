@@ -169,3 +169,14 @@ impl StateHash {
         StateHash { node, hash }
     }
 }
+
+impl Status {
+    /// Whether a member is an observer. The only other member without a vote is the one that is joining.
+    pub fn is_observer(&self, member: &Member) -> bool {
+        let is_joining = matches!(
+            self.under_way,
+            Some(UnderWay::Awaited { node } | UnderWay::Snapshot { node, .. } | UnderWay::CatchingUp { node, .. }) if node == member.id
+        );
+        !member.voter && !is_joining
+    }
+}

@@ -5,7 +5,7 @@ use super::{
     app_figures, assets, backup, boots, catalog, certificates, cluster, disk_keys, files, history, inventory,
     ipam, jobs, kubernetes, kv, kv_leases, latest, leases, manifest, members, netboot, netbox, networks,
     nodes, objects, pools, power, progress, pushes, reboots, rollouts, search, secrets, settings, sso,
-    storages, summary, system, teams, timeline, upgrades, zones,
+    standby, storages, summary, system, teams, timeline, upgrades, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -168,6 +168,7 @@ stamped_decoders! {
     system::JournalState,
     timeline::Counts,
     timeline::Timeline,
+    standby::Standby,
     upgrades::Checked,
     upgrades::Upgrade,
     zones::Difference,
@@ -249,6 +250,7 @@ decoders! {
     networks::Spec,
     networks::ServiceAddressSpec,
     pools::Size,
+    standby::Activate,
     upgrades::Start,
     pools::Spec,
     netbox::Synchronize,

@@ -52,6 +52,7 @@ pub mod search;
 pub mod secrets;
 pub mod settings;
 pub mod sso;
+pub mod standby;
 pub mod storages;
 pub mod summary;
 pub mod system;

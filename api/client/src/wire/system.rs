@@ -94,6 +94,25 @@ pub enum SystemEvent {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<u64>,
     },
+    /// The set of observers changed.
+    ObserversSet {
+        /// The IDs of all observers.
+        nodes: Vec<u64>,
+    },
+    /// A planned switch to the standby site began.
+    SiteDemoted {
+        /// The voters, which become observers.
+        from: Vec<u64>,
+        /// The observers, which become voters.
+        to: Vec<u64>,
+    },
+    /// The standby site was activated by force.
+    StandbyForced {
+        /// The last revision that it had received. Later revisions of the old site are lost.
+        after: u64,
+        /// The ID of the former cluster.
+        former_cluster: String,
+    },
     /// An upgrade was started.
     UpgradeStarted {
         /// The version of the release.

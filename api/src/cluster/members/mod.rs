@@ -45,6 +45,14 @@ codes!(membership::ChangeRefusal {
     NotTakenOver => 409 "member_not_taken_over",
     /// Too few of the voters after the change are up to date.
     Behind => 409 "member_behind",
+    /// The cluster already has the maximum number of observers.
+    TooManyObservers => 409 "member_too_many_observers",
+    /// The operation does not apply to an observer.
+    IsObserver => 409 "member_is_observer",
+    /// The nodes in the request are not the standby site.
+    NotTheStandbySite => 409 "standby_mismatch",
+    /// An activation cannot be forced while the active site is reachable.
+    ActiveSiteReachable => 409 "standby_active_site_reachable",
 });
 
 endpoints! {
@@ -147,7 +155,7 @@ async fn make(app: &App, call: &Call, change: Change) -> Result<Changed, Problem
     changed.map_err(|error: ChangeError| problem::not_changed(&error))
 }
 
-fn done<T: serde::Serialize>(app: &App, value: &T) -> Answer {
+pub(super) fn done<T: serde::Serialize>(app: &App, value: &T) -> Answer {
     let done = Done {
         revision: app.dependencies.reader.stamp().applied,
         reply: Reply::None,

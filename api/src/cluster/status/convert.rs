@@ -67,7 +67,12 @@ impl ConvertFrom<ClusterStatus> for Status {
             snapshot: status.snapshot.0,
             first_log: status.first_log.0,
             log_time: time(status.log_time),
-            members: status.members.into_iter().map(member).collect(),
+            members: status
+                .members
+                .into_iter()
+                .chain(status.observers)
+                .map(member)
+                .collect(),
             under_way: status.under_way.map(UnderWay::convert_from),
             agreed: status.agreed.0,
             oldest: status.oldest.0,

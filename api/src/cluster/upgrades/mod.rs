@@ -66,7 +66,7 @@ endpoints! {
 }
 
 async fn get(app: App, Params(read): Params<Read>) -> Answer {
-    let members = app.dependencies.cluster.status().members;
+    let members = Vec::from_iter(app.dependencies.cluster.status().servers().cloned());
     let found = app
         .read(read.fresh, |view| convert::upgrade(view, &members))
         .await?;

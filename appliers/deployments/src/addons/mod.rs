@@ -48,7 +48,7 @@ impl Addons {
 impl Applier for Addons {
     const NAME: &'static str = "add-ons";
     const ACTOR: &'static str = "applier:addons@{node}";
-    const SCOPE: Scope = Scope::EveryNode;
+    const SCOPE: Scope = Scope::ActiveSite;
     const INTERVAL: Duration = Duration::from_secs(1);
     const PROPOSE_DEADLINE: Duration = crate::PROPOSE_DEADLINE;
 

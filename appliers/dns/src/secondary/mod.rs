@@ -77,7 +77,7 @@ impl SecondaryZones {
 impl Applier for SecondaryZones {
     const NAME: &'static str = "secondary zones";
     const ACTOR: &'static str = "applier:services@{node}";
-    const SCOPE: Scope = Scope::EveryNode;
+    const SCOPE: Scope = Scope::ActiveSite;
     const INTERVAL: Duration = Duration::from_secs(1);
     const PROPOSE_DEADLINE: Duration = Duration::from_secs(60);
 

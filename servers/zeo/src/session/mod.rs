@@ -128,7 +128,7 @@ pub struct Session {
 
 impl Session {
     pub fn new(server: Arc<Server>, address: SocketAddr, encoding: Encoding) -> Self {
-        let read_only = server.config.get().read_only;
+        let read_only = server.config.get().read_only || *server.is_observer.get();
         Session {
             server,
             actor: Actor::new(&format!("zeo:{}", address.ip())),
@@ -157,6 +157,10 @@ impl Session {
     pub async fn run(&mut self, stream: impl AsyncRead + AsyncWrite, mut frames: Frames) -> End {
         let (mut input, mut output) = tokio::io::split(Box::pin(stream));
         let registers_by = Instant::now() + HANDSHAKE;
+        // A client that reconnects looks for a writable server.
+        let is_observer = self.server.is_observer.clone();
+        let was_observer = *is_observer.get();
+        let mut role_changed = std::pin::pin!(is_observer.until(|now| *now != was_observer));
         let ended = loop {
             if let Err(end) = self.take(&mut frames, &mut output).await {
                 break end;
@@ -182,6 +186,7 @@ impl Session {
                 () = sleep_until(Some(registers_by)), if self.storage.is_none() && self.log.is_none() => {
                     Err(End::Broken("timed out waiting for the client to select a storage".to_owned()))
                 }
+                () = &mut role_changed => Err(End::Closed),
                 () = sleep_until(self.deadline) => {
                     Err(End::Broken("the transaction exceeded `zeo.transaction_timeout_s`".to_owned()))
                 }

@@ -123,7 +123,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         }
         Event::KubernetesSet { node, cluster } => CLUSTERS.put(txn, &node.0, cluster),
         Event::ReachabilityChanged { node, is_unreachable } => {
-            change(txn, ctx, *node, |agent| agent.is_unreachable = *is_unreachable)?
+            change(txn, ctx, *node, |agent| agent.is_unreachable = *is_unreachable)?;
         }
     }
     crate::deployments::touch(txn, ctx);

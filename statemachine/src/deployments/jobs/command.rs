@@ -258,6 +258,7 @@ fn matching_nodes(view: &dyn View, selector: &str, is_contained: bool) -> Result
     let spares_servers = agents::spares_servers(view)?;
     let selector = Selector::parse(selector).unwrap_or_default();
     let drained = nodes::drained(view)?;
+    let observers = crate::log::standby::get(view)?.observers;
     let mut matching = Vec::new();
     for (node, profile) in nodes::places(view)? {
         if profile.offer.is_some_and(|offer| {
@@ -270,6 +271,7 @@ fn matching_nodes(view: &dyn View, selector: &str, is_contained: bool) -> Result
             && selector.matches_labels(&profile.labels)
             && (selector.needs_labels() || !clusters.contains_key(&node))
             && !drained.contains_key(&node)
+            && !observers.contains(&node)
             && !agents::is_gone(view, node)?
         {
             matching.push(node);

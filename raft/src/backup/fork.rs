@@ -1,0 +1,214 @@
+//! Converts a data directory in place after a forced activation of the standby site, before the node starts.
+//!
+//! The activated node keeps its state and its ID, and continues as a new cluster, much as after a restore. Its revisions skip
+//! [`FORK_GAP`], so that none of them can be mistaken for a revision of the old site. The other observers discard their
+//! state. A marker file is deleted last, and an interrupted conversion is repeated.
+
+use super::restore::{RestoreError, begin_log};
+use super::restore_fixups::{Origin, Settling};
+use crate::membership::markers::{Following, OwnMembership};
+use crate::membership::standby::{Roles, node_ids};
+use crate::node::StartError;
+use crate::node::environment::Environment;
+use crate::node::identity::{self, Identity};
+use crate::platform::files::Files;
+use crate::platform::marker_file;
+use crate::platform::runtime::blocking;
+use crate::types::Membership;
+use onward_statemachine::objects::{self, Metadata, VoteRequest};
+use onward_statemachine::standby::{self, FORK_GAP, Fork};
+use onward_statemachine::{Actor, Command, NodeId, Reply, Revision, system};
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use uuid::Uuid;
+
+const ACTIVATING: &str = "activating";
+/// What belongs to the former cluster, apart from the state.
+const DIRECTORIES: [&str; 3] = ["log", "snap", "history"];
+const FILES: [&str; 6] = [
+    "watermark",
+    "generation",
+    "joining",
+    "reserved",
+    "catching-up",
+    "founded",
+];
+
+/// Has a stopped node become a new cluster at its next start.
+pub(crate) fn request(standing: &OwnMembership, actor: &Actor) -> io::Result<()> {
+    let text = format!("cluster_id = {}\nactor = {actor}\n", Uuid::new_v4());
+    standing
+        .files
+        .replace(&standing.dir.join(ACTIVATING), text.as_bytes())
+}
+
+/// Converts the directory if it has a marker.
+pub(crate) async fn complete(dir: &Path, environment: &Environment) -> Result<(), StartError> {
+    let exists = |name: &&str| environment.files.exists(&dir.join(name));
+    let Some(marker) = [Following::NOTE, ACTIVATING].into_iter().find(exists) else {
+        return Ok(());
+    };
+    let (dir, environment) = (dir.to_owned(), environment.clone());
+    let converted =
+        blocking(move || convert(&environment, &dir, marker).map_err(|error| error.to_string())).await;
+    converted
+        .map_err(|error| error.to_string())
+        .flatten()
+        .map_err(StartError::Activation)
+}
+
+fn convert(environment: &Environment, dir: &Path, marker: &str) -> Result<(), Box<dyn std::error::Error>> {
+    let files = &*environment.files;
+    let text = files.read_text(&dir.join(marker))?.unwrap_or_default();
+    let corrupt = || format!("the file `{marker}` in the data directory is corrupt");
+    let former = identity::read(files, dir)?.ok_or("the data directory has no identity")?;
+    let cluster_id = marker_file::field(&text, "cluster_id")
+        .ok_or_else(corrupt)?
+        .parse()?;
+    if former.cluster_id != cluster_id {
+        if marker == ACTIVATING {
+            let actor = Actor::new(marker_file::field(&text, "actor").ok_or_else(corrupt)?);
+            activate(environment, dir, &former, cluster_id, actor)?;
+        } else {
+            remove_log(files, dir)?;
+            ignore_missing(files.remove_dir(&dir.join("state")))?;
+            Following::parse(&text)
+                .ok_or_else(corrupt)?
+                .begin_joining(files, dir)?;
+        }
+        identity::write(files, dir, &Identity { cluster_id, ..former })?;
+    }
+    // A node that was asked to do both follows the cluster that already exists.
+    for marker in [ACTIVATING, Following::NOTE] {
+        ignore_missing(files.remove_file(&dir.join(marker)))?;
+        files.sync_dir(dir)?;
+    }
+    Ok(())
+}
+
+fn ignore_missing(removed: io::Result<()>) -> io::Result<()> {
+    removed.or_else(|error| {
+        if error.kind() == ErrorKind::NotFound {
+            Ok(())
+        } else {
+            Err(error)
+        }
+    })
+}
+
+fn remove_log(files: &dyn Files, dir: &Path) -> io::Result<()> {
+    for name in DIRECTORIES {
+        ignore_missing(files.remove_dir(&dir.join(name)))?;
+    }
+    for name in FILES {
+        ignore_missing(files.remove_file(&dir.join(name)))?;
+    }
+    files.sync_dir(dir)
+}
+
+fn activate(
+    environment: &Environment,
+    dir: &Path,
+    former: &Identity,
+    cluster_id: Uuid,
+    actor: Actor,
+) -> Result<(), Box<dyn std::error::Error>> {
+    let files = &*environment.files;
+    let states = dir.join("state");
+    let current = files.read_text(&states.join("CURRENT"))?.unwrap_or_default();
+    let disk = environment.stores.open_state(&states.join(current.trim()))?;
+    let standing = disk.standing()?;
+    let membership = standing.membership.membership();
+    let origin = Origin {
+        actor,
+        reason: "the standby site was activated",
+        last: standing.applied.ok_or("this node has no data")?,
+    };
+    let mut settling = Settling::new(dir, &*disk, environment.clock.now(), origin, former.node)?;
+    let cluster = cluster_id.to_string();
+    let fork = match disk.read(|view| standby::origin(view, &cluster))? {
+        Some((_, fork)) => fork,
+        None => record_fork(&mut settling, membership, former, cluster)?,
+    };
+    settling.adapt()?;
+    advance_storages(&mut settling, &fork)?;
+    let stays = |id: u64| id == former.node.0 || fork.followers.contains(&NodeId(id));
+    let nodes = membership.nodes().filter(|(id, _)| stays(**id));
+    settling.become_member(nodes.map(|(id, node)| (*id, node.clone())).collect())?;
+    disk.flush()?;
+    let (last, vote) = (settling.last, settling.vote());
+    drop(disk);
+    remove_log(files, dir)?;
+    Ok(begin_log(environment, dir, last, vote)?)
+}
+
+fn record_fork(
+    settling: &mut Settling<'_>,
+    membership: &Membership,
+    former: &Identity,
+    cluster: String,
+) -> Result<Fork, RestoreError> {
+    let node = former.node;
+    let roles = Roles::of(membership, &settling.disk.read(standby::get)?);
+    let mut followers = roles.forcible_site_of(node.0).map(node_ids).unwrap_or_default();
+    followers.remove(&node);
+    let others = membership.nodes().filter(|(id, _)| **id != node.0);
+    let fork = Fork {
+        former_cluster: former.cluster_id.to_string(),
+        cluster,
+        shared: Revision(settling.last.index),
+        node,
+        followers,
+        former_members: others
+            .map(|(id, member)| (NodeId(*id), member.peer.clone()))
+            .collect(),
+    };
+    settling.last.index += FORK_GAP;
+    settling.land(Command::System(system::Command::Fork { fork: fork.clone() }))?;
+    Ok(fork)
+}
+
+/// A ZEO client refuses a server whose last transaction is older than its cache, so each storage gets an empty one.
+fn advance_storages(settling: &mut Settling<'_>, fork: &Fork) -> Result<(), RestoreError> {
+    let before = Revision(settling.last.index);
+    for owner in fork.former_members.keys().copied().chain([fork.node]) {
+        settling.land(Command::Objects(objects::Command::Abandon { owner, before }))?;
+    }
+    for (storage, _) in settling
+        .disk
+        .read(|view| objects::storages(view, None, usize::MAX))?
+        .items
+    {
+        let vote = objects::Command::Vote {
+            storage,
+            transaction: None,
+            owner: fork.node,
+            pieces: Vec::new(),
+            ballot: VoteRequest {
+                metadata: Metadata {
+                    description: b"activation of the standby site".to_vec(),
+                    ..Metadata::default()
+                },
+                tid: None,
+                ops: Vec::new(),
+                blobs: Vec::new(),
+            },
+        };
+        let finished = settling
+            .land(Command::Objects(vote))
+            .and_then(|reply| match reply {
+                Reply::Objects(objects::Reply::Voted { transaction, .. }) => {
+                    settling.land(Command::Objects(objects::Command::Finish {
+                        storage,
+                        transaction,
+                    }))
+                }
+                reply => Ok(reply),
+            });
+        // A storage that is being imported accepts no transactions.
+        if !matches!(finished, Err(RestoreError::Refused(_))) {
+            finished?;
+        }
+    }
+    Ok(())
+}
