@@ -19,6 +19,7 @@ pub mod report;
 pub mod run;
 #[cfg(feature = "simulation")]
 pub mod sim;
+pub mod standby;
 pub mod verdict;
 pub mod workload;
 

@@ -6,7 +6,7 @@ use onward_jepsen::nemesis::Kind;
 use onward_jepsen::net::Isolation;
 use onward_jepsen::run::{self, Directory, Options, Ran};
 use onward_jepsen::verdict::{Finding, overall};
-use onward_jepsen::{access, judge, matrix, print, report, workload};
+use onward_jepsen::{access, judge, matrix, print, report, standby, workload};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -55,6 +55,16 @@ enum Demand {
   onward-jepsen matrix --smoke --dir jepsen/store/smoke
   onward-jepsen matrix --nightly --time 60 --dir jepsen/store/nightly --markdown matrix.md")]
     Matrix(Box<Matrix>),
+    /// Cut an active site off from its standby site during writes, switch sites, and check what was kept
+    #[command(after_help = "Example:\n  onward-jepsen standby forced --seed 7")]
+    Standby {
+        switch: standby::Switch,
+        #[command(flatten)]
+        cluster: Cluster,
+        /// The random seed
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+    },
     /// Inject known bugs one at a time, and verify that the checks catch each
     #[cfg(feature = "mutants")]
     Mutants(onward_jepsen::mutants::Options),
@@ -264,6 +274,15 @@ async fn main() -> anyhow::Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Demand::Matrix(matrix) => unless_told(matrix.run()).await,
+        Demand::Standby {
+            switch,
+            cluster,
+            seed,
+        } => {
+            let verdicts = unless_told(standby::run(switch, &cluster.options(0, seed)?)).await?;
+            print::switch(seed, &verdicts);
+            Ok(exit(overall(&verdicts)))
+        }
         #[cfg(feature = "mutants")]
         Demand::Mutants(options) => {
             print::hunt_head();

@@ -39,6 +39,8 @@ pub enum Ground {
     },
     /// In the simulator.
     Simulator,
+    /// In a switch to a standby site, `planned` or `forced`.
+    Standby(&'static str),
 }
 
 const fn run(
@@ -74,6 +76,15 @@ const fn with_agents(
         },
         checks,
         within: Duration::from_secs(300),
+    }
+}
+
+const fn standby(mutant: Mutant, switch: &'static str, checks: &'static [&'static str]) -> Hunt {
+    Hunt {
+        mutant,
+        ground: Ground::Standby(switch),
+        checks,
+        within: Duration::from_secs(120),
     }
 }
 
@@ -145,6 +156,8 @@ pub const HUNTS: &[Hunt] = &[
     with_agents(Mutant::LeaseUnconfirmed, &["agent-partition"], &["single"]),
     with_agents(Mutant::AgentGoesBack, &["agent-partition"], &["assignments"]),
     with_agents(Mutant::AgentStaysLost, &["agent-kill"], &["convergence"]),
+    standby(Mutant::SwitchDoesNotWait, "planned", &["acknowledged"]),
+    standby(Mutant::ForkLacksEntries, "forced", &["prefix"]),
 ];
 
 /// Seeds that the simulator is given at a time.
@@ -185,6 +198,7 @@ impl Hunt {
         while caught.is_none() && began.elapsed() < self.within {
             (caught, seed) = match self.ground {
                 Ground::Simulator => (self.simulate(seed)?, seed + SEEDS),
+                Ground::Standby(_) => (self.switch(binary, &dir, seed)?, seed + 1),
                 Ground::Run { .. } => (self.run(binary, &dir, seed)?, seed + 1),
             };
         }
@@ -199,6 +213,7 @@ impl Hunt {
     pub fn how(self) -> String {
         match self.ground {
             Ground::Simulator => "sim".to_owned(),
+            Ground::Standby(switch) => format!("standby {switch}"),
             Ground::Run {
                 workload,
                 nemeses,
@@ -252,6 +267,22 @@ impl Hunt {
             check: verdict.check,
             said: verdict.summary,
         }))
+    }
+
+    fn switch(self, binary: &Path, dir: &Path, seed: u64) -> anyhow::Result<Option<Catch>> {
+        let mut command = self.command()?;
+        command
+            .args(["--seed", &seed.to_string()])
+            .arg("--dir")
+            .arg(dir)
+            .arg("--binary")
+            .arg(binary);
+        let output = command.output().context("cannot start a run")?;
+        // The output has the simulator's format.
+        Ok(found_in_simulation(
+            &String::from_utf8_lossy(&output.stdout),
+            self.checks,
+        ))
     }
 
     fn simulate(self, seed: u64) -> anyhow::Result<Option<Catch>> {

@@ -117,3 +117,17 @@ pub(crate) fn word(value: &impl serde::Serialize) -> String {
         _ => String::new(),
     }
 }
+
+/// The verdicts on a switch to a standby site. Failures are indented, as in the simulator's output.
+pub fn switch(seed: u64, verdicts: &[Verdict]) {
+    let (passed, failed): (Vec<_>, Vec<_>) = verdicts.iter().partition(|it| it.finding == Finding::Pass);
+    for verdict in passed {
+        println!("pass {}: {}", verdict.check, verdict.summary);
+    }
+    if !failed.is_empty() {
+        println!("seed {seed} fails");
+    }
+    for verdict in failed {
+        println!("  {:?} {}: {}", verdict.kind, verdict.check, verdict.summary);
+    }
+}

@@ -19,6 +19,8 @@ const APPS_ON_AGENTS: &str =
 pub(super) enum Membership {
     /// It forms the cluster together with the others.
     Initial,
+    /// It joins as an observer, through the first server.
+    Observes,
     /// It joins through this peer address.
     Joins {
         /// Any member.
@@ -53,6 +55,10 @@ pub(super) fn text(
     line(format_args!("data_dir = {:?}", data.display().to_string()));
     match membership {
         Membership::Initial => line(format_args!("node_id = {node}")),
+        Membership::Observes => line(format_args!(
+            "join = \"{}\"\nobserver = true",
+            network.addresses(1).front
+        )),
         Membership::Joins { through, replaces } => {
             line(format_args!("join = {through:?}"));
             if let Some(gone) = replaces {
@@ -79,7 +85,7 @@ pub(super) fn text(
     }
     if *membership == Membership::Initial {
         let scheme = crate::access::scheme();
-        for member in 1..=nodes {
+        for member in 1..=nodes - fittings.observers {
             let Addresses { front, http, .. } = network.addresses(member);
             line(format_args!(
                 "[[members]]\nid = {member}\npeer = \"{front}\"\nhttp = \"{scheme}://{http}\""

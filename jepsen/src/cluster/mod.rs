@@ -69,6 +69,8 @@ pub struct Fittings {
     pub agents: u64,
     /// Servers open the etcd port. It is optional because older binaries reject the setting.
     pub etcd: bool,
+    /// How many of the servers, the last ones, join as observers.
+    pub observers: u64,
 }
 
 /// A place in the cluster.
@@ -194,7 +196,11 @@ impl Cluster {
         self.slots.push(Mutex::new(Slot {
             process: None,
             member: id,
-            membership: Membership::Initial,
+            membership: if id + self.options.fittings.observers > self.options.nodes && !self.is_agent(id) {
+                Membership::Observes
+            } else {
+                Membership::Initial
+            },
             build: Build::Tested,
             clock,
             disk,

@@ -265,6 +265,7 @@ pub fn named(
 /// The fittings that nodes need for these kinds; `seed` decides the random details of disk faults.
 pub fn fittings(kinds: &[Kind], seed: u64) -> Fittings {
     Fittings {
+        observers: 0,
         proxies: kinds.contains(&Kind::Slow),
         clocks: kinds.contains(&Kind::Clock) || kinds.contains(&Kind::AgentClock),
         // A log that is never compacted has its space in advance, and does not notice that the disk is full.

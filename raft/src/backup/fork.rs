@@ -15,6 +15,7 @@ use crate::platform::files::Files;
 use crate::platform::marker_file;
 use crate::platform::runtime::blocking;
 use crate::types::Membership;
+use onward_statemachine::mutant::{self, Mutant};
 use onward_statemachine::objects::{self, Metadata, VoteRequest};
 use onward_statemachine::standby::{self, FORK_GAP, Fork};
 use onward_statemachine::{Actor, Command, NodeId, Reply, Revision, system};
@@ -153,6 +154,9 @@ fn record_fork(
     let mut followers = roles.forcible_site_of(node.0).map(node_ids).unwrap_or_default();
     followers.remove(&node);
     let others = membership.nodes().filter(|(id, _)| **id != node.0);
+    if mutant::on(Mutant::ForkLacksEntries) {
+        settling.last.index += 10;
+    }
     let fork = Fork {
         former_cluster: former.cluster_id.to_string(),
         cluster,

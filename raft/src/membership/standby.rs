@@ -13,6 +13,7 @@ use crate::peer::wire::{MemberAnswer, MemberRequest};
 use crate::types::Membership;
 use onward_node::membership::{Activation, ChangeError, ChangeRefusal};
 use onward_node::{Proposal, ProposeError, Proposer};
+use onward_statemachine::mutant::{self, Mutant};
 use onward_statemachine::standby::{self, Standby, Switch};
 use onward_statemachine::{Actor, Command, NodeId, system};
 use openraft::ChangeMembers;
@@ -108,6 +109,11 @@ impl NodeCore {
     ) -> Result<(), ChangeError> {
         let request = MemberRequest::Activate(activation.clone());
         let answer = match activation {
+            Activation::Planned { actor, .. }
+                if mutant::on(Mutant::SwitchDoesNotWait) && !self.has_leader() =>
+            {
+                self.force(self.identity.node, self.cluster_id(), actor)
+            }
             Activation::Planned { .. } => {
                 self.change_members(request, Instant::now() + Duration::from_millis(deadline_ms))
                     .await

@@ -53,10 +53,14 @@ pub enum Mutant {
     AgentGoesBack,
     /// The leader never records that a lost agent has returned.
     AgentStaysLost,
+    /// A planned switch activates the standby site without waiting for the old site's demotion.
+    SwitchDoesNotWait,
+    /// A forced activation claims to continue from a revision that it has not applied.
+    ForkLacksEntries,
 }
 
 impl Mutant {
-    pub const ALL: [Mutant; 21] = [
+    pub const ALL: [Mutant; 23] = [
         Mutant::AckBeforeSync,
         Mutant::StaleRead,
         Mutant::ApplyTwice,
@@ -78,6 +82,8 @@ impl Mutant {
         Mutant::LeaseUnconfirmed,
         Mutant::AgentGoesBack,
         Mutant::AgentStaysLost,
+        Mutant::SwitchDoesNotWait,
+        Mutant::ForkLacksEntries,
     ];
 
     /// Its name on command lines and in tables.
@@ -104,6 +110,8 @@ impl Mutant {
             Mutant::LeaseUnconfirmed => "lease-unconfirmed",
             Mutant::AgentGoesBack => "agent-goes-back",
             Mutant::AgentStaysLost => "agent-stays-lost",
+            Mutant::SwitchDoesNotWait => "switch-does-not-wait",
+            Mutant::ForkLacksEntries => "fork-lacks-entries",
         }
     }
 
