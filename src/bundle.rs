@@ -57,7 +57,7 @@ pub fn run(global: &Global, arguments: &Arguments) -> anyhow::Result<()> {
     fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
     Ok(onward_cli::show(global, &manifest, |manifest| {
         format!(
-            "Created release {}. Sign it:\n  minisign -Sm {}\n",
+            "Created release {}. Sign it:\n  minisign -Sm {} -s SECRET_KEY_FILE\n",
             manifest.version,
             path.display()
         )

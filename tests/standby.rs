@@ -2,7 +2,7 @@
 
 use crate::replacement::paste;
 use crate::support::alone::text;
-use crate::support::command::said;
+use crate::support::command::{said, status_text};
 use crate::support::load::{Load, check_acknowledged};
 use crate::support::machine::{Machine, refused};
 use crate::support::peers::dig;
@@ -101,6 +101,20 @@ impl Sites {
         let source = self.cluster.dir.path().join("web");
         std::fs::create_dir_all(&source).expect("writable");
         std::fs::write(source.join("index.html"), content).expect("writable");
+        said(&self.cli(
+            through,
+            &[
+                "app",
+                "set",
+                "web",
+                "--archive",
+                "web.tar.gz",
+                "--static",
+                ".",
+                "--route",
+                "web.test",
+            ],
+        ));
         said(&self.cli(through, &["deploy", text(&source)]));
     }
 
@@ -110,7 +124,7 @@ impl Sites {
                 .cluster
                 .http
                 .get(format!("http://{}/", through.ingress))
-                .header("Host", "web.apps.onward.internal");
+                .header("Host", "web.test");
             request
                 .send()
                 .and_then(|response| response.text())
@@ -155,12 +169,21 @@ fn a_planned_switch_loses_nothing_and_can_be_reversed() {
     sites.deploy(&first[0], "first");
 
     sites.assert_rejects_writes(&second[0]);
+    refused(
+        &sites.cli(
+            &second[0],
+            &["file", "put", "other", &cluster.file("other", "text")],
+        ),
+        "is an observer",
+    );
+    assert_eq!(cluster.ok(&["node", "list"]).matches(" observer ").count(), 3);
     let port = second[0].dns.rsplit(':').next().expect("a port");
     eventually("the observer serves DNS", || {
         dig(port, &["+short", "db.svc.onward.internal"]).contains("10.0.0.7")
     });
     sites.zeo(&second[0], "observe", "first");
-    assert!(cluster.ok(&["cluster", "status"]).contains("observer"));
+    let status = status_text(&cluster.cli(&["cluster", "status"]));
+    assert_eq!(status.matches(" observer ").count(), 3, "{status}");
     cluster.ok(&["cluster", "status", "--wait"]);
     refused(
         &sites.cli(
@@ -303,8 +326,7 @@ fn a_forced_activation_keeps_a_prefix_of_the_history_and_stops_the_old_site() {
     assert_eq!(sites.cluster.spawn(&first[0], &[]).ended().code(), Some(65));
     sites.processes.clear();
     for node in &second {
-        let (report, is_intact) =
-            crate::support::alone::json(&["verify", text(&node.dir.join("data")), "-o", "json"]);
+        let (report, is_intact) = crate::support::alone::json(&["verify", text(&node.dir.join("data"))]);
         assert!(is_intact, "{report}");
     }
 }

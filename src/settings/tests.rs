@@ -48,7 +48,7 @@ fn the_catalog_has_every_setting_with_its_kind_and_its_default() {
     names("sso.", &sso, &mut found);
     found.extend(PORTS.map(|(port, _)| port.to_owned()));
     // These are left out at their defaults.
-    found.extend(["dhcp.ipv6", "zeo.networks"].map(str::to_owned));
+    found.extend(["dhcp.ipv6", "observer", "zeo.networks"].map(str::to_owned));
     let catalog = || OF_THE_SITE.iter().chain(OF_SERVERS);
     assert_eq!(
         catalog()

@@ -78,13 +78,13 @@ fn a_pushed_app_is_built_served_and_inspected_on_agents() {
     assert_eq!(nodes_of(&cluster, "web"), [other.id, other.id]);
 
     // A server builds, and the agent runs the release command.
+    told(&cluster, &format!("node set {} --builder false", builder.id));
     let changes = ["--build", "echo compiling", "--before", "echo migrating"];
     cluster.ok(&[&["app", "set", "web", "--no-deploy"], &changes[..]].concat());
-    let deploy = cluster.cli(&["deploy", "web"]);
-    let followed = String::from_utf8_lossy(&deploy.stderr).into_owned();
-    assert!(deploy.status.success(), "{followed}");
+    cluster.ok(&["deploy", "web"]);
     assert_ne!(json(&cluster, "build list web")["items"][0]["node"], other.id);
-    for log in [followed, told(&cluster, "logs web --build 2")] {
+    for command in ["logs web --build 2", "logs web --build 2 --follow"] {
+        let log = told(&cluster, command);
         let lines = Vec::from_iter(
             log.split_whitespace()
                 .filter(|it| ["compiling", "migrating"].contains(it)),

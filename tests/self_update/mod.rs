@@ -215,6 +215,11 @@ fn a_bad_release_leaves_a_working_cluster() {
     )
     .expect("writable");
     rejects(&changed, "modified after it was signed");
+    assert!(
+        cluster
+            .refusal(&["cluster", "upgrade", "confrim"])
+            .contains("subcommand")
+    );
     assert!(site.upgrade().is_null());
 
     // A binary that cannot even print its version restarts no node.
@@ -249,6 +254,26 @@ fn a_bad_release_leaves_a_working_cluster() {
     cluster.ok(&["cluster", "upgrade", "resume"]);
     site.assert_levels(1, 0);
     site.assert_no_write_failed(load);
+}
+
+#[test]
+fn a_key_that_one_server_lacks_is_found_before_any_restart() {
+    let site = Site::of(Cluster::start(2));
+    let config = site.cluster.node(2).dir.join("onward.toml");
+    let trusting = std::fs::read_to_string(&config).expect("readable");
+    std::fs::write(&config, trusting.replace("\nkeys = ", "\n#keys = ")).expect("writable");
+    site.cluster.kill(2);
+    let _server = site.cluster.revive(2);
+    let message = site.cluster.refusal(&[
+        "cluster",
+        "upgrade",
+        &site.release("release", "true", &[]),
+        "--dry-run",
+    ]);
+    assert!(
+        message.contains("server 2") && message.contains("trusts no release keys"),
+        "{message}"
+    );
 }
 
 #[test]

@@ -87,6 +87,11 @@ impl Coordinator {
     async fn next_command(&self, pass: &Pass, site: &Site<'_>) -> Result<Option<AnyCommand>, PassError> {
         let upgrade = site.upgrade;
         let after = upgrade.modified;
+        let fail = |node, problem| Command::Report {
+            node,
+            ordered: site.steps[&node].ordered,
+            problem: Some(problem),
+        };
         let command = match site.plan() {
             _ if self.is_confirmation_due(site) => Command::Confirm,
             _ if is_content_due(pass, site) => Command::ReportContent {
@@ -97,14 +102,18 @@ impl Coordinator {
             Action::Order(nodes) => Command::Order { nodes, after },
             Action::Wait(reason) if upgrade.waiting.as_ref() == Some(&reason) => return Ok(None),
             Action::Wait(reason) => Command::Wait { reason, after },
-            Action::TimeOut(node) => Command::Report {
+            Action::TimeOut(node) => fail(
                 node,
-                ordered: site.steps[&node].ordered,
-                problem: Some(format!(
+                format!(
                     "the node did not report within {}; check its log, and that a service manager restarts it",
                     Span(upgrade.options.node_timeout_ms)
-                )),
-            },
+                ),
+            ),
+            Action::Lose(node) => fail(
+                node,
+                "the agent stopped responding; check its log, or resume to skip it while it is lost"
+                    .to_owned(),
+            ),
             Action::Finish if upgrade.phase == Phase::RollingBack => {
                 let holder = HOLDER.to_owned();
                 return Ok(Some(AnyCommand::Batch(vec![

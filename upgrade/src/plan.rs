@@ -4,6 +4,9 @@ use onward_statemachine::upgrades::{Goal, Phase, Progress, Step, Upgrade};
 use onward_statemachine::{Millis, NodeId};
 use std::collections::BTreeMap;
 
+/// How long a restarted server may take to catch up before the wait is worth reporting.
+const SETTLE_MS: u64 = 3_000;
+
 pub(crate) struct Server {
     pub(crate) id: NodeId,
     pub(crate) is_leader: bool,
@@ -37,6 +40,8 @@ pub(crate) enum Action {
     Order(Vec<NodeId>),
     Wait(String),
     TimeOut(NodeId),
+    /// The release may have broken the agent, so it is not skipped.
+    Lose(NodeId),
     Finish,
 }
 
@@ -74,19 +79,23 @@ impl Site<'_> {
     /// `None` if no node is carrying out an order.
     fn await_reports(&self) -> Option<Action> {
         let goal = self.upgrade.phase.goal();
-        let servers = self.servers.iter().map(|server| (server.id, true));
-        let agents = self.agents.iter().map(|agent| (agent.id, false));
-        let (node, is_server, step) = servers.chain(agents).find_map(|(node, is_server)| {
+        let pending = |node: NodeId| {
             let step = self.steps.get(&node)?;
-            (step.goal == goal && step.progress == Progress::Pending).then_some((node, is_server, step))
-        })?;
+            (step.goal == goal && step.progress == Progress::Pending).then_some((node, step))
+        };
+        let mut lost = self.agents.iter().filter(|agent| !agent.is_ready);
+        if let Some((node, _)) = lost.find_map(|agent| pending(agent.id)) {
+            return Some(Action::Lose(node));
+        }
+        let server = self.servers.iter().find_map(|server| pending(server.id));
+        let (node, step) = server.or_else(|| self.agents.iter().find_map(|agent| pending(agent.id)))?;
         let deadline = step
             .at
             .max(self.leader_since)
             .plus(self.upgrade.options.node_timeout_ms);
         Some(if self.now < deadline {
             Action::None
-        } else if is_server && goal == Goal::Previous {
+        } else if server.is_some() && goal == Goal::Previous {
             // The end of the rollback releases the feature level, which requires that no server runs the release.
             Action::Wait(format!("node {node} has not restarted with its previous version"))
         } else {
@@ -112,7 +121,9 @@ impl Site<'_> {
     /// Restarting a voter while another is down could cost the quorum.
     fn order_server(&self, node: NodeId) -> Action {
         let blocks = |server: &&Server| !server.is_ready && (server.is_voter || server.id == node);
+        let has_just_restarted = self.steps.values().any(|step| self.now < step.at.plus(SETTLE_MS));
         match self.servers.iter().find(blocks) {
+            Some(_) if has_just_restarted => Action::None,
             Some(server) => Action::Wait(format!(
                 "node {} is not responding or has not caught up",
                 server.id
@@ -309,6 +320,13 @@ mod tests {
         );
         cluster.down = Some(2);
         assert_eq!(cluster.plan(), Action::Order(vec![NodeId(3)]));
+    }
+
+    #[test]
+    fn an_agent_that_is_lost_during_its_step_fails_at_once() {
+        let mut cluster = Cluster::new();
+        cluster.record(NodeId(14), Progress::Pending);
+        assert_eq!(cluster.plan(), Action::Lose(NodeId(14)));
     }
 
     #[test]

@@ -77,6 +77,7 @@ declare! {
     UPGRADE_GET = GET "/v1/cluster/upgrade";
     UPGRADE_START = POST "/v1/cluster/upgrade";
     UPGRADE_CHECK = POST "/v1/cluster/upgrade/check";
+    UPGRADE_KEYS = GET "/v1/cluster/upgrade/keys";
     UPGRADE_RESUME = POST "/v1/cluster/upgrade/resume";
     UPGRADE_CONFIRM = POST "/v1/cluster/upgrade/confirm";
     UPGRADE_ROLLBACK = POST "/v1/cluster/upgrade/rollback";

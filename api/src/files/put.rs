@@ -56,6 +56,11 @@ async fn check(
         }
         Ok(Ok(is_there))
     };
+    if app.dependencies.cluster.is_observer() {
+        return Err(crate::server::problem::not_proposed(
+            &onward_node::ProposeError::Observer,
+        ));
+    }
     wait_for_level(app).await?;
     let seen = app.read(Fresh::default(), |view| decide(view)).await?;
     Ok(ReadResult {

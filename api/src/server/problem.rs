@@ -362,7 +362,7 @@ pub(crate) fn not_proposed(error: &ProposeError) -> Problem {
         }
         ProposeError::Rejected(_) => COMMAND_POISONOUS.because(detail),
         ProposeError::ShuttingDown => SHUTTING_DOWN.because(detail),
-        ProposeError::Observer => OBSERVER_READ_ONLY.because(detail),
+        ProposeError::Observer => OBSERVER_READ_ONLY.because(detail + " (see `onward standby status`)"),
         ProposeError::Unknown(id) => OUTCOME_UNKNOWN
             .because(format!(
                 "the outcome of command {id} is unknown: it may have been applied, or may be applied \

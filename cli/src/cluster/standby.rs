@@ -120,7 +120,7 @@ async fn activate(session: &mut Session<'_>, arguments: Arguments) -> Result {
     if !(is_standby || arguments.force && standby.switching) {
         let next = match standby.servers.iter().find(|server| server.standby) {
             Some(server) => format!(
-                "to switch sites, run this command on a standby server, such as {}",
+                "to switch sites, run this command on a standby server, or `onward login` to one, such as {}",
                 server.http_url
             ),
             None => "the cluster has no standby site".to_owned(),
@@ -249,20 +249,20 @@ async fn force(session: &mut Session<'_>, standby: &Standby, site: &[&Server], y
         .client
         .standby_activate(&Activate::Forced { node, cluster_id })
         .await?;
-    session
-        .output
-        .message("waiting for the servers of the standby site to restart");
+    session.output.message(
+        "waiting for the standby site to restart; the activation continues if you interrupt this command",
+    );
     let has_joined = |progress: &Progress| progress.cluster_id != cluster_id;
     let done = wait_for(
         session,
         site,
         has_joined,
-        "the activation has not completed; check the servers' logs",
+        "check that they are running; it is safe to run this command again",
     )
     .await?;
     session.output.done(&done, |done| {
         format!(
-            "the standby site is now active as cluster {}; it continues from revision {}",
+            "the standby site is now active as cluster {}; it continues from revision {}. Remove the old site's URLs from your clients and logins",
             done.value.cluster_id,
             done.value.forced_after.unwrap_or_default()
         )
@@ -278,6 +278,12 @@ async fn wait_for(
 ) -> Result<Stamped<Standby>> {
     let client = session.client.clone().with_teller(|_| {});
     let deadline = Instant::now() + session.timeout.unwrap_or(TIMEOUT);
+    let mut awaited: Vec<&Server> = site
+        .iter()
+        .copied()
+        .filter(|server| server.progress.is_some())
+        .collect();
+    let expected = awaited.clone();
     while Instant::now() < deadline {
         // A server that has just discarded its state does not know the caller's token yet, so every error is retried.
         if let Ok(standby) = client.standby().await {
@@ -295,17 +301,19 @@ async fn wait_for(
                             .is_some_and(|it| it.connected && is_done(it))
                 })
             };
-            if site
+            awaited = expected
                 .iter()
-                .filter(|server| server.progress.is_some())
-                .all(has_arrived)
-            {
+                .copied()
+                .filter(|server| !has_arrived(server))
+                .collect();
+            if awaited.is_empty() {
                 return Ok(standby);
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(Failure::Unknown(format!(
-        "timed out: {timed_out}, and see `onward standby status`"
+        "timed out waiting for nodes {}: {timed_out}",
+        listed(awaited)
     )))
 }

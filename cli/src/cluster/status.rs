@@ -76,6 +76,16 @@ enum Condition<'s> {
 fn condition(status: &Status) -> Condition<'_> {
     match (status.healthy, status.leader) {
         (true, _) => {}
+        (false, _)
+            if status
+                .members
+                .iter()
+                .any(|it| it.id == status.node && status.is_observer(it)) =>
+        {
+            return Condition::Down(
+                "this observer cannot reach the active site; see `onward standby status`",
+            );
+        }
         (false, Some(_)) => return Condition::Down("quorum lost"),
         (false, None) => return Condition::Down("leader unknown"),
     }

@@ -2,6 +2,7 @@
 
 use super::server::{Answer, Server, absent};
 use super::{Setting, problem};
+use onward_api_client::wire::members::UnderWay;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -48,6 +49,8 @@ fn every_member_is_waited_for_whoever_leads_and_whoever_answers() {
     let mut follower = led(90, &json!({}));
     follower["role"] = json!("follower");
     follower["node"] = json!(1);
+    let mut joining = led(90, &json!({"healthy": true, "applied": 90, "voter": false}));
+    joining["under_way"] = serde_json::to_value(UnderWay::CatchingUp { node: 3, lag: None }).expect("JSON");
     let seen = |status: &Value| Some(Answer::json(200, status));
     let server = Server::start(answers(vec![
         seen(&led(90, &json!({}))),
@@ -57,7 +60,7 @@ fn every_member_is_waited_for_whoever_leads_and_whoever_answers() {
         seen(&follower),
         seen(&led(90, &json!({"healthy": false, "applied": 20}))),
         seen(&led(90, &json!({"healthy": true, "applied": 20}))),
-        seen(&led(90, &json!({"healthy": true, "applied": 90, "voter": false}))),
+        seen(&joining),
         seen(&led(93, &well)),
     ]));
     let (_taken, nobody) = absent();

@@ -160,6 +160,7 @@ impl Calls {
             Request::Certificate { host } => respond(stream, self.certificate(&host).await).await,
             Request::UpgradeOrder => respond(stream, self.upgrade_order().await).await,
             Request::UpgradeReport { ordered, problem } => {
+                let problem = problem.map(|text| text.replace(char::is_control, " "));
                 let reported = self.upgrade_link().report(ordered, problem).await;
                 respond(stream, reported.map_err(CallError::transient)).await
             }

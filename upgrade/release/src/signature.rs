@@ -3,16 +3,21 @@
 use crate::{Error, MANIFEST_FILE};
 use minisign_verify::{Error as Failure, PublicKey, Signature};
 
-/// Accepts the key alone, or a whole `minisign.pub` with its comment.
+const SECRET_KEY_CHARS_MIN: usize = 200;
+
+/// Accepts the key alone, or a whole `.pub` file with its comment.
 fn key(text: &str) -> Result<PublicKey, Error> {
     let line = text.trim().lines().last().unwrap_or_default();
     // The text is not shown, because it could be a secret key that was pasted by mistake.
     PublicKey::from_base64(line.trim()).map_err(|_| {
-        Error(
-            "upgrade.keys: invalid minisign public key; use the second line of `minisign.pub`, which starts with \
-             `RW`"
-                .to_owned(),
-        )
+        let found = if line.len() >= SECRET_KEY_CHARS_MIN {
+            "this looks like a secret key"
+        } else {
+            "invalid minisign public key"
+        };
+        Error(format!(
+            "upgrade.keys: {found}; use the second line of the `.pub` file, which has 56 characters"
+        ))
     })
 }
 

@@ -42,6 +42,12 @@ impl Source {
             return Source::parse_url(text);
         }
         let path = PathBuf::from(text);
+        if !path.exists() {
+            return Err(Error(format!(
+                "`{text}` not found; expected a release directory, a URL that starts with `https://`, or a \
+                 subcommand (see --help)"
+            )));
+        }
         Ok(Source::Path(if path.is_dir() {
             path.join(MANIFEST_FILE)
         } else {
@@ -73,16 +79,12 @@ impl Source {
                 Source::Url(signature)
             }
         };
-        let hint = |hint: &'static str| move |error: Error| Error(format!("{error}; {hint}"));
         Ok(Signed {
-            manifest: self
-                .text()
-                .await
-                .map_err(hint("expected a release directory or its release.json"))?,
+            manifest: self.text().await?,
             signature: signature
                 .text()
                 .await
-                .map_err(hint("sign the release with `minisign -Sm release.json`"))?,
+                .map_err(|error| Error(format!("{error}; sign the release with minisign")))?,
         })
     }
 

@@ -43,6 +43,8 @@ pub(super) enum AttemptResult<T> {
     NotDone { reason: String, retry_after: Duration },
     /// As `NotDone`, because the server knows no leader.
     NoLeader { reason: String, retry_after: Duration },
+    /// The server accepts no writes. Final if all servers are observers.
+    Observer(Box<Problem>),
     /// The connection was refused or has no route; nothing was sent.
     Closed { reason: String },
     /// The outcome is unknown.
@@ -111,6 +113,11 @@ impl Failures {
             AttemptResult::Distrusted { reason } => {
                 let error = Error::Usage(format!("{}: {reason}", server.as_str().trim_end_matches('/')));
                 self.hopeless.insert(index, error);
+                reason
+            }
+            AttemptResult::Observer(problem) => {
+                let reason = problem.detail.clone();
+                self.hopeless.insert(index, Error::Refused(problem));
                 reason
             }
             AttemptResult::Answered(_) | AttemptResult::Refused(_) => return,

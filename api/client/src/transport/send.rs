@@ -352,6 +352,7 @@ pub(super) fn judge<T>(status: StatusCode, ours: bool, body: &[u8]) -> AttemptRe
     let retry_after = Duration::from_millis(problem.retry_after_ms.unwrap_or(0).min(5_000));
     match status {
         _ if busy && problem.code == "no_leader" => AttemptResult::NoLeader { reason, retry_after },
+        _ if busy && problem.code == "observer_read_only" => AttemptResult::Observer(Box::new(problem)),
         _ if busy => AttemptResult::NotDone { reason, retry_after },
         StatusCode::GATEWAY_TIMEOUT => AttemptResult::Lost { reason },
         _ => AttemptResult::Refused(Box::new(problem)),

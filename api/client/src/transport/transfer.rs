@@ -64,6 +64,7 @@ impl Client {
         match tried {
             AttemptResult::Answered(body) => self.read_json(index, &body).map_err(Broken::Final),
             AttemptResult::Refused(problem) => Err(Broken::Final(Error::Refused(problem))),
+            AttemptResult::Observer(problem) => Err(Broken::Passing(problem.detail)),
             AttemptResult::NotDone { reason, .. }
             | AttemptResult::NoLeader { reason, .. }
             | AttemptResult::Closed { reason }

@@ -170,6 +170,7 @@ stamped_decoders! {
     timeline::Timeline,
     standby::Standby,
     upgrades::Checked,
+    upgrades::Keys,
     upgrades::Upgrade,
     zones::Difference,
     zones::Explained,

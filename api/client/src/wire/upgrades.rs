@@ -35,6 +35,14 @@ pub struct Checked {
     pub missing: Vec<String>,
 }
 
+/// The keys that one server trusts to sign releases.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ReleaseKeys)]
+pub struct Keys {
+    /// The minisign public keys in the server's `upgrade.keys`.
+    pub keys: Vec<String>,
+}
+
 /// The current or most recent upgrade.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Upgrade {
@@ -74,8 +82,8 @@ pub struct Node {
     pub node: u64,
     /// `server` or `agent`.
     pub kind: String,
-    /// The name of an agent.
-    pub name: Option<String>,
+    /// The name of an agent, or the URL of a server.
+    pub name: String,
     /// `unchanged`, `lost`, `upgrading`, `upgraded`, `rolling_back`, `rolled_back` or `failed`.
     pub state: String,
     /// Why the node failed.

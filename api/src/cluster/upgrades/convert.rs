@@ -4,7 +4,7 @@ use crate::convert::{ConvertFrom, time};
 use crate::wire::system::SystemEvent;
 use crate::wire::upgrades::{Node, Upgrade};
 use onward_node::Member;
-use onward_statemachine::deployments::agents::{self, Agent};
+use onward_statemachine::deployments::agents;
 use onward_statemachine::upgrades::{self, Event, Goal, Phase, Progress, Step};
 use onward_statemachine::{Fault, NodeId, View, system};
 use onward_upgrade_release::Manifest;
@@ -30,18 +30,18 @@ fn progress(progress: Progress, [pending, done]: [&str; 2]) -> (String, Option<S
     }
 }
 
-fn node(id: NodeId, agent: Option<Agent>, step: Option<Step>) -> Node {
+fn node(id: NodeId, kind: &str, name: String, is_lost: bool, step: Option<Step>) -> Node {
     let since = step.as_ref().map(|step| time(step.at));
     let (state, error) = match step {
         Some(step) if step.goal == Goal::Release => progress(step.progress, ["upgrading", "upgraded"]),
         Some(step) => progress(step.progress, ["rolling_back", "rolled_back"]),
-        None if agent.as_ref().is_some_and(|agent| !agent.is_ready()) => ("lost".to_owned(), None),
+        None if is_lost => ("lost".to_owned(), None),
         None => ("unchanged".to_owned(), None),
     };
     Node {
         node: id.0,
-        kind: if agent.is_some() { "agent" } else { "server" }.to_owned(),
-        name: agent.map(|agent| agent.name),
+        kind: kind.to_owned(),
+        name,
         state,
         error,
         since,
@@ -54,11 +54,16 @@ pub(super) fn upgrade(view: &dyn View, members: &[Member]) -> Result<Option<Upgr
     };
     let mut steps = upgrades::steps(view)?;
     let clusters = agents::kubernetes::list(view)?;
-    let agents = agents::list(view)?
-        .into_iter()
-        .filter(|(id, _)| !clusters.contains_key(id));
-    let servers = members.iter().map(|member| (member.id, None));
-    let nodes = servers.chain(agents.map(|(id, agent)| (id, Some(agent))));
+    let mut nodes = Vec::new();
+    for Member { id, http_url, .. } in members {
+        nodes.push(node(*id, "server", http_url.clone(), false, steps.remove(id)));
+    }
+    for (id, agent) in agents::list(view)? {
+        if !clusters.contains_key(&id) {
+            let is_lost = !agent.is_ready();
+            nodes.push(node(id, "agent", agent.name, is_lost, steps.remove(&id)));
+        }
+    }
     let has_content =
         Manifest::parse(&release.manifest).is_ok_and(|it| it.manifest.is_some() || !it.assets.is_empty());
     let (content, content_error) = progress(upgrade.content, ["pending", "applied"]);
@@ -74,9 +79,7 @@ pub(super) fn upgrade(view: &dyn View, members: &[Member]) -> Result<Option<Upgr
         content_error,
         started_at: time(upgrade.started_at),
         phase_at: time(upgrade.phase_at),
-        nodes: nodes
-            .map(|(id, agent)| node(id, agent, steps.remove(&id)))
-            .collect(),
+        nodes,
     }))
 }
 

@@ -2,6 +2,8 @@
 
 mod convert;
 
+use super::members::done;
+use super::view::answer_of;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
@@ -9,13 +11,18 @@ use crate::server::params::Read;
 use crate::server::problem::{Coded, FIELD_INVALID, NOT_FOUND, Problem, RELEASE_REJECTED, codes};
 use crate::server::request::{Call, Fresh, Json, Params};
 use crate::subjects::{AffectedObjects, Subject};
-use crate::wire::upgrades::{Checked, Start, Upgrade};
-use onward_statemachine::upgrades::{self, Command, Options};
+use crate::wire::upgrades::{Checked, Keys, Start, Upgrade};
+use futures::future::try_join_all;
+use onward_api_client::endpoints::UPGRADE_KEYS;
+use onward_node::Member;
+use onward_statemachine::upgrades::{self, Command, Options, Release};
 use onward_statemachine::{Command as AnyCommand, Span, Stop};
 use onward_upgrade::{Candidate, NODE_TIMEOUT_MS, digest_of};
-use onward_upgrade_release::Signed;
+use onward_upgrade_release::{Signed, verify};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const NODE_TIMEOUT_MS_MIN: u64 = 10_000;
 
 codes!(upgrades::Refusal {
@@ -51,6 +58,10 @@ endpoints! {
     /// Check a release, and list the files to upload before the upgrade
     UPGRADE_CHECK => check,
         Only(Write, Cluster), body<Start>, answer<Checked>;
+
+    /// Get the keys that this server trusts to sign releases
+    UPGRADE_KEYS => keys,
+        Only(Read, Cluster), answer<Keys>;
 
     /// Retry the failed steps of the upgrade
     UPGRADE_RESUME => resume,
@@ -119,7 +130,27 @@ async fn admit(app: &App, request: Start) -> Result<(Candidate, ReadResult<Check
 }
 
 async fn check(app: App, Json(request): Json<Start>) -> Answer {
-    admit(&app, request).await?.1.answer()
+    let (candidate, checked) = admit(&app, request).await?;
+    let status = app.dependencies.cluster.status();
+    let others = status.servers().filter(|server| server.id != status.node);
+    try_join_all(others.map(|server| check_trust(&app, server, &candidate.release))).await?;
+    checked.answer()
+}
+
+/// Finds a missing key before any server restarts. A server that does not respond verifies the release in its turn.
+async fn check_trust(app: &App, server: &Member, release: &Release) -> Result<(), Problem> {
+    let asked = answer_of::<Keys>(app, server.id, UPGRADE_KEYS.path, &[]);
+    let Ok(Some(trusted)) = tokio::time::timeout(RESPONSE_TIMEOUT, asked).await else {
+        return Ok(());
+    };
+    verify(&trusted.value.keys, &release.manifest, &release.signature).map_err(|error| {
+        RELEASE_REJECTED.because(format!("server {} ({}): {error}", server.id, server.http_url))
+    })
+}
+
+async fn keys(app: App) -> Answer {
+    let keys = app.dependencies.releases.config.get().keys.clone();
+    done(&app, &Keys { keys })
 }
 
 async fn start(app: App, call: Call, Json(request): Json<Start>) -> Answer {

@@ -27,7 +27,7 @@ pub struct Arguments {
     /// Accept a release that is older than the running version
     #[arg(long)]
     allow_downgrade: bool,
-    /// Check the signature and the compatibility of the release without changing anything
+    /// Check the release's signature, files and compatibility without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -88,32 +88,33 @@ pub(super) async fn run(session: &mut Session<'_>, arguments: Arguments) -> Resu
         allow_downgrade: arguments.allow_downgrade,
     };
     let checked = session.client.upgrade_check(&start).await?;
-    if arguments.dry_run {
-        return session.output.done(&checked, |checked| {
-            format!(
-                "release {} has a trusted signature and is compatible with the cluster",
-                checked.value.version
-            )
-        });
-    }
     let downloads = tempfile::tempdir()
         .map_err(|error| Failure::usage(format!("cannot create a temporary directory: {error}")))?;
     for file in manifest
         .files()
         .filter(|file| checked.value.missing.contains(&file.path))
     {
-        session.output.message(&format!(
-            "copying {} ({}) to the cluster",
-            file.path,
-            size(file.size)
-        ));
+        let verb = if arguments.dry_run { "checking" } else { "copying" };
+        session
+            .output
+            .message(&format!("{verb} {} ({})", file.path, size(file.size)));
         let local = source
             .fetch(file, &downloads.path().join("download"))
             .await
             .map_err(invalid)?;
-        put::put(session, &manifest.upload_name(file), &local, None).await?;
+        if !arguments.dry_run {
+            put::put(session, &manifest.upload_name(file), &local, None).await?;
+        }
     }
     drop(downloads);
+    if arguments.dry_run {
+        return session.output.done(&checked, |checked| {
+            format!(
+                "release {} is intact, has a trusted signature and is compatible with the cluster",
+                checked.value.version
+            )
+        });
+    }
     session.client.upgrade_start(&start).await?;
     progress::follow(session, &arguments.wait, &["upgraded", "confirmed"]).await
 }

@@ -26,10 +26,7 @@ fn toned(state: &str) -> Cell {
 }
 
 fn name(node: &Node) -> String {
-    match &node.name {
-        Some(name) => format!("{} {} ({name})", node.kind, node.node),
-        None => format!("{} {}", node.kind, node.node),
-    }
+    format!("{} {} ({})", node.kind, node.node, node.name)
 }
 
 fn next_step(upgrade: &Upgrade) -> Option<&'static str> {
@@ -86,7 +83,7 @@ pub(super) fn show(session: &mut Session<'_>, upgrade: &Stamped<Upgrade>) -> Res
             table.push(vec![
                 node.node.into(),
                 (&node.kind).into(),
-                Cell::maybe(node.name.as_ref()),
+                (&node.name).into(),
                 toned(&node.state),
                 Cell::maybe(node.since.map(|since| age(since, now))),
                 Cell::maybe(node.error.as_ref()),
@@ -111,6 +108,11 @@ pub(super) async fn follow(session: &mut Session<'_>, wait: &Wait, expected: &[&
             Ok(current) if wait.no_wait => return show(session, &current),
             Ok(current) => {
                 is_unreachable = false;
+                if last.is_none() && current.value.phase == "upgrading" {
+                    session
+                        .output
+                        .message("upgrading; the upgrade continues if you interrupt this command");
+                }
                 print_changes(session, last.as_ref(), &current.value);
                 if !is_busy(&current.value, began.elapsed()) {
                     return finish(session, &current, expected);

@@ -11,7 +11,7 @@ use crate::shell::{
 };
 use clap::Args;
 use onward_api_client::wire::nodes::{Labels, Node, Nodes};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// How often to look whether a node is empty.
@@ -116,12 +116,17 @@ async fn label(session: &mut Session<'_>, Label { node, changes }: Label) -> Res
 }
 
 async fn list(session: &mut Session<'_>, (): ()) -> Result {
-    let members = session.client.cluster().await?.value.members;
+    let status = session.client.cluster().await?.value;
+    let members = &status.members;
     let mut nodes = session.client.node_list().await?;
-    // The replicas of a removed agent stay recorded until they are replaced.
+    // The replicas of a removed agent stay recorded until they are replaced. The offer of a former server always does.
     nodes.value.nodes.retain(|node| {
-        let has_profile = node.offer.is_some() || !node.labels.is_empty() || node.drained_since.is_some();
-        has_profile || node.agent.is_some() || members.iter().any(|member| member.id == node.node)
+        let is_in_use = node.offer.is_some() && !node.apps.is_empty();
+        let has_profile = !node.labels.is_empty() || node.drained_since.is_some();
+        is_in_use
+            || has_profile
+            || node.agent.is_some()
+            || members.iter().any(|member| member.id == node.node)
     });
     let known: BTreeSet<u64> = nodes.value.nodes.iter().map(|node| node.node).collect();
     let idle = members.iter().filter(|member| !known.contains(&member.id));
@@ -133,7 +138,14 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
         .collect();
     nodes.value.nodes.extend(idle);
     nodes.value.nodes.sort_by_key(|node| node.node);
-    let members = BTreeSet::from_iter(members.iter().map(|member| member.id));
+    let kind = |member| {
+        if status.is_observer(member) {
+            "observer"
+        } else {
+            "server"
+        }
+    };
+    let members = BTreeMap::from_iter(status.members.iter().map(|member| (member.id, kind(member))));
     session.output.show(&nodes, |nodes| table(&nodes.value, &members))
 }
 
@@ -159,7 +171,7 @@ fn reserved(node: &Node) -> Option<String> {
     Some(Vec::from_iter(parts.into_iter().flatten()).join(", ")).filter(|text| !text.is_empty())
 }
 
-fn table(nodes: &Nodes, members: &BTreeSet<u64>) -> Table {
+fn table(nodes: &Nodes, members: &BTreeMap<u64, &str>) -> Table {
     let mut table = Table::new(
         &[
             "NODE", "NAME", "KIND", "STATE", "APPS", "LABELS", "RUNS", "MEMORY", "RESERVED", "DRAINED",
@@ -176,8 +188,11 @@ fn table(nodes: &Nodes, members: &BTreeSet<u64>) -> Table {
             Cell::from(match agent {
                 Some(_) if node.kubernetes.is_some() => "kubernetes".to_owned(),
                 Some(agent) => agent::kind(agent),
-                None if members.contains(&node.node) => "server".to_owned(),
-                None => "not a member".to_owned(),
+                None => members
+                    .get(&node.node)
+                    .copied()
+                    .unwrap_or("not a member")
+                    .to_owned(),
             }),
             match agent {
                 Some(agent) if ["lost", "unreachable"].contains(&&*agent.state) => {
