@@ -466,6 +466,12 @@ pub(super) fn command_id(world: &World, rng: &mut ChaCha8Rng) -> CommandId {
 fn can_be_judged(command: &Command) -> bool {
     match command {
         Command::Batch(commands) => commands.iter().all(can_be_judged),
+        // Raft acts on these records, and no client can write them.
+        Command::System(
+            system::Command::SetObservers { .. }
+            | system::Command::BeginSwitch { .. }
+            | system::Command::Fork { .. },
+        ) => false,
         Command::Kv(command) => matches!(
             command,
             kv::Command::Put { .. } | kv::Command::Delete { .. } | kv::Command::Txn { .. }

@@ -209,6 +209,8 @@ fn rules_of_rollouts() {
     assert_eq!(rules(&with(event("switched", 1))), ["rollout-steps"]);
     assert_eq!(rules(&with(event("started", 1))), ["rollout-steps"], "twice");
     assert_eq!(rules(&with(event("checked", 2))), ["rollout-over"]);
+    let pending = json!({"area": "rollouts", "event": "pending", "app": "a", "reason": "no node fits"});
+    assert_eq!(rules(&with(pending)), [""; 0]);
     let mut failed = event("failed", 1);
     failed["next_attempt_at"] = time(9).into();
     let again = [
