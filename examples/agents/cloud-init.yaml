@@ -79,6 +79,8 @@ body: |
         RestartSec=2
         # Exit code 65 means that the agent was removed from the cluster.
         RestartPreventExitStatus=65
+        RestartForceExitStatus=75
+        SuccessExitStatus=75
         LimitNOFILE=524288
         AmbientCapabilities=CAP_NET_BIND_SERVICE CAP_SETUID CAP_SETGID CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_KILL CAP_SYS_PTRACE
         CapabilityBoundingSet=CAP_NET_BIND_SERVICE CAP_SETUID CAP_SETGID CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_KILL CAP_SYS_PTRACE
