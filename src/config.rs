@@ -1,5 +1,6 @@
 //! The configuration of one server: a TOML file, flags on top of it, defaults under it.
 
+mod flags;
 mod members;
 #[cfg(test)]
 pub mod packaged;
@@ -8,7 +9,7 @@ pub mod template;
 use crate::http::tls;
 use crate::join::Admission;
 use anyhow::{Context, Error, bail, ensure};
-use clap::Args;
+pub use flags::Flags;
 use onward_access::{Keys, Networks};
 use onward_api::SsoConfig;
 use onward_appliers_backups::config::Backup;
@@ -27,82 +28,6 @@ use onward_upgrade::Config as Upgrade;
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-
-/// Flags of `onward serve`. Each stands above the same setting of the file.
-#[derive(Debug, Default, Args)]
-pub struct Flags {
-    /// The TOML configuration file; flags override its settings
-    #[arg(long, short, env = "ONWARD_CONFIG", value_name = "FILE")]
-    pub config: Option<PathBuf>,
-    /// The directory for this node's Raft log, state and snapshots
-    #[arg(long, env = "ONWARD_DATA_DIR", value_name = "DIR")]
-    data_dir: Option<PathBuf>,
-    /// This node's ID in the list of initial members; IDs are never reused
-    #[arg(long, value_name = "ID")]
-    node_id: Option<u64>,
-    /// The cluster name; nodes with a different cluster name are rejected
-    #[arg(long, value_name = "NAME")]
-    cluster: Option<String>,
-    /// The listen address for the HTTP API
-    #[arg(long, value_name = "ADDR")]
-    http_listen: Option<SocketAddr>,
-    /// The URL that clients and other servers use to reach the HTTP API
-    #[arg(long, value_name = "URL")]
-    http_advertise: Option<String>,
-    /// The listen address for connections from other servers
-    #[arg(long, value_name = "ADDR")]
-    peer_listen: Option<SocketAddr>,
-    /// The address that other servers use to reach this node
-    #[arg(long, value_name = "HOST:PORT")]
-    peer_advertise: Option<String>,
-    #[command(flatten)]
-    dns: dns::Flags,
-    #[command(flatten)]
-    ingress: deployments::config::Flags,
-    /// An initial member, as ID=PEER_HOST:PORT,HTTP_URL. Repeat for each member, and use the same list on every server
-    #[arg(long = "member", value_name = "ID=PEER,URL")]
-    members: Vec<Member>,
-    /// Join a running cluster through the peer address of any of its members
-    #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["node_id", "members"])]
-    pub join: Option<String>,
-    /// The ID of the member that this node replaces; that member is removed. Requires --join or the `join` setting
-    #[arg(long, value_name = "ID")]
-    replaces: Option<u64>,
-    /// Join as an observer, which never votes and belongs to the standby site. Requires --join or the `join` setting
-    #[arg(long, conflicts_with = "replaces")]
-    observer: bool,
-    /// Create a new single-node cluster if the data directory is empty
-    #[arg(long = "bootstrap", alias = "found", conflicts_with = "join")]
-    pub found: bool,
-    /// Exit when the parent process exits
-    #[arg(long, hide = true)]
-    pub exit_with_parent: bool,
-}
-
-impl Flags {
-    /// The settings that the flags give, of those that the site has a say in.
-    pub fn names(&self) -> impl Iterator<Item = &'static str> {
-        self.dns.names().chain(self.ingress.names())
-    }
-
-    /// The data directory, even if the file has settings that only a newer release knows.
-    pub fn data_dir(&self) -> PathBuf {
-        let configured = || {
-            self.data_dir
-                .clone()
-                .or_else(|| data_dir_in(self.config.as_deref()?))
-        };
-        configured().unwrap_or_else(|| Config::default().data_dir)
-    }
-
-    /// Nothing but this configuration file.
-    pub fn file(path: PathBuf) -> Flags {
-        Flags {
-            config: Some(path),
-            ..Flags::default()
-        }
-    }
-}
 
 /// The setting `data_dir` of a server's or an agent's configuration file.
 pub fn data_dir_in(file: &Path) -> Option<PathBuf> {

@@ -192,9 +192,9 @@ fn a_bad_release_leaves_a_working_cluster() {
         assert!(message.contains(cause), "{message}");
     };
     let payload = wrapper(&site.newer, "onward.sh", "true");
-    let stranger = Key::generate(site.dir.path(), "stranger");
+    let untrusted = Key::generate(site.dir.path(), "untrusted");
     rejects(
-        &stranger.release(&site.newer, &payload, "foreign", &[]),
+        &untrusted.release(&site.newer, &payload, "foreign", &[]),
         "not in this server's `upgrade.keys`",
     );
     rejects(

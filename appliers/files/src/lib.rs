@@ -117,16 +117,11 @@ impl Content {
         others.sort_unstable();
         let place = others.iter().position(|id| *id == status.node);
         others.rotate_left(place.unwrap_or_default());
-        // The other site is asked after this node's own.
-        let own_site = if self.cluster.is_observer() {
-            others.len()
-        } else {
-            0
-        };
-        others.splice(
-            own_site..own_site,
-            status.observers.iter().map(|observer| observer.id),
-        );
+        others.extend(status.observers.iter().map(|observer| observer.id));
+        // This node's own site is asked first.
+        if self.cluster.is_observer() {
+            others.rotate_left(status.members.len());
+        }
         others.retain(|id| *id != status.node);
         others
     }

@@ -165,7 +165,7 @@ async fn send(client: Client, storage: String, path: PathBuf, (oid, tid): (u64, 
     }
 }
 
-/// Writes the blobs of a storage into a directory, as ZODB has them by default; says how many there are.
+/// Writes the blobs of a storage into a directory, in ZODB's default layout, and returns their number.
 pub(super) async fn export(session: &mut Session<'_>, storage: &str, directory: &Path) -> Result<u64> {
     let known = known(session, storage).await?;
     std::fs::create_dir_all(directory).map_err(|error| failed(directory, error))?;
